@@ -301,7 +301,9 @@ fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     };
     let scope = Scope { registry: Some(&node.registry), selected: session.store };
     match access::check(&user.account, command, inner, scope) {
-        Ok(()) => reply.ok(),
+        // No rule denies a command on an index that does not exist.
+        Ok(()) | Err(Denial::NoIndex) => reply.ok(),
+        Err(Denial::Index | Denial::Documents) => reply.bulk(denied(1, "index")),
         Err(Denial::Command) => reply
             .bulk(format!("User {name} has no permissions to run the '{}' command", command.lower_name())),
         Err(Denial::Key(at)) => reply.bulk(denied(at, "key")),

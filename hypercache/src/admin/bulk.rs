@@ -120,7 +120,8 @@ enum Field<'a> {
 }
 
 fn write(job: &Job, missing: &[Missing], reply: &mut ReplyWriter) {
-    let (Request { action, pattern, dry_run, rate }, (scanned, total)) = (&job.request, job.totals());
+    let (Request { action, pattern, dry_run, rate, documents }, (scanned, total)) =
+        (&job.request, job.totals());
     let fields = [
         ("id", Field::Text(Some(&job.id))),
         ("state", Field::Text(Some(job.state.word()))),
@@ -143,8 +144,9 @@ fn write(job: &Job, missing: &[Missing], reply: &mut ReplyWriter) {
         ("waiting", Field::Text(job.waiting.as_deref())),
         ("error", Field::Text(job.error.as_deref())),
     ];
-    reply.map(fields.len() + usize::from(!missing.is_empty()));
-    for (name, field) in fields {
+    let index = documents.as_ref().map(|documents| ("index", Field::Text(Some(&documents.index))));
+    reply.map(fields.len() + usize::from(index.is_some()) + usize::from(!missing.is_empty()));
+    for (name, field) in fields.into_iter().chain(index) {
         reply.bulk(name);
         match field {
             Field::Bytes(bytes) => reply.bulk(bytes),

@@ -9,8 +9,10 @@ use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
 use crate::admin::background;
+use crate::admin::delete_documents;
 use crate::admin::indexes::definitions::Definitions;
 use crate::admin::shared_state::Editor;
+use crate::bulk_jobs::Task;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
@@ -52,7 +54,7 @@ pub const COMMANDS: &[Spec] = &[
         "index [DD]",
         "O(1); with DD, O(N) where N is the number of keys in the store",
     ),
-    entry("FT._LIST", 1, &Handler::new(list)).category("read").doc(
+    entry("FT._LIST", 1, &Handler::new(list)).category("admin").doc(
         "8.0.0",
         "Returns the names of the search indexes of the selected store.",
         "",
@@ -93,13 +95,18 @@ fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outc
         }
         option => option.is_some(),
     };
-    if deletes_keys {
-        return Err(ReplyError::err("the option DD is not supported"));
-    }
     let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
+    let found: Vec<_> = definitions.all().into_iter().filter(|index| index.name() == &args[1]).collect();
+    let mut deletion = None;
+    if let Some(index) = found.first() {
+        cx.node.authenticator.check_index(cx.call, cx.session, index)?;
+        if deletes_keys {
+            deletion = Some(delete_documents::prepare(cx, &parse(index)?)?);
+        }
+    }
     background::park(cx, move |args, reply| {
         let name = &args[1];
-        let found: Vec<_> = definitions.all().into_iter().filter(|index| index.name() == name).collect();
+        deletion.map_or(Ok(()), Task::run_to_end)?;
         let is_removed = definitions.remove(&found, "command", &editor)?;
         let is_unconfirmed = definitions.claim_change(name);
         if is_removed || is_unconfirmed && editor.is_cluster_client {

@@ -15,6 +15,7 @@ pub mod command_log;
 pub mod config;
 pub mod connection;
 pub mod debug;
+mod delete_documents;
 pub mod diagnosis;
 #[cfg(test)]
 pub(crate) mod fixture;

@@ -7,7 +7,9 @@ use crate::clock::unix_millis;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
+use crate::keyspace::seen::Seen;
 use crate::resp::Args;
+use crate::value::glob;
 
 /// The keys that a job changes per second, unless it has a `RATE`.
 const DEFAULT_RATE: u64 = 20_000;
@@ -51,11 +53,45 @@ pub struct Request {
     pub action: Action,
     pub pattern: Vec<u8>,
     pub dry_run: bool,
-    /// The most matching keys per second. None for a dry run without a `RATE`.
+    /// The most matching keys per second. None for a dry run without a `RATE`, and for `documents`.
     pub rate: Option<u64>,
+    /// Narrows `pattern`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub documents: Option<Documents>,
+}
+
+/// The keys of a search index. An index exists only once all nodes know this type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Documents {
+    /// The name of the index, for display.
+    pub index: String,
+    /// As `TYPE` returns it.
+    pub type_name: String,
+    pub prefixes: Vec<Vec<u8>>,
 }
 
 impl Request {
+    /// Deletes the keys of a search index. The pattern stands for what their prefixes have in common.
+    pub fn deleting(documents: Documents) -> Self {
+        let mut common = documents.prefixes.first().map_or(&[][..], Vec::as_slice);
+        for prefix in &documents.prefixes {
+            common = &common[..common.iter().zip(prefix).take_while(|(left, right)| left == right).count()];
+        }
+        let pattern = glob::of_prefix(common);
+        Self { action: Action::Delete, pattern, dry_run: false, rate: None, documents: Some(documents) }
+    }
+
+    /// Whether the job applies to a key that has not expired.
+    pub(super) fn selects(&self, entry: Seen<'_>) -> bool {
+        let key = entry.key();
+        match &self.documents {
+            Some(Documents { type_name, prefixes, .. }) => {
+                prefixes.iter().any(|prefix| key.starts_with(prefix)) && entry.type_name() == type_name
+            }
+            None => glob::matches(&self.pattern, key) && !(self.action.is_nx() && entry.deadline().is_some()),
+        }
+    }
+
     /// Parses the whole command.
     ///
     /// # Errors
@@ -96,6 +132,7 @@ impl Request {
             pattern: pattern.to_vec(),
             dry_run,
             rate: rate.or((!dry_run).then_some(DEFAULT_RATE)),
+            documents: None,
         })
     }
 }
@@ -198,7 +235,8 @@ mod tests {
     #[test]
     fn options_come_in_any_order_and_a_pattern_may_look_like_one() {
         let action = Action::Expire { seconds: 5, nx: true };
-        let wanted = Request { action, pattern: b"NX".to_vec(), dry_run: true, rate: Some(7) };
+        let wanted =
+            Request { action, pattern: b"NX".to_vec(), dry_run: true, rate: Some(7), documents: None };
         assert_eq!(parse("BULK expire 5 rate 7 MATCH NX dryrun nx"), Ok(wanted));
         assert_eq!(
             parse("BULK DELETE MATCH DRYRUN").map(|it| (it.dry_run, it.rate)),

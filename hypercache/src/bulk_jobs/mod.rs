@@ -1,4 +1,5 @@
-//! `BULK DELETE` and `BULK EXPIRE`: background jobs that change the keys that match a pattern.
+//! `BULK DELETE` and `BULK EXPIRE`: background jobs that change the keys that match a pattern. `FT.DROPINDEX`
+//! deletes documents with such a job too.
 //!
 //! The node that accepts a job runs it (`run`). It asks the leaders for the matching keys (`scan`) and sends ordinary
 //! commands for them. The other nodes hold a record of the job, so that they can report its interruption (`status`).
@@ -11,16 +12,17 @@ pub mod status;
 mod table;
 
 pub use job::Action;
+pub use job::Documents;
 pub use job::Job;
 pub use job::Request;
 pub use job::State;
+pub use run::Task;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::background;
 use crate::bulk_jobs::job::Stop;
-use crate::bulk_jobs::run::Task;
 use crate::bulk_jobs::table::Table;
 use crate::client::Clients;
 use crate::client::Session;
@@ -89,11 +91,11 @@ impl BulkJobs {
         responder.with::<scan::Scan>(self).with::<status::Lookup>(self).with::<status::Announcement>(self)
     }
 
-    /// Starts a job on the session's store, and returns its id.
+    /// Makes a job on the session's store, but does not start it.
     ///
     /// # Errors
-    /// The user lacks a permission, the store does not accept writes, or too many jobs are running.
-    pub fn start(self: &Arc<Self>, request: Request, session: &Session) -> Result<String, ReplyError> {
+    /// The user lacks a permission, or the store does not accept writes.
+    pub fn prepare(self: &Arc<Self>, request: Request, session: &Session) -> Result<Task, ReplyError> {
         let Dependencies { registry, authenticator, durability, .. } = &self.node;
         let store = registry.selected(session.selected()).ok_or(error::NO_STORE)?;
         let user = permission::check_start(authenticator, session, &request, store)?;
@@ -113,10 +115,18 @@ impl BulkJobs {
             started: unix_millis(),
             ..Job::default()
         };
-        self.table.add_own(job.clone())?;
-        let id = job.id.clone();
-        let task = Task::new(Arc::clone(self), job, (session, user), store);
-        background::spawn("bulk", move || task.run()).map_err(|error| {
+        Ok(Task::new(Arc::clone(self), job, (session, user), store))
+    }
+
+    /// Starts a job on the session's store, and returns its id.
+    ///
+    /// # Errors
+    /// As for `prepare`, or too many jobs are running.
+    pub fn start(self: &Arc<Self>, request: Request, session: &Session) -> Result<String, ReplyError> {
+        let task = self.prepare(request, session)?;
+        self.table.add_own(task.job.clone())?;
+        let id = task.job.id.clone();
+        background::spawn("bulk", move || drop(task.run())).map_err(|error| {
             let text = format!("cannot start a thread: {error}");
             self.table.update(&id, |job| job.end(Err(Stop::Failed(text.clone()))));
             self.table.release();

@@ -44,17 +44,24 @@ fn selectors<'a>(
         .filter(move |selector| selector.allows(command.id, None) && has_store(selector))
 }
 
-/// Whether a user may run a write command on every key that a pattern can match.
-pub(super) fn may_write(account: &Account, command: &str, pattern: &[u8], store: &Store) -> bool {
-    selectors(account, &[command], store).any(|selector| selector.writes_pattern(pattern))
+/// Whether a user may run a write command on every key that a job can match.
+pub(super) fn may_write(account: &Account, command: &str, request: &Request, store: &Store) -> bool {
+    selectors(account, &[command], store).any(|selector| match &request.documents {
+        Some(documents) => documents.prefixes.iter().all(|prefix| selector.writes_prefix(prefix)),
+        None => selector.writes_pattern(&request.pattern),
+    })
 }
 
 /// Whether a user may run a job. A pattern that exceeds the user's keys is refused as a whole: skipping keys would
 /// leave a job that is done with matching keys left.
 pub(super) fn may_run(account: &Account, request: &Request, store: &Store) -> bool {
     let (subcommand, command) = commands(request.action);
-    selectors(account, &subcommand, store).next().is_some()
-        && may_write(account, command, &request.pattern, store)
+    let may_start = |words: &[&str]| selectors(account, words, store).next().is_some();
+    let may_change = |command| may_write(account, command, request, store);
+    match request.documents {
+        Some(_) => may_start(&["FT.DROPINDEX"]) && (may_change(command) || may_change("UNLINK")),
+        None => may_start(&subcommand) && may_change(command),
+    }
 }
 
 /// Returns the session's user if it may start the job.
@@ -68,12 +75,15 @@ pub(super) fn check_start(
     if may_run(&user.account, request, store) {
         return Ok(Arc::clone(session.user.as_ref().unwrap_or(&user.identity)));
     }
+    if request.documents.is_some() {
+        return Err(NOT_COVERED);
+    }
     // The ordinary check names the missing permission and logs the denial.
     let args = OwnedArgs::new([commands(request.action).1.as_bytes(), &request.pattern[..]]);
     let command = table().resolve(args.view());
     let call = Call { command, args: args.view(), received: Instant::now(), position: 0 };
     let denial = authenticator.check(&call, session, Scene::TopLevel).err();
-    Err(denial.map_or(NOT_COVERED, |(denied, user)| denied.reply(&user, command)))
+    Err(denial.map_or(NOT_COVERED, |(denied, user)| denied.reply(&user, &call)))
 }
 
 /// A job as a user may see it. Another user's job needs access to all keys of its store. `store` is none if it was

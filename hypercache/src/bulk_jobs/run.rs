@@ -26,6 +26,7 @@ use crate::bulk_jobs::scan::Scan;
 use crate::bulk_jobs::status::Announcement;
 use crate::client::Session;
 use crate::client::identity::Identity;
+use crate::command::ReplyError;
 use crate::command::families::why::job_client_name;
 use crate::durability::is_wal_failure;
 use crate::redis_replication::local::LocalClient;
@@ -51,7 +52,7 @@ const KEYS_PER_BATCH: u64 = 64;
 /// A slow job has smaller batches, about this many per second.
 const BATCHES_PER_SECOND: u64 = 20;
 const BATCHES_PER_PAGE: u64 = 4;
-/// The most keys that a job scans per second.
+/// The most keys that a job scans per second, unless a client waits for it.
 const SCAN_RATE: u64 = 1_000_000;
 /// How much lost time a job may make up for.
 const CATCH_UP: Duration = Duration::from_millis(2);
@@ -62,10 +63,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A job and the client that started it.
-pub(super) struct Task {
+pub struct Task {
     jobs: Arc<BulkJobs>,
     /// The record at the start.
-    job: Job,
+    pub(super) job: Job,
     store: Selected,
     swaps: u32,
     user: Arc<Identity>,
@@ -75,7 +76,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub fn new(
+    pub(super) fn new(
         jobs: Arc<BulkJobs>,
         job: Job,
         (session, user): (&Session, Arc<Identity>),
@@ -87,10 +88,24 @@ impl Task {
         Self { jobs, job, store: session.selected(), swaps: store.swaps(), user, address, client_name, trace }
     }
 
-    /// Runs the job and reports its end.
-    pub fn run(self) {
+    /// Runs the job on this thread.
+    ///
+    /// # Errors
+    /// It has not finished, so matching keys may be left.
+    pub fn run_to_end(self) -> Result<(), ReplyError> {
+        self.jobs.table.add_own(self.job.clone())?;
+        let reason = match self.run() {
+            Some(Job { state: State::Done, .. }) => return Ok(()),
+            Some(Job { error: Some(reason), .. }) => reason,
+            _ => "the job was cancelled".to_owned(),
+        };
+        Err(ReplyError::text(format!("not all keys were deleted: {reason}")))
+    }
+
+    /// Runs a job that is in the table, and reports its end. Returns its last record.
+    pub(super) fn run(self) -> Option<Job> {
         let node = &self.jobs.node;
-        node.telemetry.scope(|| {
+        let ended = node.telemetry.scope(|| {
             let start = || operation::BULK_JOB.start();
             let (span, began) =
                 (self.trace.as_ref().map_or_else(start, |trace| trace.scope(start)), Instant::now());
@@ -110,11 +125,10 @@ impl Task {
                 Ok((result, runtime)) => (result, Some(runtime)),
                 Err(error) => (Err(failed(error.text)), None),
             };
-            let ended = self.jobs.table.update(&self.job.id, |job| {
+            let job = self.jobs.table.update(&self.job.id, |job| {
                 job.end(result);
                 job.clone()
-            });
-            let Some(job) = ended else { return };
+            })?;
             span.scope(|| self.log_end(&job, pattern.as_deref(), began.elapsed()));
             match &job.error {
                 Some(reason) => span.fail("incomplete", reason),
@@ -122,10 +136,12 @@ impl Task {
                 None => drop(span),
             }
             if let Some(runtime) = runtime {
-                runtime.block_on(announce(Arc::clone(&self.jobs), job));
+                runtime.block_on(announce(Arc::clone(&self.jobs), job.clone()));
             }
+            Some(job)
         });
         self.jobs.table.release();
+        ended
     }
 
     fn log_start(&self, pattern: Option<&str>) {
@@ -270,7 +286,7 @@ impl<'a> Run<'a> {
         range.progress.matched += page.matched;
         range.progress.matched_bytes += page.matched_bytes;
         self.report(None);
-        self.pace(page.scanned, Some(SCAN_RATE));
+        self.pace(page.scanned, request.documents.is_none().then_some(SCAN_RATE));
         if request.dry_run {
             self.pace(page.matched, request.rate);
         }
@@ -389,7 +405,7 @@ impl<'a> Run<'a> {
         if user.is_gone() || !account.is_enabled() || !permission::may_run(account, &job.request, store) {
             return Err(failed("the user was deleted or disabled, or lost a permission that the job needs"));
         }
-        let may_unlink = permission::may_write(account, "UNLINK", &job.request.pattern, store);
+        let may_unlink = permission::may_write(account, "UNLINK", &job.request, store);
         self.delete = if may_unlink { "UNLINK" } else { "DEL" };
         Ok(())
     }

@@ -15,7 +15,6 @@ use crate::cluster::map::Partition;
 use crate::keyspace::table::Position;
 use crate::store::Store;
 use crate::survey::Query;
-use crate::value::glob;
 
 /// Keys that are read under one hold of a shard's lock.
 const KEYS_PER_HOLD: usize = 64;
@@ -131,10 +130,7 @@ impl Query for Scan {
             let from = cursor.position.max(keyspace.first_position(shard));
             let position = locked.scan(from, KEYS_PER_HOLD, |entry| {
                 page.scanned += 1;
-                if glob::matches(&request.pattern, entry.key())
-                    && !entry.expired(now)
-                    && !(request.action.is_nx() && entry.deadline().is_some())
-                {
+                if request.selects(entry) && !entry.expired(now) {
                     page.matched += 1;
                     page.matched_bytes += entry.footprint() as u64;
                     if !request.dry_run {

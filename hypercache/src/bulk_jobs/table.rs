@@ -10,7 +10,7 @@ use crate::bulk_jobs::job::Job;
 use crate::bulk_jobs::job::Stop;
 use crate::command::ReplyError;
 
-/// The most jobs that one node runs concurrently.
+/// The most jobs that one node runs concurrently. Those of `FT.DROPINDEX` do not count, because each occupies its client.
 const RUNNING_MAX: usize = 8;
 const RECORDS_MAX: usize = 128;
 
@@ -64,7 +64,9 @@ impl Table {
         if state.is_closed {
             return Err(ReplyError::new("TRYAGAIN", "the node is shutting down"));
         }
-        if state.entries.iter().filter(|entry| entry.runs_here()).count() >= RUNNING_MAX {
+        let is_limited = |job: &Job| job.request.documents.is_none();
+        let running = state.entries.iter().filter(|entry| entry.runs_here() && is_limited(&entry.job));
+        if is_limited(&job) && running.count() >= RUNNING_MAX {
             let text = format!("this node runs {RUNNING_MAX} bulk jobs already; wait for one, or cancel one");
             return Err(ReplyError { prefix: "TRYAGAIN", text: text.into() });
         }

@@ -99,6 +99,9 @@ pub struct BulkJob {
     /// The exact pattern, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     match_base64: Option<String>,
+    /// For a job of `FT.DROPINDEX`: it deletes only the documents of this search index.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    index: Option<String>,
     #[schema(required)]
     seconds: Option<u64>,
     nx: bool,
@@ -142,6 +145,7 @@ impl From<Job> for BulkJob {
             match_base64: str::from_utf8(&request.pattern)
                 .is_err()
                 .then(|| BASE64_STANDARD.encode(&request.pattern)),
+            index: request.documents.map(|documents| documents.index),
             seconds: request.action.seconds(),
             nx: request.action.is_nx(),
             dry_run: request.dry_run,

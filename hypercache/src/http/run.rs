@@ -102,7 +102,7 @@ impl<'a> Runner<'a> {
         }
         let call = Call { command, args: args.view(), received: self.received, position: 0 };
         let checked = self.state.authenticator.check(&call, &self.session, Scene::TopLevel);
-        checked.map_err(|(denied, user)| denied.reply(&user, command).into())
+        checked.map_err(|(denied, user)| denied.reply(&user, &call).into())
     }
 
     /// Refuses a route that stands for a renamed or disabled command.

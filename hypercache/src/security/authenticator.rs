@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use hypercache_search::Definition;
 
 use crate::client::Client;
 use crate::client::Session;
@@ -35,6 +36,7 @@ use crate::security::attempts::Attempts;
 use crate::security::catch_up::CatchUp;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::indexes::StoredIndex;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::CommandDenied;
 
@@ -134,7 +136,7 @@ pub enum Denied {
 }
 
 impl Denied {
-    /// Redis's error message without the error code. `None` for `SORT`, which has its own error.
+    /// Redis's error message without the error code. `None` if the command has its own error.
     pub fn text(self, user: &str, command: &Command) -> Option<String> {
         Some(match self {
             Self::Rules(Denial::Command) => {
@@ -143,13 +145,20 @@ impl Denied {
             Self::Rules(Denial::Key(_)) => "No permissions to access a key".to_owned(),
             Self::Rules(Denial::Channel(_)) => "No permissions to access a channel".to_owned(),
             Self::Rules(Denial::Store(_)) => "No permissions to access database".to_owned(),
-            Self::Sort(_) => return None,
+            Self::Rules(Denial::Index) => {
+                "User does not have the required permissions to query the index".to_owned()
+            }
+            Self::Rules(Denial::Documents) => {
+                "No permissions to delete the documents of the index".to_owned()
+            }
+            Self::Rules(Denial::NoIndex) | Self::Sort(_) => return None,
         })
     }
 
     /// The reply to a command that is denied when it is received, inside or outside `MULTI`.
-    pub fn reply(self, user: &str, command: &Command) -> ReplyError {
-        match (self, self.text(user, command)) {
+    pub fn reply(self, user: &str, call: &Call<'_>) -> ReplyError {
+        match (self, self.text(user, call.command)) {
+            (Self::Rules(Denial::NoIndex), _) => error::no_such_index(&call.args[1]),
             (Self::Sort(option), _) => ReplyError::text(format!(
                 "{option} option of SORT denied due to insufficient ACL permissions."
             )),
@@ -158,15 +167,17 @@ impl Denied {
     }
 
     /// The reply to a command that was allowed when it was queued, but is denied at `EXEC`.
-    pub fn reply_in_exec(self, user: &str, command: &Command) -> ReplyError {
+    pub fn reply_in_exec(self, user: &str, call: &Call<'_>) -> ReplyError {
         let reason = match self {
             Self::Rules(Denial::Command) => "no permission to execute the command or subcommand",
-            Self::Rules(Denial::Key(_)) => "no permission to touch the specified keys",
+            Self::Rules(Denial::Key(_) | Denial::Index | Denial::Documents) => {
+                "no permission to touch the specified keys"
+            }
             Self::Rules(Denial::Channel(_)) => {
                 "no permission to access one of the channels used as arguments to the command"
             }
             Self::Rules(Denial::Store(_)) => "no permission to access the database",
-            Self::Sort(_) => return self.reply(user, command),
+            Self::Rules(Denial::NoIndex) | Self::Sort(_) => return self.reply(user, call),
         };
         let text = format!(
             "ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command \
@@ -413,6 +424,24 @@ impl Authenticator {
         self.check_limited(call.command, call.args, session, scene)
     }
 
+    /// Checks a search command against the definition that it is about to use, which may be newer than the one that `check`
+    /// has seen.
+    pub fn check_index(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        index: &StoredIndex,
+    ) -> Result<(), ReplyError> {
+        if session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
+            return Ok(());
+        }
+        let definition =
+            Definition::parse(&index.arg_slices()).map_err(|error| ReplyError::text(error.to_string()))?;
+        let user = self.users.of(session.user.as_ref());
+        access::check_index(&user.account, call.command, call.args, self.scope(session), &definition)
+            .map_err(|denial| Denied::Rules(denial).reply(user.identity.name(), call))
+    }
+
     #[cold]
     fn check_limited(
         &self,
@@ -436,6 +465,8 @@ impl Authenticator {
             Err(denial @ Denial::Store(at)) => {
                 (denial, Reason::Database, at.map_or(lower.as_bytes(), |at| &args[at]))
             }
+            Err(denial @ (Denial::Index | Denial::Documents)) => (denial, Reason::Key, &args[1]),
+            Err(denial @ Denial::NoIndex) => return Err((Denied::Rules(denial), Arc::clone(name))),
             Ok(()) => {
                 return match access::sort_denial(&user.account, command, args, scope) {
                     Some(option) => Err((Denied::Sort(option), Arc::clone(name))),

@@ -65,7 +65,7 @@ impl<E> Forwarded<E> {
         }
         let scene = if session.transaction.is_some() { Scene::Multi } else { Scene::TopLevel };
         let checked = self.authenticator.check(call, session, scene);
-        checked.map_err(|(denied, user)| denied.reply(&user, call.command))
+        checked.map_err(|(denied, user)| denied.reply(&user, call))
     }
 }
 

@@ -108,6 +108,6 @@ impl<E> Guarded<E> {
         session.client.note_command(call.command.id);
         let scene = if session.transaction.is_some() { Scene::Multi } else { Scene::TopLevel };
         let checked = self.authenticator.check(call, session, scene);
-        checked.map_err(|(denied, user)| denied.reply(&user, call.command))
+        checked.map_err(|(denied, user)| denied.reply(&user, call))
     }
 }

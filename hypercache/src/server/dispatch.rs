@@ -371,7 +371,7 @@ impl Dispatch {
             let (mark, began, store) = (reply.len(), Stopwatch::start(), session.store);
             let allowed = self.node.authenticator.check(&inner, session, Scene::Multi);
             let outcome = if let Err((denied, user)) = allowed {
-                Err(denied.reply_in_exec(&user, inner.command))
+                Err(denied.reply_in_exec(&user, &inner))
             } else if matches!(inner.command.spec.run, Run::Session(SessionCommand::Monitor)) {
                 Err(NO_MONITOR)
             } else if matches!(inner.command.spec.run, Run::Data(_)) {

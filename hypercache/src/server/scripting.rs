@@ -53,6 +53,7 @@ use crate::script::Host;
 use crate::script::Rules;
 use crate::script::Stage;
 use crate::script::World;
+use crate::security::acl::Denial;
 use crate::security::acl::access;
 use crate::security::acl::log::Scene;
 use crate::server::Dispatch;
@@ -409,7 +410,7 @@ impl Host for ScriptHost<'_, '_, '_> {
         known.then(|| {
             let user = self.dispatch.node.authenticator.users().of(self.session.user.as_ref());
             let scope = self.dispatch.node.authenticator.scope(self.session);
-            access::check(&user.account, command, args, scope).is_ok()
+            access::check(&user.account, command, args, scope).err().is_none_or(|it| it == Denial::NoIndex)
         })
     }
 }
@@ -434,7 +435,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
         if let Err((denied, user)) = self.dispatch.node.authenticator.check(call, self.session, Scene::Lua) {
             return Err(match denied.text(&user, call.command) {
                 Some(text) => format!("ERR ACL failure in script: {text}"),
-                None => denied.reply(&user, call.command).to_string(),
+                None => denied.reply(&user, call).to_string(),
             });
         }
         if let Some(router) = &self.dispatch.node.router {

@@ -59,6 +59,7 @@ mod scheduled_backups;
 mod scripts;
 mod search;
 mod search_definitions;
+mod search_access;
 mod security;
 mod sessions;
 mod spec_config;

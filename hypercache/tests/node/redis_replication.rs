@@ -9,6 +9,7 @@ mod follow;
 mod generated;
 mod hostile;
 mod migrate_failover;
+mod search_indexes;
 mod sentinel;
 mod serve;
 mod way_back;

@@ -8,6 +8,7 @@ use crate::client::topics::TOPICS;
 use crate::client::topics::Topic;
 use crate::pubsub::Broker;
 use crate::security::acl::Account;
+use crate::security::acl::Denial;
 use crate::security::acl::Scope;
 use crate::security::acl::User;
 use crate::security::acl::access;
@@ -47,8 +48,10 @@ pub fn fail_blocked(user: &User, clients: &Clients, registry: &Registry) {
     for client in clients.all().into_iter().filter(|client| client.user().as_ref() == Some(name)) {
         let Some(parked) = client.parked() else { continue };
         let (call, scope) = (parked.call(), Scope { registry: Some(registry), selected: client.store() });
-        if let Err(denial) = access::check(&user.account, call.command, call.args, scope) {
-            parked.refuse(&Denied::Rules(denial).reply(name, call.command));
+        if let Err(denial) = access::check(&user.account, call.command, call.args, scope)
+            && denial != Denial::NoIndex
+        {
+            parked.refuse(&Denied::Rules(denial).reply(name, &call));
         }
     }
 }

@@ -181,6 +181,18 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("repl-ping-slave-period", SAMPLES, "10", NO_REPLICAS),
     unsupported("repl-timeout", SAMPLES, "60", NO_REPLICAS),
     unsupported("replica-serve-stale-data", Accepts::YesOrNo, "yes", NO_REPLICAS),
+    unsupported(
+        "search-default-dialect",
+        Accepts::Integer { min: 1, max: 4 },
+        "1",
+        "add DIALECT to each search",
+    ),
+    unsupported(
+        "search-on-timeout",
+        Accepts::Word(&["return", "fail", "return-strict"]),
+        "fail",
+        "a search never returns partial results",
+    ),
     unsupported("set-proc-title", Accepts::Nothing, "no", AT_START),
     unsupported(
         "shutdown-on-sigint",

@@ -28,29 +28,31 @@ fn list(server: &mut Peer) -> Result<Option<BTreeSet<Bytes>>> {
 }
 
 impl Migration<'_> {
-    /// The warnings of the preflight.
-    pub(super) fn index_warnings(&mut self, is_following: bool) -> Result<Vec<String>> {
-        let lost = |name: &Bytes| format!("{}: {}", describe_index(name), Loss::SearchIndex);
-        let mut warnings = list(&mut self.source.nodes[0])?
-            .map_or_else(|| vec![UNKNOWN.to_owned()], |names| names.iter().map(lost).collect());
-        if self.may_follow() && !is_following {
-            let dropped = |name: &Bytes| format!("the full sync drops the target's {}", describe_index(name));
-            warnings.extend(list(&mut self.target)?.iter().flatten().map(dropped));
-        }
-        Ok(warnings)
+    /// A warning for each index of the source that the target lacks.
+    pub(super) fn index_warnings(&mut self) -> Result<Vec<String>> {
+        let warning = |index| format!("{index}: {}", Loss::SearchIndex);
+        let missing = self.missing_indexes()?;
+        Ok(missing.map_or_else(|| vec![UNKNOWN.to_owned()], |it| it.into_iter().map(warning).collect()))
     }
 
     /// Adds the source's indexes that the target lacks now. The data has been moved, so this must not fail.
     pub(super) fn with_missing_indexes(&mut self, verdict: &str) -> String {
-        let Ok(Some(wanted)) = list(&mut self.source.nodes[0]) else {
-            eprintln!("warning: {UNKNOWN}");
-            return verdict.to_owned();
-        };
-        let present = list(&mut self.target).ok().flatten().unwrap_or_default();
-        let missing = Vec::from_iter(wanted.difference(&present).map(|name| describe_index(name)));
-        if missing.is_empty() {
-            return verdict.to_owned();
+        match self.missing_indexes() {
+            Ok(Some(missing)) if missing.is_empty() => verdict.to_owned(),
+            Ok(Some(missing)) => format!(
+                "{verdict}. First create with FT.CREATE what is not carried over: {}",
+                missing.join(", ")
+            ),
+            Ok(None) | Err(_) => {
+                eprintln!("warning: {UNKNOWN}");
+                verdict.to_owned()
+            }
         }
-        format!("{verdict}. Not carried over: {}. Run FT.CREATE after the cut-over", missing.join(", "))
+    }
+
+    fn missing_indexes(&mut self) -> Result<Option<Vec<String>>> {
+        let Some(wanted) = list(&mut self.source.nodes[0])? else { return Ok(None) };
+        let present = list(&mut self.target)?.unwrap_or_default();
+        Ok(Some(wanted.difference(&present).map(|name| describe_index(name)).collect()))
     }
 }

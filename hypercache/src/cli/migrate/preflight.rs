@@ -41,7 +41,7 @@ impl Migration<'_> {
         println!("target: HyperCache {version}");
         let link = self.target.info("replication")?;
         let is_following = self.check_roles(&link)?;
-        self.index_warnings(is_following)?.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        self.index_warnings()?.iter().for_each(|warning| eprintln!("warning: {warning}"));
         if is_following && link.text("master_link_status") == Some("up") {
             return Ok(true);
         }

@@ -19,7 +19,7 @@ use crate::telemetry::meters::ERROR_TYPES;
 const NORMAL_CODES: [&str; 3] = ["MOVED", "ASK", "BUSYGROUP"];
 
 /// The commands with which libraries probe the server or prepare it on each new connection. Unknown ones do too.
-const PROBES: [&str; 16] = [
+const PROBES: [&str; 19] = [
     "AUTH",
     "BF.RESERVE",
     "CF.RESERVE",
@@ -27,6 +27,9 @@ const PROBES: [&str; 16] = [
     "CLUSTER",
     "COMMAND",
     "CONFIG",
+    "FT.CREATE",
+    "FT.DROPINDEX",
+    "FT.INFO",
     "FUNCTION",
     "HELLO",
     "INFO",
@@ -38,8 +41,8 @@ const PROBES: [&str; 16] = [
     "SENTINEL",
 ];
 
-/// How messages begin that are shown even if they were built at run time or come from another node.
-const MESSAGES: [&str; 11] = [
+/// How messages begin or end that are shown even if they were built at run time or come from another node.
+const MESSAGES: [&str; 15] = [
     "syntax error",
     "wrong number of arguments",
     "value is not an integer or out of range",
@@ -51,6 +54,10 @@ const MESSAGES: [&str; 11] = [
     "No permissions to access a key",
     "No permissions to access a channel",
     "No permissions to access database",
+    "User does not have the required permissions to query the index",
+    "no such index",
+    "Syntax error",
+    "Timeout limit was reached",
 ];
 
 #[cold]
@@ -126,14 +133,17 @@ fn name<'a>(command: &'a Command, args: Arguments<'_>) -> Cow<'a, str> {
 }
 
 /// The part of the message that cannot contain the client's data.
-fn message(error: &ReplyError) -> Cow<'static, str> {
+pub(super) fn message(error: &ReplyError) -> Cow<'static, str> {
     let line = || {
         let place = error.text.rsplit_once(", on @user_")?.1;
         place.split_once(':')?.1.trim_end_matches('.').parse::<u32>().ok()
     };
     match &error.text {
         Cow::Borrowed(text) => Cow::Borrowed(text),
-        Cow::Owned(text) => match (MESSAGES.into_iter().find(|known| text.starts_with(known)), line()) {
+        Cow::Owned(text) => match (
+            MESSAGES.into_iter().find(|known| text.starts_with(known) || text.ends_with(known)),
+            line(),
+        ) {
             (_, Some(line)) => format!("in line {line}").into(),
             (known, None) => known.unwrap_or_default().into(),
         },

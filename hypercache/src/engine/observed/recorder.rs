@@ -254,7 +254,13 @@ impl Recorder<'_> {
     ) {
         let Observation { command, effects, service_ns, .. } = *observed;
         let error = observed.error.as_deref().map(|error| {
-            let (kind, message) = (fault::code(error).into(), error.text.as_ref().into());
+            // Telemetry removes only quoted text, and the error of a search can repeat any part of its query.
+            let message = if command.name == "FT.SEARCH" {
+                failure::message(error)
+            } else {
+                error.text.as_ref().into()
+            };
+            let (kind, message) = (fault::code(error).into(), message.into());
             Box::new(CommandError { kind, message, fault: fault::of(command, error) })
         });
         let mut parent = observed.parent.take();

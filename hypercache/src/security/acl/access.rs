@@ -1,7 +1,10 @@
 //! Checks whether a user may run a command with its keys and channels.
 
+use hypercache_search::Definition;
+
 use crate::command::Command;
 use crate::command::spec::Flags;
+use crate::command::spec::Group;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -23,13 +26,45 @@ pub enum Denial {
     Channel(usize),
     /// The store that the argument at this index names. `None` means the selected store or all stores.
     Store(Option<usize>),
+    /// Reading all keys of the search index that the first argument names.
+    Index,
+    /// Deleting them.
+    Documents,
+    /// This node does not know that index, so its keys cannot be checked.
+    NoIndex,
 }
 
 /// Checks that a single selector of the user allows the command and everything that it accesses.
 pub fn check(account: &Account, command: &Command, args: Args<'_>, scope: Scope<'_>) -> Result<(), Denial> {
+    by_any_selector(account, |selector| {
+        selector.check(command, args, scope)?;
+        if command.spec.group == Group::Search {
+            selector.check_named_index(command, args, scope)
+        } else {
+            Ok(())
+        }
+    })
+}
+
+/// As `check`, for a search command that uses this definition.
+pub fn check_index(
+    account: &Account,
+    command: &Command,
+    args: Args<'_>,
+    scope: Scope<'_>,
+    index: &Definition,
+) -> Result<(), Denial> {
+    by_any_selector(account, |selector| {
+        selector.check(command, args, scope)?;
+        selector.check_index(command, args, index)
+    })
+}
+
+#[inline]
+fn by_any_selector(account: &Account, check: impl Fn(&Selector) -> Result<(), Denial>) -> Result<(), Denial> {
     let mut greatest = Denial::Command;
     for selector in account.selectors() {
-        match selector.check(command, args, scope) {
+        match check(selector) {
             Ok(()) => return Ok(()),
             Err(denial) => greatest = greatest.max(denial),
         }

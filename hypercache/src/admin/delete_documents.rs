@@ -1,0 +1,27 @@
+//! Deletes the documents of a search index, for `FT.DROPINDEX .. DD`. It runs as a bulk job.
+
+use hypercache_search::Definition;
+use hypercache_search::KeyType;
+
+use crate::admin::Context;
+use crate::bulk_jobs::Documents;
+use crate::bulk_jobs::Request;
+use crate::bulk_jobs::Task;
+use crate::command::ReplyError;
+
+/// Returns the job, which the caller runs with `Task::run_to_end` on a thread that may block.
+///
+/// # Errors
+/// The user may not delete the keys, or the store does not accept writes.
+pub(super) fn prepare(cx: &Context<'_>, definition: &Definition) -> Result<Task, ReplyError> {
+    let type_name = match definition.key_type {
+        KeyType::Hash => "hash",
+        KeyType::Json => "ReJSON-RL",
+    };
+    let documents = Documents {
+        index: String::from_utf8_lossy(&definition.name).into_owned(),
+        type_name: type_name.to_owned(),
+        prefixes: definition.prefixes.iter().map(|prefix| prefix.to_vec()).collect(),
+    };
+    cx.node.bulk_jobs.prepare(Request::deleting(documents), cx.session)
+}
