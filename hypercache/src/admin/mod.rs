@@ -22,6 +22,7 @@ pub(crate) mod fixture;
 mod handler;
 mod help;
 pub mod hot_keys;
+pub mod index_permit;
 pub mod indexes;
 pub mod info;
 pub mod io_threads;

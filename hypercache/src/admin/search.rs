@@ -9,6 +9,7 @@ use tokio::runtime::Runtime;
 use crate::admin::Context;
 use crate::admin::NodeState;
 use crate::admin::background;
+use crate::admin::index_permit::Permit;
 use crate::admin::survey;
 use crate::client::Session;
 use crate::command::Call;
@@ -38,6 +39,7 @@ pub fn applies(call: &Call<'_>, session: &Session) -> bool {
 pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<Execution, ReplyError> {
     session.client.note_command(call.command.id);
     let (registry, selected) = (Arc::clone(&node.registry), session.selected());
+    let permit = Permit::new(call, session, node)?;
     let (touches, began) = (!session.client.no_touch(), Instant::now());
     let flow = background::run_with(
         &mut Context { call, session, node },
@@ -51,7 +53,8 @@ pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<E
         move |args, reply| {
             let store = registry.selected(selected).ok_or(error::NO_STORE)?;
             let query = Query::new(&registry, store, Vec::new(), Some(began)).touching(touches);
-            query.run(args, reply).map_err(|failure| error_of(failure, args))
+            let result = query.run(args, reply).map_err(|failure| error_of(failure, args));
+            permit.confirm(store, &args[1]).and(result)
         },
     )?;
     Ok(Execution { flow, ..Execution::default() })

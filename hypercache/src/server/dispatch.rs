@@ -24,6 +24,7 @@ use crate::command::context::Effects;
 use crate::command::context::Locks;
 use crate::command::error;
 use crate::command::spec::Flags;
+use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -93,7 +94,7 @@ impl Executor for Dispatch {
         let store = session.store;
         let is_data = matches!(call.command.spec.run, Run::Data(_))
             && !admin::top_keys::applies(call, session, &self.node)
-            && !admin::search::applies(call, session);
+            && call.command.spec.group != Group::Search;
         let outcome = if is_data {
             self.engine.execute(call, session, reply)
         } else {
@@ -162,6 +163,14 @@ impl Dispatch {
             Run::Data(_) if admin::search::applies(call, session) => {
                 self.note_read(session);
                 admin::search::run(call, session, &self.node)
+            }
+            Run::Data(_) if call.command.spec.group == Group::Search => {
+                let run = |session: &mut Session, reply: &mut ReplyWriter| {
+                    self.engine.execute(call, session, reply)
+                };
+                let outcome = admin::index_permit::run(call, session, &self.node, reply, run);
+                self.note_read(session);
+                outcome
             }
             Run::Data(_) => admin::top_keys::run(call, session, &self.node, reply),
             Run::Session(SessionCommand::Exec) => self.exec(call, session, reply),
@@ -417,7 +426,14 @@ impl Dispatch {
         locks: &mut Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        let outcome = self.engine.run_locked(call, session, locks, reply);
+        let outcome = if call.command.spec.group == Group::Search {
+            let run = |session: &mut Session, reply: &mut ReplyWriter| {
+                self.engine.run_locked(call, session, locks, reply)
+            };
+            admin::index_permit::run(call, session, &self.node, reply, run)
+        } else {
+            self.engine.run_locked(call, session, locks, reply)
+        };
         self.note_read(session);
         if call.command.spec.flags.has(Flags::FLUSHES) && outcome.is_ok() {
             admin::indexes::flush::note(call, session, &self.node);

@@ -173,6 +173,8 @@ fn a_query_and_its_parameters_reach_no_log_span_or_finding() {
     ];
     for query in queries {
         client.command(&[&["FT.SEARCH", "i"], query].concat());
+        client
+            .command(&[&["EVAL", "return redis.call('FT.SEARCH', 'i', unpack(ARGV))", "0"], query].concat());
         let words = json!([&["FT.SEARCH", "i"], query].concat());
         node.request("POST", "/api/command").json(&words.to_string()).send();
     }

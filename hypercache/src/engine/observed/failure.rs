@@ -132,8 +132,15 @@ fn name<'a>(command: &'a Command, args: Arguments<'_>) -> Cow<'a, str> {
     }
 }
 
+/// The message for a log line or a span. Telemetry removes quoted text, but the error of a search repeats a part of its query
+/// without quotes, and a script can pass that on.
+pub(super) fn without_query<'a>(command: &Command, error: &'a ReplyError) -> Cow<'a, str> {
+    let is_search = command.name == "FT.SEARCH" || error.text.contains(" at offset ");
+    if is_search { message(error) } else { Cow::Borrowed(&error.text) }
+}
+
 /// The part of the message that cannot contain the client's data.
-pub(super) fn message(error: &ReplyError) -> Cow<'static, str> {
+fn message(error: &ReplyError) -> Cow<'static, str> {
     let line = || {
         let place = error.text.rsplit_once(", on @user_")?.1;
         place.split_once(':')?.1.trim_end_matches('.').parse::<u32>().ok()

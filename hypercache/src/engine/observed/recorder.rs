@@ -254,13 +254,7 @@ impl Recorder<'_> {
     ) {
         let Observation { command, effects, service_ns, .. } = *observed;
         let error = observed.error.as_deref().map(|error| {
-            // Telemetry removes only quoted text, and the error of a search can repeat any part of its query.
-            let message = if command.name == "FT.SEARCH" {
-                failure::message(error)
-            } else {
-                error.text.as_ref().into()
-            };
-            let (kind, message) = (fault::code(error).into(), message.into());
+            let (kind, message) = (fault::code(error).into(), failure::without_query(command, error).into());
             Box::new(CommandError { kind, message, fault: fault::of(command, error) })
         });
         let mut parent = observed.parent.take();
