@@ -26,16 +26,6 @@ pub(super) fn run(
     cx: &mut Context<'_>,
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
-    let name = cx.call.command.name.to_ascii_lowercase();
-    run_with(cx, |job| std::thread::Builder::new().name(name).spawn(job).map(drop), work)
-}
-
-/// As `run`, on the thread that `spawn` provides.
-pub(super) fn run_with(
-    cx: &mut Context<'_>,
-    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> std::io::Result<()>,
-    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
-) -> Outcome {
     require_wait(cx)?;
     park(cx, work)
 }
@@ -43,6 +33,16 @@ pub(super) fn run_with(
 /// As `run`, also over HTTP. The command must be refused in transactions and scripts.
 pub(super) fn park(
     cx: &mut Context<'_>,
+    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
+    let name = cx.call.command.name.to_ascii_lowercase();
+    run_with(cx, |job| std::thread::Builder::new().name(name).spawn(job).map(drop), work)
+}
+
+/// As `park`, on the thread that `spawn` provides.
+pub(super) fn run_with(
+    cx: &mut Context<'_>,
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> std::io::Result<()>,
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     if cx.session.outbox.is_some() {
