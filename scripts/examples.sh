@@ -106,7 +106,11 @@ in_trace() { # trace, how many INCR it has
   done
 }
 
-run_python() { run_topics python; run_tracing python; }
+run_python() {
+  local topics=("${topics[@]}" semantic_cache)
+  run_topics python
+  run_tracing python
+}
 run_node() { run_topics node; run_tracing node; }
 run_rust() { run_topics rust; run_tracing rust; }
 run_go() {
