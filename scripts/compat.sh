@@ -26,6 +26,7 @@ Suites (default: all):
   cluster        the cluster clients of redis-py, ioredis, node-redis and redis-cli, and curl
   console        the web console in Chromium
   console-drill  a leak is found and repaired in the console after a rolling restart; runs only if named
+  search         RedisVL, LangChain, LangGraph and redis-om on a node and on clusters; runs only if named
   migration      live migration from Redis
   hooks          the tracing hooks in deploy/hooks with the OpenTelemetry instrumentations, also against Redis
 
@@ -45,7 +46,7 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
-    redisson | sidekiq | unsharded | failover | sentinel | hooks | console-drill) wanted+=("$argument") ;;
+    redisson | sidekiq | unsharded | failover | sentinel | hooks | console-drill | search) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "compat.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
@@ -216,6 +217,19 @@ run_django() {
   (cd "$clients/django" && PYTHONDONTWRITEBYTECODE=1 "$home/django/bin/python" -m pytest -c ../applications/python/pytest.ini --rootdir .)
 }
 
+prepare_search() {
+  install_python "$clients/search/requirements.txt" "$home/search"
+  install_python "$clients/search/requirements-redisvl-0.13.txt" "$home/search-redisvl-0.13"
+}
+# The tests start their own nodes, because they kill some.
+run_search() {
+  local pytest=(-m pytest -c ../applications/python/pytest.ini --rootdir . --confcutdir . --basetemp "$folder/search")
+  export COMPAT_BINARY=$node PYTHONDONTWRITEBYTECODE=1
+  cd "$clients/search"
+  "$home/search/bin/python" "${pytest[@]}"
+  "$home/search-redisvl-0.13/bin/python" "${pytest[@]}" test_redisvl.py
+}
+
 prepare_cli() { :; }
 run_cli() { "$clients/cli.sh"; }
 
@@ -290,7 +304,7 @@ run_hooks() {
 absent() { # suite: what it lacks
   local lack runtime
   case $1 in
-    redis-py | django) lack_of python ;;
+    redis-py | django | search) lack_of python ;;
     ioredis | node-redis) lack_of node ;;
     go) missing go python3 ;;
     java) lack_of java ;;

@@ -81,6 +81,9 @@ each_suite() {
   $1 console 3 shared 20m 'release node npm chromium openssl' \
     'A past leak is found and repaired in the console, after a rolling restart' \
     'scripts/compat.sh console-drill'
+  $1 search-clients 3 shared 20m 'release python3 venv openssl' \
+    'RedisVL, LangChain, LangGraph and redis-om on a node, through a non-leader, after a failover and sharded' \
+    'scripts/compat.sh search'
   $1 deploy 3 shared 20m 'release root python3 venv helm openssl ip dpkg-deb systemd-analyze' \
     'The Kubernetes manifests, the Helm chart and the Debian package' \
     'scripts/deploy-test.sh'

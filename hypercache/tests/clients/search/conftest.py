@@ -1,0 +1,86 @@
+"""The deployments that each test runs on. scripts/compat.sh names the server in COMPAT_BINARY."""
+
+import os
+import pathlib
+import sys
+from collections.abc import Iterator
+
+import pytest
+import redis
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "scripts" / "lib"))
+
+from local_cluster import Cluster, Loopback, Node  # noqa: E402
+from local_server import Server  # noqa: E402
+from support import Deployment, wait_for  # noqa: E402
+
+BINARY = os.environ["COMPAT_BINARY"]
+
+
+def start_cluster(directory: pathlib.Path, sharded: bool) -> Iterator[Cluster]:
+    settings = {"sharded": sharded, "replication_factor": 3}
+    with Cluster(BINARY, directory, Loopback(3), {"mode": "aof+snapshot"}, cluster=settings) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def standalone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    with Server("hypercache", [BINARY], tmp_path_factory.mktemp("standalone")) as node:
+        node.wait_until_ready()
+        yield node
+
+
+@pytest.fixture(scope="session")
+def unsharded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    yield from start_cluster(tmp_path_factory.mktemp("unsharded"), sharded=False)
+
+
+@pytest.fixture(scope="session")
+def sharded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    yield from start_cluster(tmp_path_factory.mktemp("sharded"), sharded=True)
+
+
+def settle(cluster: Cluster) -> Node:
+    """Restarts killed nodes and waits until no leader moves. Returns the leader of the first partition."""
+    for node in cluster.nodes:
+        if node.process.poll() is not None:
+            node.start()
+
+    def leader() -> Node | None:
+        cluster.wait_until_whole()
+        status = cluster.nodes[0].door.ask("/api/cluster")
+        if not status or status["misplaced"]:
+            return None
+        return next((node for node in cluster.nodes if node.name == status["partitions"][0]["leader"]), None)
+
+    return wait_for("the cluster has settled", leader)
+
+
+def fail_over(leader: Node, survivor: Node) -> None:
+    def has_new_leader() -> bool:
+        status = survivor.door.ask("/api/cluster")
+        leaders = {partition["leader"] for partition in status["partitions"]} if status else {None}
+        return not leaders & {None, leader.name} and status["state"] == "ok"
+
+    leader.kill()
+    wait_for("another node leads", has_new_leader)
+
+
+@pytest.fixture(params=["standalone", "non-leader", "failover", "sharded", "cluster-client"])
+def server(request: pytest.FixtureRequest) -> Deployment:
+    """An empty store. With `failover`, its leader is killed when the test calls `interrupt`."""
+    kind = request.param
+    if kind == "standalone":
+        deployment = Deployment(kind, request.getfixturevalue(kind).address)
+    else:
+        cluster = request.getfixturevalue("unsharded" if kind in ("non-leader", "failover") else "sharded")
+        leader = settle(cluster)
+        other = next(node for node in cluster.nodes if node is not leader)
+        deployment = Deployment(kind, other.at["cluster"] if kind == "cluster-client" else other.resp)
+        if kind == "failover":
+            deployment.interrupt = lambda: fail_over(leader, other)
+    with deployment.client() as client:
+        client.flushall()
+        with pytest.raises(redis.ResponseError, match="no such index"):
+            client.ft("llmcache").info()
+    return deployment
