@@ -110,4 +110,10 @@ pub const CASES: &[Case] = &[
         "sharded,factor=2,persistence=aof_only,eviction=lru,fill=100,burst=0,values=compressible",
         "compression@0+1000,kill:leader@1200+200",
     ),
+    case(
+        "index-failover",
+        "unsharded,factor=3,persistence=aof+snapshot,fill=10,burst=0",
+        "indexes:leader@0+4000,wipe:leader@1000+200",
+    ),
+    case("index-restore", "sharded,factor=2,fill=10,burst=0", "indexes:leader@0+3000,restore:other@1000+0"),
 ];

@@ -79,7 +79,7 @@ pub struct Operation {
     pub run: Action,
     /// Whether the operation is possible, and has a defined result, in a scenario.
     pub applies: fn(&Scenario) -> bool,
-    /// How often it is drawn, relative to the others. With 0, it runs only if it is named.
+    /// How often it is drawn, relative to the others. With 0, it is not among the drawn steps.
     pub weight: usize,
     traits: &'static [Trait],
 }

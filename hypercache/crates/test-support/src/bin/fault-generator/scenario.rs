@@ -83,6 +83,10 @@ impl Scenario {
                 scenario.steps = steps.collect::<Result<_, _>>()?;
             }
             if scenario.is_valid() {
+                // It fits beside all other operations, so it does not take the place of one.
+                if operations.is_empty() && random.pick(&[false, true]) {
+                    scenario.steps.push(Step::parse(&mut random, "indexes:leader@0+3000")?);
+                }
                 scenario.steps.sort_by_key(|step| step.start);
                 return Ok(scenario);
             }
@@ -191,7 +195,7 @@ mod tests {
     #[test]
     fn every_operation_is_drawn_and_every_case_is_valid() {
         let drawn: Vec<_> = (0..1000).map(|seed| Scenario::draw(seed, false, "", "").unwrap()).collect();
-        for operation in OPERATIONS.iter().filter(|operation| operation.weight > 0) {
+        for operation in OPERATIONS.iter().filter(|it| it.weight > 0 || it.has(Trait::Searches)) {
             let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
             assert!(names.any(|name| name == operation.name), "{}", operation.name);
         }
