@@ -1,5 +1,7 @@
 //! The definitions of search indexes on a standalone node: their commands, persistence, flushes and backups.
 
+use hypercache::persistence::Manifest;
+use hypercache::persistence::disk::RealDisk;
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
@@ -132,7 +134,6 @@ fn a_flush_drops_the_definitions_of_its_stores() {
     create_all(&node, "0/a 1/b 2/c");
     assert_eq!(node.query("SELECT 1;FLUSHDB"), "OK");
     assert_eq!(listed(&node, "0 1 2"), "0/a 2/c");
-    assert_eq!(node.query("WATCH k;SET k 1;MULTI"), "OK");
     let aborted =
         [("WATCH k", "OK"), ("SET k 2", "OK"), ("MULTI", "OK"), ("FLUSHALL", "QUEUED"), ("EXEC", "(nil)")];
     expect_pipelined(&mut node.client(), &aborted);
@@ -163,6 +164,29 @@ fn definitions_stay_with_their_store_through_a_crash() {
     cluster.stop(0);
     let output = cluster.cli(0, &["export", "dump.rdb", "--data-dir", "data"]).text();
     assert!(output.contains("search index b of store late is not exported"), "{output}");
+}
+
+#[test]
+fn a_definition_that_does_not_parse_is_kept_until_it_is_dropped() {
+    let mut cluster = persistent();
+    create_all(&cluster[0], "0/a");
+    cluster.stop(0);
+    let (mut manifest, _) = Manifest::read(&RealDisk, &cluster.data_dir(0)).unwrap().unwrap();
+    manifest.stores[0].indexes[0].args.extend([b"field".to_vec(), b"COLOUR".to_vec()]);
+    manifest.write(&RealDisk, &cluster.data_dir(0)).unwrap();
+    cluster.start(0);
+    let node = &cluster[0];
+    node.wait_until_ready();
+    assert_eq!(listed(node, "0"), "0/a");
+    assert!(node.query("FT.SEARCH a *").starts_with("ERR "));
+
+    let file = cluster.directory(0).join("all.hcb").display().to_string();
+    node.cli(&["backup", &file]).success();
+    let error = node.cli(&["restore", &file, "--replace"]).failure();
+    assert!(error.contains("cannot create search index a of store default"), "{error}");
+    assert_eq!(node.query("FT.DROPINDEX a"), "OK");
+    node.cli(&["restore", &file, "--allow-partial"]).success();
+    assert_eq!(listed(node, "0"), "");
 }
 
 #[test]

@@ -4,9 +4,10 @@ use std::sync::Barrier;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::TIMEOUT;
 use hypercache_test_support::TestNode;
+use hypercache_test_support::poll;
 use hypercache_test_support::temp_dir;
-use hypercache_test_support::wait_until;
 
 use crate::databases::setting;
 use crate::search_definitions::EXISTS;
@@ -17,7 +18,13 @@ use crate::search_definitions::listed;
 
 #[track_caller]
 fn assert_everywhere(cluster: &Cluster, stores: &str, expected: &str) {
-    cluster.running().for_each(|node| assert_eq!(listed(node, stores), expected));
+    for node in cluster.running() {
+        assert_eq!(listed(node, stores), expected);
+        for (store, name) in expected.split(' ').filter_map(|index| index.split_once('/')) {
+            let info = node.query(&format!("SELECT {store};FT.INFO {name}"));
+            assert!(info.starts_with(&format!("index_name\n{name}\n")), "{info}");
+        }
+    }
 }
 
 /// Runs a command through every node concurrently, and returns the sorted replies.
@@ -51,6 +58,7 @@ fn every_node_has_a_change_when_it_is_confirmed() {
     assert_everywhere(&cluster, "0", "0/a");
     let missing = "ERR a: no such index";
     assert_eq!(race(&cluster, |_| "FT.DROPINDEX a".to_owned()), [missing, missing, "OK"]);
+    assert_eq!(race(&cluster, |_| "FT.INFO a".to_owned()), [missing; 3]);
     assert_eq!(race(&cluster, |at| create(&format!("i{at}"))), ["OK"; 3]);
     assert_eq!(listed(&cluster[0], "0").split(' ').count(), 3);
     assert_eq!(race(&cluster, |_| "FLUSHALL".to_owned()), ["OK"; 3]);
@@ -92,7 +100,8 @@ fn definitions_outlast_founding_resharding_failures_and_a_restore() {
     create_all(&cluster[2], "0/a 3/b pages/c again/gone");
     assert_eq!(cluster[0].query("SWAPDB 0 3;STORE DROP again;STORE CREATE again"), "2");
     assert_eq!(cluster[1].query("STORE ALTER default SHARDED YES"), "OK");
-    wait_until("the store is sharded", || cluster.running().all(|it| setting(it, "0", "sharded") == "yes"));
+    let is_sharded = || cluster.running().all(|node| setting(node, "0", "sharded") == "yes").then_some(());
+    assert!(poll(TIMEOUT, is_sharded).is_some(), "{}", cluster[0].status());
     let stores = "0 3 pages again";
     assert_everywhere(&cluster, stores, "0/a 3/b pages/c");
 
