@@ -4,10 +4,9 @@ use std::sync::Barrier;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
-use hypercache_test_support::TIMEOUT;
 use hypercache_test_support::TestNode;
-use hypercache_test_support::poll;
 use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_until;
 
 use crate::databases::setting;
 use crate::search_definitions::EXISTS;
@@ -100,8 +99,14 @@ fn definitions_outlast_founding_resharding_failures_and_a_restore() {
     create_all(&cluster[2], "0/a 3/b pages/c again/gone");
     assert_eq!(cluster[0].query("SWAPDB 0 3;STORE DROP again;STORE CREATE again"), "2");
     assert_eq!(cluster[1].query("STORE ALTER default SHARDED YES"), "OK");
-    let is_sharded = || cluster.running().all(|node| setting(node, "0", "sharded") == "yes").then_some(());
-    assert!(poll(TIMEOUT, is_sharded).is_some(), "{}", cluster[0].status());
+    let mut last = String::new();
+    wait_until("the store is sharded", || {
+        let progress = cluster[0].status()["migrations"].to_string();
+        if progress != std::mem::replace(&mut last, progress.clone()) {
+            println!("{progress}");
+        }
+        cluster.running().all(|node| setting(node, "0", "sharded") == "yes")
+    });
     let stores = "0 3 pages again";
     assert_everywhere(&cluster, stores, "0/a 3/b pages/c");
 
