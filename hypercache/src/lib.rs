@@ -43,6 +43,7 @@ use hypercache_destination as destination;
 pub use hypercache_persistence as persistence;
 pub use hypercache_protocol::budget;
 pub use hypercache_protocol::resp;
+use hypercache_search as indexing;
 pub use hypercache_store as store;
 pub use hypercache_system::allocator;
 use hypercache_system::background;

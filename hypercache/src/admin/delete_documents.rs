@@ -1,7 +1,7 @@
 //! Deletes the documents of a search index, for `FT.DROPINDEX .. DD`. It runs as a bulk job.
 
-use hypercache_search::Definition;
-use hypercache_search::KeyType;
+use crate::indexing::Definition;
+use crate::indexing::KeyType;
 
 use crate::admin::Context;
 use crate::bulk_jobs::Documents;

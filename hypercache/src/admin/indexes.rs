@@ -3,7 +3,7 @@
 mod definitions;
 pub mod flush;
 
-use hypercache_search::Definition;
+use crate::indexing::Definition;
 
 use crate::admin::Context;
 use crate::admin::Handler;

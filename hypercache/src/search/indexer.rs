@@ -19,8 +19,9 @@ use crate::telemetry::nanoseconds;
 
 /// How long each kind of work on one index may take in a round.
 const TURN: Duration = Duration::from_millis(10);
-/// The pause after a round that has left no work.
-const INTERVAL: Duration = Duration::from_millis(50);
+/// The pause after a round that has finished its work, and after one that has found none.
+const INTERVAL: Duration = Duration::from_millis(20);
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const INTERVAL_WITHOUT_INDEXES: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -39,20 +40,19 @@ impl Indexer {
             for index in catalog::all(store) {
                 let address = Arc::as_ptr(&index);
                 let mut shard = next_shards.get(&address).copied().unwrap_or(0);
-                let has_more = take_turn(store, &index, &mut shard, &mut courtesy);
+                pause = pause.min(take_turn(store, &index, &mut shard, &mut courtesy));
                 self.next_shards.insert(address, shard);
-                pause = pause.min(if has_more { Duration::ZERO } else { INTERVAL });
             }
         }
         pause
     }
 }
 
-/// Returns whether work is left that could be done at once.
-fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut Courtesy) -> bool {
+/// Returns the pause that the index allows before its next turn.
+fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut Courtesy) -> Duration {
     let mut shards = Shards::unlocked(store.keyspace());
     let mut left = store.keyspace().shards();
-    let has_changes = repeat(courtesy, || {
+    let for_changes = repeat(courtesy, || {
         loop {
             if index.follow_shard(&mut shards, *shard) == Step::Worked {
                 return Step::Worked;
@@ -63,23 +63,25 @@ fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut
             }
         }
     });
-    let has_expired = repeat(courtesy, || index.follow_expiry(&shards, unix_millis()));
-    let needs_maintenance = repeat(courtesy, || index.maintain());
+    let for_expiry = repeat(courtesy, || index.follow_expiry(&shards, unix_millis()));
+    let for_graphs = repeat(courtesy, || index.maintain());
     index.charge(&mut shards);
     report_build(store, index);
-    has_changes || has_expired || needs_maintenance
+    for_changes.min(for_expiry).min(for_graphs)
 }
 
-/// Repeats a step for one turn. Returns whether the turn ended before the work did.
-fn repeat(courtesy: &mut Courtesy, mut step: impl FnMut() -> Step) -> bool {
-    let began = Instant::now();
-    while step() == Step::Worked {
-        courtesy.step();
-        if began.elapsed() >= TURN {
-            return true;
+/// Repeats a step for one turn. Returns the pause before the next.
+fn repeat(courtesy: &mut Courtesy, mut step: impl FnMut() -> Step) -> Duration {
+    let (began, mut pause) = (Instant::now(), IDLE_INTERVAL);
+    loop {
+        match step() {
+            Step::Worked if began.elapsed() >= TURN => return Duration::ZERO,
+            Step::Worked => pause = INTERVAL,
+            Step::Blocked => return INTERVAL,
+            Step::Done | Step::NoMemory => return pause,
         }
+        courtesy.step();
     }
-    false
 }
 
 fn report_build(store: &Store, index: &LiveIndex) {
@@ -90,7 +92,9 @@ fn report_build(store: &Store, index: &LiveIndex) {
     {
         IndexBuilt {
             index: &String::from_utf8_lossy(&index.definition.name),
-            documents: (0..store.keyspace().shards()).map(|shard| state.index.documents_in(shard) as u64).sum(),
+            documents: (0..store.keyspace().shards())
+                .map(|shard| state.index.documents_in(shard) as u64)
+                .sum(),
             duration_ns: nanoseconds(began.elapsed()),
             store: &store.name(),
         }

@@ -10,10 +10,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hypercache_search::Definition;
-use hypercache_search::Document;
-use hypercache_search::Index;
-use hypercache_search::KeyType;
+use crate::indexing::Definition;
+use crate::indexing::Document;
+use crate::indexing::Index;
+use crate::indexing::KeyType;
 use parking_lot::Mutex;
 use parking_lot::RwLock;
 use parking_lot::RwLockReadGuard;
@@ -91,7 +91,8 @@ pub(super) struct LiveIndex {
 impl LiveIndex {
     pub fn new(stored: &StoredIndex, shards: usize) -> Result<Arc<Self>, Failure> {
         let args: Vec<&[u8]> = stored.args.iter().map(Vec::as_slice).collect();
-        let invalid = |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
+        let invalid =
+            |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
         let definition = Arc::new(Definition::parse(&args).map_err(invalid)?);
         let type_name = if definition.key_type == KeyType::Hash { "hash" } else { "ReJSON-RL" };
         let type_index = TYPE_NAMES.iter().position(|name| *name == type_name).expect("both types exist");
@@ -178,7 +179,12 @@ impl LiveIndex {
         })
     }
 
-    fn collect(&self, keyspace: &Keyspace, (data, shard): (&mut Shard, usize), build: &mut Build) -> Vec<Update> {
+    fn collect(
+        &self,
+        keyspace: &Keyspace,
+        (data, shard): (&mut Shard, usize),
+        build: &mut Build,
+    ) -> Vec<Update> {
         if !data.is_tracked_by(self.tracker) {
             // The indexer may already have removed the trackers of a dropped index.
             if !self.is_dropped() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_search::Stats;
+use crate::indexing::Stats;
 
 use crate::search::catalog;
 use crate::store::Registry;
@@ -83,7 +83,10 @@ fn read(registry: &Registry) -> Vec<Series> {
 
 fn write(series: &[Series], page: &mut Collector<'_>) {
     let labelled = || series.iter().map(|it| (it.labels.each_ref().map(String::as_str), it));
-    page.histogram(search::DURATION.info(), labelled().map(|(labels, it)| (labels, &it.measurements.duration)));
+    page.histogram(
+        search::DURATION.info(),
+        labelled().map(|(labels, it)| (labels, &it.measurements.duration)),
+    );
     let nearest = labelled().map(|(labels, it)| (labels, &it.measurements.nearest));
     page.histogram(search::NEAREST_DISTANCE.info(), nearest);
     let mut metric = |info, value: fn(&Series) -> f64| {

@@ -1,6 +1,6 @@
 //! The results of a search, as a reply or as one leader's part of it.
 
-use hypercache_search::Request;
+use crate::indexing::Request;
 
 use crate::resp::ReplyWriter;
 
@@ -67,7 +67,8 @@ impl<'a> Page<'a> {
             all.rows.extend(part.rows);
         }
         if let Some(k) = request.knn() {
-            all.rows.sort_by(|one, other| one.distance.total_cmp(&other.distance).then(one.key.cmp(other.key)));
+            all.rows
+                .sort_by(|one, other| one.distance.total_cmp(&other.distance).then(one.key.cmp(other.key)));
             all.rows.truncate(k);
             all.total = all.total.min(k as u64);
         }

@@ -5,10 +5,10 @@
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache_search::Hit;
-use hypercache_search::Matches;
-use hypercache_search::Request;
-use hypercache_search::Stats;
+use crate::indexing::Hit;
+use crate::indexing::Matches;
+use crate::indexing::Request;
+use crate::indexing::Stats;
 use parking_lot::RwLockReadGuard;
 
 use crate::clock::unix_millis;
@@ -55,7 +55,12 @@ struct Loaded {
 
 impl<'a> Query<'a> {
     /// `held` has all shards of the store, or none. The timeout counts from `began`.
-    pub fn new(registry: &Registry, store: &'a Store, held: Vec<&'a mut Shard>, began: Option<Instant>) -> Self {
+    pub fn new(
+        registry: &Registry,
+        store: &'a Store,
+        held: Vec<&'a mut Shard>,
+        began: Option<Instant>,
+    ) -> Self {
         let keyspace = store.keyspace();
         Self {
             store,
@@ -158,7 +163,8 @@ impl<'a> Query<'a> {
             if self.progress(index) == 1.0 {
                 let stop = || self.check(index).is_err();
                 let found = state.index.search(request, &|shard| self.led[shard], &stop);
-                return found.or_else(|error| self.check(index).and(Err(Failure::Invalid(error.to_string()))));
+                return found
+                    .or_else(|error| self.check(index).and(Err(Failure::Invalid(error.to_string()))));
             }
         }
     }
@@ -211,8 +217,11 @@ impl<'a> Query<'a> {
                 let (key, now) = (keyspace.hashed(&hit.key), data.time(unix_millis()));
                 let entry = data.see(key)?;
                 let (document, _) = index.document_of(entry, now)?;
-                let changed =
-                    if document.fingerprint() == hit.fingerprint { None } else { Some(request.recheck(&hit, document)?) };
+                let changed = if document.fingerprint() == hit.fingerprint {
+                    None
+                } else {
+                    Some(request.recheck(&hit, document)?)
+                };
                 let current = changed.as_ref().unwrap_or(&hit);
                 entry.with_value(|value| request.write_hit(current, value, now, &mut encoded)).ok()?;
                 if touches {
@@ -280,7 +289,8 @@ pub fn merge(store: &Store, args: Args<'_>, parts: &[&[u8]], reply: &mut ReplyWr
         return Ok(());
     }
     let request = parse(&index, args)?;
-    let pages = parts.iter().map(|part| Page::decode(part)).collect::<Option<_>>().ok_or(Failure::Unreadable)?;
+    let pages =
+        parts.iter().map(|part| Page::decode(part)).collect::<Option<_>>().ok_or(Failure::Unreadable)?;
     finish(&index, &request, &Page::merge(pages, &request), reply);
     Ok(())
 }

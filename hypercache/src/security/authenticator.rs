@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use crate::indexing::Definition;
 use arc_swap::ArcSwap;
-use hypercache_search::Definition;
 
 use crate::client::Client;
 use crate::client::Session;

@@ -38,7 +38,7 @@ const MODULES: &[(&str, &str)] = &[
     ("build_info", ""),
     ("human", ""),
     ("resp_client", "config resp"),
-    ("search", "background budget clock keyspace resp store telemetry value"),
+    ("search", "background budget clock indexing keyspace resp store telemetry value"),
     ("command", "budget keyspace rdb resp search store value"),
     ("script", "budget command config keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
@@ -53,7 +53,7 @@ const MODULES: &[(&str, &str)] = &[
     ("backup", "COMMON background destination persistence cluster script client survey engine durability"),
     ("resharding", "COMMON rdb persistence cluster client survey engine durability"),
     ("routing", "COMMON search cluster client pubsub profiler engine replication recovery durability"),
-    ("security", "COMMON client engine recovery"),
+    ("security", "COMMON indexing client engine recovery"),
     ("history", "config keyspace persistence"),
     (
         "diagnosis",
@@ -68,7 +68,7 @@ const MODULES: &[(&str, &str)] = &[
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub profiler engine recovery \
          durability accounting backup resharding routing security survey resp_client redis_replication diagnosis \
-         bulk_jobs search",
+         bulk_jobs indexing search",
     ),
     ("command_list", "command admin"),
     (
@@ -82,7 +82,7 @@ const MODULES: &[(&str, &str)] = &[
     ),
     (
         "cli",
-        "build_info command config human tls destination persistence cluster keyspace rdb resp resp_client value backup",
+        "build_info command config human tls destination persistence cluster keyspace rdb resp resp_client value backup indexing",
     ),
     (
         "node",

@@ -1,6 +1,6 @@
 //! Decides which search indexes of an archive a restore creates.
 
-use hypercache_search::Definition;
+use crate::indexing::Definition;
 
 use crate::cli::backup_restore::Options;
 use crate::cli::backup_restore::plan::Plan;

@@ -1,6 +1,6 @@
 //! Checks whether a user may run a command with its keys and channels.
 
-use hypercache_search::Definition;
+use crate::indexing::Definition;
 
 use crate::command::Command;
 use crate::command::spec::Flags;

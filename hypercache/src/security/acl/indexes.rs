@@ -1,7 +1,7 @@
 //! Permissions on search indexes. An index reveals its documents, so a user must be allowed to read every key that its
 //! prefixes can match.
 
-use hypercache_search::Definition;
+use crate::indexing::Definition;
 
 use crate::command::Command;
 use crate::command::spec::has_option;
