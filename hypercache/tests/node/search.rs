@@ -29,9 +29,13 @@ fn document(key: &str, number: u32) -> Vec<Vec<u8>> {
 
 /// Writes the documents with these numbers.
 pub fn fill(client: &mut Client, numbers: std::ops::Range<u32>) {
-    client.send(numbers.clone().flat_map(|it| wire(&document(&format!("doc:{it}"), it))).collect::<Vec<_>>());
-    for _ in numbers {
-        assert!(matches!(client.reply(), Frame::Integer(_)));
+    let commands: Vec<_> = numbers.map(|it| wire(&document(&format!("doc:{it}"), it))).collect();
+    for batch in commands.chunks(100) {
+        client.send(batch.concat());
+        for _ in batch {
+            let reply = client.reply();
+            assert!(matches!(reply, Frame::Integer(_)), "{}", text(&reply));
+        }
     }
 }
 
@@ -200,7 +204,7 @@ fn a_hit_matches_the_query_while_its_key_keeps_changing() {
 
 #[test]
 fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
-    let node = TestNode::configured("persistence: {mode: disabled}");
+    let node = TestNode::configured("persistence: {mode: disabled}\nnetwork: {max_queue_delay: 0}");
     let client = &mut node.client();
     client.run("CONFIG SET value-compression no maxmemory-policy allkeys-lru");
     fill(client, 0..4000);
