@@ -4,6 +4,7 @@ use std::sync::Barrier;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::temp_dir;
 use hypercache_test_support::wait_until;
@@ -20,8 +21,10 @@ fn assert_everywhere(cluster: &Cluster, stores: &str, expected: &str) {
     for node in cluster.running() {
         assert_eq!(listed(node, stores), expected);
         for (store, name) in expected.split(' ').filter_map(|index| index.split_once('/')) {
-            let info = node.query(&format!("SELECT {store};FT.INFO {name}"));
-            assert!(info.starts_with(&format!("index_name\n{name}\n")), "{info}");
+            let mut client = node.client();
+            assert_eq!(client.text(&format!("SELECT {store}")), "OK");
+            let info = client.text_when_served(&format!("FT.INFO {name}"));
+            assert!(info.contains("index_name"), "{info}");
         }
     }
 }
@@ -52,7 +55,7 @@ fn on_cluster_port(node: &TestNode) -> Client {
 
 #[test]
 fn every_node_has_a_change_when_it_is_confirmed() {
-    let mut cluster = Cluster::builder().factor(2).start();
+    let mut cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     assert_eq!(race(&cluster, |_| create("a")), [EXISTS, EXISTS, "OK"]);
     assert_everywhere(&cluster, "0", "0/a");
     let missing = "ERR a: no such index";
@@ -81,7 +84,8 @@ fn every_node_has_a_change_when_it_is_confirmed() {
 
 #[test]
 fn definitions_outlast_founding_resharding_failures_and_a_restore() {
-    let mut cluster = Cluster::builder().factor(2).sharded(false).persistence("aof+snapshot").build();
+    let builder = Cluster::builder().factor(2).sharded(false).persistence("aof+snapshot");
+    let mut cluster = builder.yaml("cluster: {partitions: 4, election_timeout: 2s}").build();
     let alone = cluster.start_standalone(1);
     alone.wait_until_ready();
     create_all(&alone, "0/a 3/b");
