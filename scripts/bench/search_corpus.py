@@ -80,11 +80,11 @@ def read(name: str, directory: str, count: int) -> Any:
     import numpy
 
     file = pathlib.Path(directory, f"wordnet-{name}.f32")
-    with file.open("ab") as output:
-        fcntl.flock(output, fcntl.LOCK_EX)
-        present = file.stat().st_size // VECTOR_BYTES
-        if present < count:
-            print(f"preparing {file}", file=sys.stderr, flush=True)
+    if not file.exists() or file.stat().st_size < count * VECTOR_BYTES:
+        print(f"preparing {file}", file=sys.stderr, flush=True)
+        with file.open("ab") as output:
+            fcntl.flock(output, fcntl.LOCK_EX)
+            present = file.stat().st_size // VECTOR_BYTES
             output.truncate(present * VECTOR_BYTES)
             missing = texts(name)[present:count]
             for start in range(0, len(missing), CHECKPOINT):
