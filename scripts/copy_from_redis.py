@@ -38,6 +38,14 @@ def databases(source):
     return [int(name.removeprefix("db")) for name in source.info("keyspace") if name.startswith("db")]
 
 
+def search_indexes(server: Connection) -> set[bytes]:
+    """Empty if the server has no search commands or denies FT._LIST."""
+    try:
+        return set(server.ask("FT._LIST"))
+    except Refused:
+        return set()
+
+
 class Changes(threading.Thread):
     """Gathers which keys the source says were changed."""
 
@@ -135,6 +143,10 @@ def main():
     control = connect(chosen.source, chosen.source_password_file)
     before = control.ask("CONFIG", "GET", "notify-keyspace-events")[1].decode()
     copies = []
+    with connect(chosen.target, chosen.target_password_file) as target:
+        for name in sorted(search_indexes(control) - search_indexes(target)):
+            warning = f'search index "{os.fsdecode(name)}": not carried over, so create it again with FT.CREATE'
+            print(f"warning: {warning}", file=sys.stderr)
 
     def begin(database):
         source = connect(chosen.source, chosen.source_password_file, database)
