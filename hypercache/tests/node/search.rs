@@ -44,13 +44,13 @@ pub fn fill(client: &mut Client, numbers: std::ops::Range<u32>) {
 pub fn search(client: &mut Client, query: &str, options: &str) -> (usize, Vec<String>) {
     let mut command = vec!["FT.SEARCH", "docs", query, "NOCONTENT", "DIALECT", "2", "TIMEOUT", "0"];
     command.extend(options.split_whitespace().chain(["PARAMS", "2", "v", "\0\0\0\0"]));
-    let found = items(client.command(&command));
+    let found = items(client.command_when_served(&command));
     (text(&found[0]).parse().unwrap(), found[1..].iter().map(text).collect())
 }
 
 /// The keys of the documents in the store, by number.
 fn stored(client: &mut Client) -> BTreeMap<u32, String> {
-    let keys = items(client.run("KEYS doc:*"));
+    let keys = items(client.command_when_served(&["KEYS", "doc:*"]));
     client.send(keys.iter().flat_map(|key| wire(&["HGET", &text(key), "n"])).collect::<Vec<_>>());
     let numbers: Vec<_> = keys.iter().map(|_| text(&client.reply()).parse().ok()).collect();
     numbers.into_iter().zip(&keys).filter_map(|(number, key)| Some((number?, text(key)))).collect()
@@ -114,13 +114,13 @@ pub fn metric(node: &TestNode, name: &str, labels: &str) -> Option<f64> {
 }
 
 pub fn info(client: &mut Client, field: &str) -> String {
-    let fields = items(client.run("FT.INFO docs"));
+    let fields = items(client.command_when_served(&["FT.INFO", "docs"]));
     text(&fields.chunks(2).find(|pair| text(&pair[0]) == field).unwrap()[1])
 }
 
 fn used_bytes(client: &mut Client) -> u64 {
     let store = client.text("INFO memory");
-    store.lines().find_map(|line| line.strip_prefix("used_memory:")).unwrap().parse().unwrap()
+    store.lines().find_map(|line| line.strip_prefix("used_memory_dataset:")).unwrap().parse().unwrap()
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
     let node = TestNode::configured("persistence: {mode: disabled}\nnetwork: {max_queue_delay: 0}");
     let client = &mut node.client();
     client.run("CONFIG SET value-compression no maxmemory-policy allkeys-lru");
-    fill(client, 0..4000);
+    fill(client, 0..2000);
     let plain = used_bytes(client);
     assert_eq!(client.text(CREATE), "OK");
     assert_agrees(client);
@@ -215,7 +215,7 @@ fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
     wait_until("the index counts", || used_bytes(client) >= plain + index_bytes * 9 / 10);
     let limit = used_bytes(client);
     assert_eq!(client.text(&format!("CONFIG SET maxmemory {limit}")), "OK");
-    fill(client, 4000..12_000);
+    fill(client, 2000..6000);
     let mut last = 0;
     wait_until("eviction has ended", || {
         search(client, "*", "LIMIT 0 0");
@@ -223,7 +223,7 @@ fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
         let size: usize = client.text("DBSIZE").parse().unwrap();
         std::mem::replace(&mut last, size) == size && used_bytes(client) <= limit
     });
-    assert!((2000..6000).contains(&last), "{last} keys are left");
+    assert!((1500..3000).contains(&last), "{last} keys are left");
     assert_eq!(client.text("CONFIG SET maxmemory 0"), "OK");
     assert_agrees(client);
     let full = used_bytes(client);
@@ -247,4 +247,22 @@ fn the_nearest_distance_of_each_vector_query_is_counted() {
     client.run("HSET doc:bad v short");
     wait_until("the failure is counted", || metric(&node, "index_failed_documents", "") == Some(1.0));
     assert_eq!(metric(&node, "index_documents", ""), Some(3.0));
+}
+
+#[test]
+fn evicting_small_keys_under_an_index_without_a_prefix_frees_memory() {
+    let node = TestNode::configured("persistence: {mode: disabled}\nnetwork: {max_queue_delay: 0}");
+    let client = &mut node.client();
+    assert_eq!(client.text("FT.CREATE docs SCHEMA n NUMERIC"), "OK");
+    let pairs = (0..10_000).flat_map(|number| [number.to_string(), "1".to_owned()]);
+    assert_eq!(
+        text(&client.command(&["MSET".to_owned()].into_iter().chain(pairs).collect::<Vec<_>>())),
+        "OK"
+    );
+    assert_eq!(search(client, "*", "").0, 0);
+    let limit = used_bytes(client) * 3 / 4;
+    client.query(&format!("CONFIG SET maxmemory-policy allkeys-random maxmemory {limit};SET one more"));
+    wait_until("keys are evicted", || used_bytes(client) <= limit);
+    let left: usize = client.text("DBSIZE").parse().unwrap();
+    assert!((4000..10_000).contains(&left), "{left} keys are left");
 }

@@ -39,8 +39,8 @@ fn a_sharded_store_merges_its_partitions_and_a_missing_one_is_an_error() {
     let client = &mut cluster[0].client();
     assert_eq!(client.text(CREATE), "OK");
     fill(client, 0..90);
-    assert_eq!(info(client, "num_docs"), "90");
     assert_eq!(search(client, "*=>[KNN 1 @v $v]", ""), (1, vec!["doc:0".to_owned()]));
+    assert_eq!(info(client, "num_docs"), "90");
     let counted = |node| metric(node, "nearest_distance_count", "").unwrap_or(0.0);
     assert_eq!(cluster.running().map(counted).sum::<f64>(), 1.0);
     agrees_under_writes(client, 2, 5);

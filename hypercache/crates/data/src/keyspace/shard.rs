@@ -233,12 +233,13 @@ impl Shard {
             + self.index_bytes()
     }
 
-    /// Bytes of the removal history, the journal and the queues for compression. They do not count toward the memory limit, because
+    /// Bytes of the removal history, the journal and the queues for compression and indexes. They do not count toward the memory limit, because
     /// eviction cannot free them.
     pub fn recall_bytes(&self) -> usize {
         self.history.bytes()
             + self.journal.bytes()
             + self.compressing.as_ref().map_or(0, |state| state.queue_bytes())
+            + self.pending_index_bytes()
     }
 
     /// The entry of `key`, even if it has expired.

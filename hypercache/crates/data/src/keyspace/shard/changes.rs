@@ -116,12 +116,18 @@ impl Shard {
     /// The memory of the indexes that counts as this shard's.
     #[inline(always)]
     pub(super) fn index_bytes(&self) -> usize {
-        if self.trackers.is_empty() { 0 } else { self.sum_index_bytes() }
+        if self.trackers.is_empty() { 0 } else { self.sum_over_indexes(|index| index.bytes) }
+    }
+
+    /// The memory of the keys that indexes have yet to take. An eviction adds to it.
+    #[inline(always)]
+    pub(super) fn pending_index_bytes(&self) -> usize {
+        if self.trackers.is_empty() { 0 } else { self.sum_over_indexes(|index| index.pending_bytes) }
     }
 
     #[cold]
-    fn sum_index_bytes(&self) -> usize {
-        self.trackers.iter().flat_map(|it| &it.index).map(|index| index.bytes + index.pending_bytes).sum()
+    fn sum_over_indexes(&self, bytes: fn(&IndexShare) -> usize) -> usize {
+        self.trackers.iter().flat_map(|tracker| &tracker.index).map(bytes).sum()
     }
 
     /// Notes that an entry with this hash is about to change.
