@@ -4,6 +4,7 @@ import os
 import pathlib
 import sys
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 import redis
@@ -15,6 +16,15 @@ from local_server import Server  # noqa: E402
 from support import Deployment, wait_for  # noqa: E402
 
 BINARY = os.environ["COMPAT_BINARY"]
+
+
+def refuse_default_port(event: str, arguments: tuple[Any, ...]) -> None:
+    """A library that is given no address uses localhost:6379, which may be a developer's own server."""
+    if event == "socket.connect" and arguments[1][1:2] == (6379,):
+        raise RuntimeError("a library has fallen back to its default address")
+
+
+sys.addaudithook(refuse_default_port)
 
 
 def start_cluster(directory: pathlib.Path, sharded: bool) -> Iterator[Cluster]:

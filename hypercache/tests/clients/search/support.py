@@ -24,7 +24,10 @@ class Deployment:
         return f"redis://{self.address}"
 
     def client(self, **options: Any) -> redis.Redis | redis.RedisCluster:
-        return (redis.RedisCluster if self.kind == "cluster-client" else redis.Redis).from_url(self.url, **options)
+        if self.kind == "cluster-client":
+            # RedisVL cannot parse a cluster client's FT.INFO reply in RESP3.
+            return redis.RedisCluster.from_url(self.url, protocol=2, **options)
+        return redis.Redis.from_url(self.url, **options)
 
     def arguments(self) -> dict[str, Any]:
         """Lets a library connect in its own way, unless it must use a cluster client."""

@@ -41,8 +41,10 @@ def thread(name: str) -> dict[str, Any]:
 @pytest.mark.parametrize("kind", [RedisSaver, ShallowRedisSaver])
 def test_another_process_resumes_an_interrupted_thread(server: Deployment, kind: type) -> None:
     graph = open_graph(server, kind)
-    for name in ("t-1", "t-2"):
-        graph.invoke({"steps": [name]}, thread(name))
+    # By default, a checkpoint is written concurrently with its interrupt. If it arrives later, RedisSaver resets its
+    # has_writes flag and does not report the interrupt.
+    graph.invoke({"steps": ["t-1"]}, thread("t-1"), durability="sync")
+    graph.invoke({"steps": ["t-2"]}, thread("t-2"))
     server.interrupt()
 
     state = graph.get_state(thread("t-1"))

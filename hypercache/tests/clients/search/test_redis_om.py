@@ -64,8 +64,12 @@ def test_hash_models_that_precede_the_migration(server: Deployment, client: Any)
 
 
 def test_json_models_and_a_changed_schema(server: Deployment, client: Any) -> None:
-    class Address(EmbeddedJsonModel):
+    class Address(EmbeddedJsonModel, index=True):
         city: str = Field(index=True)
+
+        class Meta:
+            database = client
+            embedded = True
 
     def define(is_rating_indexed: bool) -> Any:
         class Shop(JsonModel, index=True):
