@@ -28,7 +28,8 @@ sys.addaudithook(refuse_default_port)
 
 
 def start_cluster(directory: pathlib.Path, sharded: bool) -> Iterator[Cluster]:
-    settings = {"sharded": sharded, "replication_factor": 3}
+    # A busy machine must not cause a failover.
+    settings = {"sharded": sharded, "replication_factor": 3, "election_timeout": "3s"}
     with Cluster(BINARY, directory, Loopback(3), {"mode": "aof+snapshot"}, cluster=settings) as cluster:
         yield cluster
 
