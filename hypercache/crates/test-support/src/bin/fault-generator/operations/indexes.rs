@@ -29,6 +29,8 @@ use crate::run::Run;
 use crate::run::ensure;
 
 const INTERVAL: Duration = Duration::from_millis(25);
+/// A fault or a busy machine can block the client for the whole duration.
+const STEPS_MIN: u64 = 50;
 /// The keys below this slot get short TTLs.
 const VOLATILE_SLOTS: u64 = 5;
 const INDEXES_MAX: usize = 8;
@@ -70,7 +72,7 @@ pub fn indexes(run: &Run<'_>, _: usize, duration: Duration) {
     let mut client =
         Client { run, random: Random(scenario.seed), indexes: Vec::new(), uncertain: BTreeSet::new() };
     let mut number = 0;
-    while run.now() < end {
+    while run.now() < end || number < STEPS_MIN {
         let (node, kind) =
             (client.random.below(scenario.shape.nodes as u64) as usize, client.random.pick(kinds));
         client.step(run.reachable(node), kind, number);
@@ -89,13 +91,13 @@ impl Client<'_> {
         let action = self.random.below(20);
         // During an upgrade, most attempts are refused.
         let created = self.indexes.iter().filter(|index| index.created.outcome != Outcome::Refused).count();
-        if created < INDEXES_MAX && (action == 0 || first.is_none() && action < 10) {
+        if created < INDEXES_MAX && (action < 2 || first.is_none() && action < 10) {
             return self.create(node, kind, number);
         }
         let (command, is_document) = match action {
-            1 => return self.drop_index(node, kind, first),
-            2 | 3 => (encode(&format!("DEL {key}")), false),
-            4..=9 if slot < VOLATILE_SLOTS => {
+            2 | 3 => return self.drop_index(node, kind, first),
+            4 | 5 => (encode(&format!("DEL {key}")), false),
+            6..=11 if slot < VOLATILE_SLOTS => {
                 (encode(&format!("PEXPIRE {key} {}", 1 + self.random.below(1500))), false)
             }
             _ => (kind.write(&key, number), true),
