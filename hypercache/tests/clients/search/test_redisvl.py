@@ -5,6 +5,7 @@ import math
 from typing import Any
 
 import pytest
+import redisvl
 from redisvl.extensions.cache.llm import SemanticCache
 from redisvl.query.filter import Num, Tag
 from redisvl.utils.vectorize import CustomVectorizer
@@ -16,6 +17,8 @@ FIELDS = [{"name": "user", "type": "tag"}, {"name": "tier", "type": "numeric"}]
 
 
 def open_cache(server: Deployment, **options: Any) -> SemanticCache:
+    if server.kind == "cluster-client" and redisvl.__version__.startswith("0.13."):
+        pytest.skip("this version gives FT._LIST no target node, so RedisCluster does not send it")
     return SemanticCache(vectorizer=CustomVectorizer(embed), **server.arguments(), **options)
 
 
