@@ -44,7 +44,9 @@ const BYTES_PER_STEP: usize = 64 << 10;
 /// Existing keys are indexed only while the node has this much free memory.
 const FREE_BYTES_MIN: usize = 1 << 20;
 
-static NEXT_TRACKER: AtomicU64 = AtomicU64::new(1);
+/// A shard's trackers need distinct IDs, and those of `resharding::range` count from 1. With the same ID, an index would
+/// take the changes that a migration has to copy.
+static NEXT_TRACKER: AtomicU64 = AtomicU64::new(1 << 63);
 
 /// What one step has achieved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -115,5 +115,10 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=aof+snapshot,fill=10,burst=0",
         "indexes:leader@0+4000,wipe:leader@1000+200",
     ),
+    case(
+        "index-migration",
+        "unsharded,factor=3,partitions=4,fill=10,burst=0",
+        "indexes:leader@0+3000,migrate:leader@1000+0",
+    ),
     case("index-restore", "sharded,factor=2,fill=10,burst=0", "indexes:leader@0+3000,restore:other@1000+0"),
 ];
