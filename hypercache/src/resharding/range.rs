@@ -12,6 +12,7 @@ use crate::cluster::peers::Request;
 use crate::keyspace::LockedShard;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::shard::changes::TrackerId;
 use crate::keyspace::table::Position;
 use crate::persistence::record;
 use crate::persistence::record::Circumstances;
@@ -35,7 +36,7 @@ const KEYS_PER_HOLD: usize = 32;
 /// How long to wait for a shard's lock before leaving the shard for the next batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
 
-/// The source of batch sequences and tracker IDs.
+/// The source of batch sequences.
 static SEQUENCE: AtomicU64 = AtomicU64::new(1);
 
 /// One attempt to copy a slot range. Any failure ends it, and the next attempt starts from an empty range.
@@ -54,7 +55,7 @@ pub struct RangeCopy {
     pub large: LargeValues,
     /// Whether the step that found them had caught up otherwise.
     was_complete: bool,
-    tracker: u64,
+    tracker: TrackerId,
     /// The number of the range's shards that are tracked, and that have been scanned.
     tracked: usize,
     scanned: usize,
@@ -89,7 +90,7 @@ impl RangeCopy {
             generations,
             stage: Stage::Copying,
             scanned_keys: 0,
-            tracker: SEQUENCE.fetch_add(1, Relaxed),
+            tracker: TrackerId::unique(),
             large: LargeValues::default(),
             was_complete: false,
             tracked: 0,

@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -27,6 +26,7 @@ use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::changes::Indexed;
+use crate::keyspace::shard::changes::TrackerId;
 use crate::keyspace::table::Position;
 use crate::search::Failure;
 use crate::search::metrics::Measurements;
@@ -43,10 +43,6 @@ const CLEARED_PER_STEP: usize = 256;
 const BYTES_PER_STEP: usize = 64 << 10;
 /// Existing keys are indexed only while the node has this much free memory.
 const FREE_BYTES_MIN: usize = 1 << 20;
-
-/// A shard's trackers need distinct IDs, and those of `resharding::range` count from 1. With the same ID, an index would
-/// take the changes that a migration has to copy.
-static NEXT_TRACKER: AtomicU64 = AtomicU64::new(1 << 63);
 
 /// What one step has achieved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +78,7 @@ pub(super) struct State {
 pub(super) struct LiveIndex {
     pub definition: Arc<Definition>,
     pub measurements: Mutex<Measurements>,
-    tracker: u64,
+    tracker: TrackerId,
     keys: Arc<Indexed>,
     state: RwLock<State>,
     /// By shard, whether its build is complete. Changes under the write lock, and is cleared under the shard's lock too.
@@ -101,7 +97,7 @@ impl LiveIndex {
         let index = Index::new(Arc::clone(&definition));
         Ok(Arc::new(Self {
             measurements: Mutex::default(),
-            tracker: NEXT_TRACKER.fetch_add(1, Relaxed),
+            tracker: TrackerId::unique(),
             keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
             state: RwLock::new(State { index, builds: vec![Build::Clearing; shards].into() }),
             built: (0..shards).map(|_| AtomicBool::new(false)).collect(),

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::shard::Shard;
@@ -13,6 +15,17 @@ const PENDING_KEY_BYTES: usize = 96;
 
 /// The keys that share a hash.
 type Keys = Vec<Box<[u8]>>;
+
+/// Identifies the trackers of one copy or one index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TrackerId(u64);
+
+impl TrackerId {
+    pub fn unique() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Relaxed))
+    }
+}
 
 /// The keys that belong to a search index.
 #[derive(Debug)]
@@ -31,7 +44,7 @@ impl Indexed {
 
 #[derive(Debug)]
 pub(super) struct Tracker {
-    id: u64,
+    id: TrackerId,
     /// The changed keys that have not been taken yet, by hash.
     pending: BTreeMap<u64, Keys>,
     index: Option<IndexShare>,
@@ -68,35 +81,35 @@ impl Tracker {
 
 impl Shard {
     /// Starts tracking all keys under this id, in place of any earlier tracker of all keys.
-    pub fn track_changes(&mut self, id: u64) {
+    pub fn track_changes(&mut self, id: TrackerId) {
         self.trackers.retain(|tracker| tracker.index.is_some());
         self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: None });
     }
 
     /// Starts tracking the keys under the prefixes of an index.
-    pub fn track_index(&mut self, id: u64, keys: &Arc<Indexed>) {
+    pub fn track_index(&mut self, id: TrackerId, keys: &Arc<Indexed>) {
         let index = IndexShare { keys: Arc::clone(keys), bytes: 0, document_bytes: 0, pending_bytes: 0 };
         self.stop_tracking(id);
         self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: Some(index) });
     }
 
     /// Whether the tracker with this id has seen every change since it started.
-    pub fn is_tracked_by(&self, id: u64) -> bool {
+    pub fn is_tracked_by(&self, id: TrackerId) -> bool {
         self.trackers.iter().any(|tracker| tracker.id == id)
     }
 
     /// Ends the tracker with this id, if the shard has it.
-    pub fn stop_tracking(&mut self, id: u64) {
+    pub fn stop_tracking(&mut self, id: TrackerId) {
         self.trackers.retain(|tracker| tracker.id != id);
     }
 
     /// The number of changes that `take_change` has left.
-    pub fn pending_changes(&self, id: u64) -> usize {
+    pub fn pending_changes(&self, id: TrackerId) -> usize {
         self.trackers.iter().find(|tracker| tracker.id == id).map_or(0, |tracker| tracker.pending.len())
     }
 
     /// Takes the next keys that were written or removed. Returns none if no change is pending.
-    pub fn take_change(&mut self, id: u64) -> Option<Keys> {
+    pub fn take_change(&mut self, id: TrackerId) -> Option<Keys> {
         let tracker = self.trackers.iter_mut().find(|tracker| tracker.id == id)?;
         let (_, keys) = tracker.pending.pop_first()?;
         if let Some(index) = &mut tracker.index {
@@ -106,7 +119,7 @@ impl Shard {
     }
 
     /// Sets the memory that an index uses for this shard's `documents`.
-    pub fn charge_index(&mut self, id: u64, documents: usize, document_bytes: usize) {
+    pub fn charge_index(&mut self, id: TrackerId, documents: usize, document_bytes: usize) {
         let tracker = self.trackers.iter_mut().find(|tracker| tracker.id == id);
         if let Some(index) = tracker.and_then(|tracker| tracker.index.as_mut()) {
             (index.bytes, index.document_bytes) = (documents * document_bytes, document_bytes);
