@@ -27,7 +27,8 @@ impl Catalog {
         if Arc::ptr_eq(&stored, &self.stored) {
             return;
         }
-        let (mut kept, gone): (Vec<_>, Vec<_>) = self.entries.drain(..).partition(|it| stored.contains(&it.0));
+        let (mut kept, gone): (Vec<_>, Vec<_>) =
+            self.entries.drain(..).partition(|it| stored.contains(&it.0));
         for index in gone.into_iter().flat_map(|(_, index)| index) {
             index.mark_dropped();
             self.dropped.push(index);

@@ -24,7 +24,9 @@ pub enum Failure {
     /// The text of an error in the request.
     Invalid(String),
     /// `progress` is below 1 if the index is still being built.
-    Timeout { progress: f64 },
+    Timeout {
+        progress: f64,
+    },
     /// The index cannot be built further.
     NoMemory,
     NotLed,

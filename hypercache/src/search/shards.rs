@@ -25,7 +25,12 @@ impl<'a> Shards<'a> {
     }
 
     /// As `read`.
-    pub fn write<R>(&mut self, shard: usize, wait: Duration, write: impl FnOnce(&mut Shard) -> R) -> Option<R> {
+    pub fn write<R>(
+        &mut self,
+        shard: usize,
+        wait: Duration,
+        write: impl FnOnce(&mut Shard) -> R,
+    ) -> Option<R> {
         match self.held.get_mut(shard) {
             Some(data) => Some(write(data)),
             None => self.keyspace.try_lock_for(shard, wait).map(|mut data| write(&mut data)),

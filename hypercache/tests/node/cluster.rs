@@ -22,8 +22,8 @@ mod replica_reads;
 mod reservations;
 #[cfg(target_os = "linux")]
 mod routine;
-mod search_definitions;
 mod search;
+mod search_definitions;
 mod sentinel;
 mod settings;
 mod split_commands;
