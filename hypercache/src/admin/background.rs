@@ -36,14 +36,18 @@ pub(super) fn park(
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     let name = cx.call.command.name.to_ascii_lowercase();
-    run_with(cx, |job| std::thread::Builder::new().name(name).spawn(job).map(drop), work)
+    run_with(
+        cx,
+        |job| std::thread::Builder::new().name(name).spawn(job).map(drop),
+        |parked, reply| work(parked.args.view(), reply),
+    )
 }
 
-/// As `park`, on the thread that `spawn` provides.
+/// As `park`, on the thread that `spawn` provides. `work` can see whether the client still waits.
 pub(super) fn run_with(
     cx: &mut Context<'_>,
     spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> std::io::Result<()>,
-    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+    work: impl FnOnce(&Parked, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     if cx.session.outbox.is_some() {
         // The forwarded commands before it in the pipeline finish first.
@@ -54,7 +58,7 @@ pub(super) fn run_with(
     let (telemetry, mut reply) = (cx.node.telemetry.clone(), ReplyWriter::new(cx.session.protocol()));
     let spawned = spawn(Box::new(move || {
         let began = Instant::now();
-        let run = AssertUnwindSafe(|| work(parked.args.view(), &mut reply));
+        let run = AssertUnwindSafe(|| work(&parked, &mut reply));
         let result =
             telemetry.scope(|| catch_unwind(run).unwrap_or(Err(PANICKED))).map(|()| Execution::default());
         if result.is_err() {

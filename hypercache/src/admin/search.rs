@@ -20,12 +20,12 @@ use crate::command::families::search::error_of;
 use crate::command::spec::Group;
 use crate::search::Query;
 
-/// Only its blocking pool is used, which starts threads on demand and ends idle ones. Twice the number of cores lets
+/// Only its blocking pool is used, which starts threads on demand and ends idle ones. More threads than cores let
 /// short searches pass long ones.
 static THREADS: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     tokio::runtime::Builder::new_current_thread()
-        .max_blocking_threads((2 * cores).max(4))
+        .max_blocking_threads((2 * cores).max(16))
         .thread_name("search")
         .build()
 });
@@ -50,9 +50,10 @@ pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<E
             }
             Err(error) => Err(error.kind().into()),
         },
-        move |args, reply| {
+        move |parked, reply| {
+            let (args, is_awaited) = (parked.args.view(), || parked.while_waiting(|| ()).is_some());
             let store = registry.selected(selected).ok_or(error::NO_STORE)?;
-            let query = Query::new(&registry, store, Vec::new(), Some(began)).touching(touches);
+            let query = Query::new(&registry, store, Vec::new()).for_client(began, touches, &is_awaited);
             let result = query.run(args, reply).map_err(|failure| error_of(failure, args));
             permit.confirm(store, &args[1]).and(result)
         },

@@ -265,10 +265,9 @@ impl LiveIndex {
         let document_bytes = state.index.bytes().checked_div(total).unwrap_or(0);
         for shard in 0..self.built.len() {
             shards.write(shard, Duration::ZERO, |data| {
-                // Otherwise the shard's own estimate is more recent, unless the build has added keys.
-                if data.pending_changes(self.tracker) == 0 || !self.built[shard].load(Relaxed) {
-                    data.charge_index(self.tracker, documents(shard), document_bytes);
-                }
+                // With pending changes the shard's own count is more recent, but it lacks the keys that a build adds.
+                let is_current = data.pending_changes(self.tracker) == 0 || !self.built[shard].load(Relaxed);
+                data.charge_index(self.tracker, is_current.then(|| documents(shard)), document_bytes);
             });
         }
     }

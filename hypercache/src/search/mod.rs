@@ -29,6 +29,10 @@ pub enum Failure {
     },
     /// The index cannot be built further.
     NoMemory,
+    /// A long search keeps the index from being updated.
+    InUse,
+    /// The client has gone.
+    Abandoned,
     NotLed,
     Reply(Cut),
     /// Another node has sent a malformed part.

@@ -33,6 +33,10 @@ use crate::store::Store;
 const ATTEMPTS: usize = 3;
 /// How long `FT.INFO` works on an index that is being built, so that a small one is complete at once.
 const INFO_BUILD_TIME: Duration = Duration::from_millis(50);
+/// How long `FT.INFO` waits for the latest changes, and a transaction or a script for another client's search.
+const BLOCKED_MAX: Duration = Duration::from_millis(500);
+/// The progress that `FT.INFO` reports if its figures lack some changes.
+const PROGRESS_BEHIND: f64 = 0.99;
 
 /// One command on an index.
 pub struct Query<'a> {
@@ -43,8 +47,10 @@ pub struct Query<'a> {
     began: Instant,
     /// Zero means none.
     timeout: Duration,
-    /// Whether a hit counts as an access to its key.
+    /// Whether returning the fields of a key counts as an access.
     touches: bool,
+    /// False once the client has gone.
+    is_awaited: &'a dyn Fn() -> bool,
 }
 
 /// The hits that still match, each with its place in `encoded`.
@@ -54,27 +60,24 @@ struct Loaded {
 }
 
 impl<'a> Query<'a> {
-    /// `held` has all shards of the store, or none. The timeout counts from `began`.
-    pub fn new(
-        registry: &Registry,
-        store: &'a Store,
-        held: Vec<&'a mut Shard>,
-        began: Option<Instant>,
-    ) -> Self {
+    /// `held` has all shards of the store, or none.
+    pub fn new(registry: &Registry, store: &'a Store, held: Vec<&'a mut Shard>) -> Self {
         let keyspace = store.keyspace();
         Self {
             store,
             shards: Shards { keyspace, held },
             led: (0..keyspace.shards()).map(|shard| registry.leads(store, shard)).collect(),
-            began: began.unwrap_or_else(Instant::now),
+            began: Instant::now(),
             timeout: registry.search_timeout(),
             touches: true,
+            is_awaited: &|| true,
         }
     }
 
+    /// For a client that was parked at `began`.
     #[must_use]
-    pub fn touching(self, touches: bool) -> Self {
-        Self { touches, ..self }
+    pub fn for_client(self, began: Instant, touches: bool, is_awaited: &'a dyn Fn() -> bool) -> Self {
+        Self { began, touches, is_awaited, ..self }
     }
 
     /// Runs `FT.SEARCH` or `FT.INFO`.
@@ -103,16 +106,13 @@ impl<'a> Query<'a> {
 
     fn info(&mut self, index: &LiveIndex, is_part: bool, reply: &mut ReplyWriter) -> Result<(), Failure> {
         let usual = (self.began, self.timeout);
-        if self.progress(index) < 1.0 {
-            (self.began, self.timeout) = (Instant::now(), INFO_BUILD_TIME);
-        }
-        let caught_up = self.catch_up(index);
+        let is_building = self.progress(index) < 1.0;
+        (self.began, self.timeout) =
+            (Instant::now(), if is_building { INFO_BUILD_TIME } else { BLOCKED_MAX });
+        let progress_max = if self.catch_up(index).is_ok() { 1.0 } else { PROGRESS_BEHIND };
         (self.began, self.timeout) = usual;
-        let state = self.lock(index)?;
-        let (stats, progress) = (state.index.stats(&|shard| self.led[shard]), self.progress(index));
-        if progress == 1.0 && caught_up == Err(Failure::NoIndex) {
-            return caught_up;
-        }
+        let stats = self.lock(index)?.index.stats(&|shard| self.led[shard]);
+        let progress = self.progress(index).min(progress_max);
         if is_part {
             reply.bulk([&progress.to_le_bytes()[..], &stats.encode()].concat());
         } else {
@@ -181,12 +181,21 @@ impl<'a> Query<'a> {
     }
 
     fn repeat(&mut self, index: &LiveIndex, step: impl Fn(&mut Shards<'a>) -> Step) -> Result<(), Failure> {
+        let mut blocked_since = None;
         loop {
             match step(&mut self.shards) {
                 Step::Done => return Ok(()),
                 Step::NoMemory => return Err(Failure::NoMemory),
-                Step::Worked | Step::Blocked => self.check(index)?,
+                Step::Worked => blocked_since = None,
+                // All other clients wait for the shards meanwhile.
+                Step::Blocked if !self.shards.held.is_empty() => {
+                    if blocked_since.get_or_insert_with(Instant::now).elapsed() >= BLOCKED_MAX {
+                        return Err(Failure::InUse);
+                    }
+                }
+                Step::Blocked => {}
             }
+            self.check(index)?;
         }
     }
 
@@ -207,7 +216,7 @@ impl<'a> Query<'a> {
         found: Vec<Hit>,
         protocol: Protocol,
     ) -> Result<Loaded, Failure> {
-        let (keyspace, touches) = (self.shards.keyspace, self.touches);
+        let (keyspace, touches) = (self.shards.keyspace, self.touches && request.has_content());
         let (mut hits, mut encoded) = (Vec::with_capacity(found.len()), ReplyWriter::new(protocol));
         encoded.expect_copies(2);
         encoded.guard(true);
@@ -252,6 +261,9 @@ impl<'a> Query<'a> {
     fn check(&self, index: &LiveIndex) -> Result<(), Failure> {
         if index.is_dropped() {
             return Err(Failure::NoIndex);
+        }
+        if !(self.is_awaited)() {
+            return Err(Failure::Abandoned);
         }
         if !self.timeout.is_zero() && self.began.elapsed() >= self.timeout {
             return Err(Failure::Timeout { progress: self.progress(index) });

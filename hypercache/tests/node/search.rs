@@ -266,3 +266,47 @@ fn evicting_small_keys_under_an_index_without_a_prefix_frees_memory() {
     let left: usize = client.text("DBSIZE").parse().unwrap();
     assert!((4000..10_000).contains(&left), "{left} keys are left");
 }
+
+#[test]
+fn eviction_counts_the_index_memory_that_it_frees() {
+    let node = TestNode::configured("persistence: {mode: disabled}\nnetwork: {max_queue_delay: 0}");
+    let client = &mut node.client();
+    client.query("CONFIG SET value-compression no;FT.CREATE docs SCHEMA text TEXT");
+    for key in 0..500 {
+        let words: Vec<_> = (0..40).map(|word| format!("w{}", key * 40 + word)).collect();
+        client.command(&["HSET", &key.to_string(), "text", &words.join(" ")]);
+    }
+    assert_eq!(search(client, "*", "LIMIT 0 0").0, 500);
+    let index_bytes = wait_for("the index is measured", || metric(&node, "index_bytes", "")) as u64;
+    wait_until("the index counts", || used_bytes(client) >= index_bytes);
+    let limit = used_bytes(client) / 3;
+    client.query(&format!("CONFIG SET maxmemory-policy allkeys-lru maxmemory {limit};SET one more"));
+    wait_until("keys are evicted", || used_bytes(client) <= limit);
+    let left: usize = client.text("DBSIZE").parse().unwrap();
+    assert!((80..250).contains(&left), "{left} keys are left");
+}
+
+#[test]
+fn a_long_search_holds_up_no_transaction_and_ends_with_its_client() {
+    let node = TestNode::start();
+    let (client, slow) = (&mut node.client(), &mut node.client());
+    assert_eq!(client.text("FT.CREATE docs SCHEMA text TEXT"), "OK");
+    let mut random = StdRng::seed_from_u64(67);
+    let mut word = || (0..8).map(|_| random.random_range('a'..='z')).collect::<String>();
+    client.command(&["HSET", "words", "text", &(0..10_000).map(|_| word()).collect::<Vec<_>>().join(" ")]);
+    assert_eq!(search(client, "*", "").0, 1);
+    let query: Vec<_> = (0..30_000).map(|_| format!("%%%{}%%%", word())).collect();
+    let id = slow.text("CLIENT ID");
+    slow.send(wire(&["FT.SEARCH", "docs", &query.join("|"), "TIMEOUT", "0"]));
+    let mut writes = 0;
+    let mut transaction = |client: &mut Client| {
+        writes += 1;
+        for line in ["MULTI", &format!("HSET new text w{writes}"), "FT.SEARCH docs * LIMIT 0 0"] {
+            client.run(line);
+        }
+        items(client.run("EXEC")).remove(1)
+    };
+    wait_until("the long search is in the way", || text(&transaction(client)).starts_with("TRYAGAIN"));
+    assert_eq!(client.text(&format!("CLIENT KILL ID {id}")), "1");
+    wait_until("it has ended", || transaction(client) == Frame::Array(vec![Frame::Integer(2)]));
+}

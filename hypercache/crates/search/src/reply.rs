@@ -94,7 +94,8 @@ impl Request {
         }
     }
 
-    fn has_content(&self) -> bool {
+    /// Whether the results have fields.
+    pub fn has_content(&self) -> bool {
         self.returned.as_ref().is_none_or(|returned| !returned.is_empty())
     }
 

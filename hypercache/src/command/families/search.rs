@@ -32,7 +32,7 @@ pub const COMMANDS: &[Spec] = &[
 fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (registry, store) = (cx.registry(), cx.store());
     let held = cx.locks().shards_of(store.index()).collect();
-    Query::new(registry, store, held, None).run(args, reply).map_err(|failure| error_of(failure, args))
+    Query::new(registry, store, held).run(args, reply).map_err(|failure| error_of(failure, args))
 }
 
 /// The reply to a command on the index that `args` name.
@@ -48,6 +48,8 @@ pub fn error_of(failure: Failure, args: Args<'_>) -> ReplyError {
         Failure::NoMemory => {
             ReplyError::new("OOM", "the index cannot be completed within the node's memory limit")
         }
+        Failure::InUse => ReplyError::new("TRYAGAIN", "another client's search is using the index"),
+        Failure::Abandoned => ReplyError::err("the client has disconnected"),
         Failure::NotLed => error::NOT_LED,
         Failure::Reply(cut) => cut.into(),
         Failure::Unreadable => ReplyError::err("malformed reply from another node"),

@@ -408,11 +408,14 @@ impl Evictor {
         let (held, mut busy) = self.sample((store, among), policy, &mut stripe, now);
         match self.take_best((store, among), policy, &mut stripe, held, now, &mut busy) {
             Some((at, mut shard, hash)) => {
+                let index_bytes = shard.index_bytes();
                 let removed = shard.evict(hash, policy, now);
+                let index_bytes = (index_bytes - shard.index_bytes()) as u64;
                 let (entry, is_expired) = removed.expect("the entry was ranked under the same lock");
                 self.announce_removal((store, at), &entry, is_expired, now);
                 drop(shard);
-                let bytes = entry.footprint() as u64;
+                let bytes = entry.footprint() as u64 + index_bytes;
+                freed.bytes += index_bytes;
                 count_removed(entry, is_expired, &mut stripe, now, freed);
                 Step::Freed(bytes)
             }
@@ -441,7 +444,7 @@ impl Evictor {
             if !self.may_evict_from((store, among), at) {
                 continue;
             }
-            let mut removed = Vec::new();
+            let (mut removed, index_bytes) = (Vec::new(), shard.index_bytes());
             let mut take = |entry: Entry, why: Departure| removed.push((entry, why == Departure::Expired));
             let Some(session) = shard.evict_session(now, &mut || stripe.random(), &mut take) else {
                 continue;
@@ -449,11 +452,13 @@ impl Evictor {
             removed
                 .iter()
                 .for_each(|(entry, is_expired)| self.announce_removal((store, at), entry, *is_expired, now));
+            let index_bytes = (index_bytes - shard.index_bytes()) as u64;
             drop(shard);
+            freed.bytes += index_bytes;
             for (entry, is_expired) in removed {
                 count_removed(entry, is_expired, &mut stripe, now, freed);
             }
-            return Step::Freed(session.bytes);
+            return Step::Freed(session.bytes + index_bytes);
         }
         if busy { Step::Busy } else { Step::Nothing }
     }

@@ -55,7 +55,7 @@ pub(super) struct Tracker {
 #[derive(Debug)]
 struct IndexShare {
     keys: Arc<Indexed>,
-    bytes: usize,
+    documents: usize,
     document_bytes: usize,
     pending_bytes: usize,
 }
@@ -88,7 +88,7 @@ impl Shard {
 
     /// Starts tracking the keys under the prefixes of an index.
     pub fn track_index(&mut self, id: TrackerId, keys: &Arc<Indexed>) {
-        let index = IndexShare { keys: Arc::clone(keys), bytes: 0, document_bytes: 0, pending_bytes: 0 };
+        let index = IndexShare { keys: Arc::clone(keys), documents: 0, document_bytes: 0, pending_bytes: 0 };
         self.stop_tracking(id);
         self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: Some(index) });
     }
@@ -118,18 +118,22 @@ impl Shard {
         Some(keys)
     }
 
-    /// Sets the memory that an index uses for this shard's `documents`.
-    pub fn charge_index(&mut self, id: TrackerId, documents: usize, document_bytes: usize) {
+    /// Sets the memory that an index uses per document, and corrects the number of this shard's documents if it is given.
+    pub fn charge_index(&mut self, id: TrackerId, documents: Option<usize>, document_bytes: usize) {
         let tracker = self.trackers.iter_mut().find(|tracker| tracker.id == id);
         if let Some(index) = tracker.and_then(|tracker| tracker.index.as_mut()) {
-            (index.bytes, index.document_bytes) = (documents * document_bytes, document_bytes);
+            (index.documents, index.document_bytes) = (documents.unwrap_or(index.documents), document_bytes);
         }
     }
 
     /// The memory of the indexes that counts as this shard's.
     #[inline(always)]
-    pub(super) fn index_bytes(&self) -> usize {
-        if self.trackers.is_empty() { 0 } else { self.sum_over_indexes(|index| index.bytes) }
+    pub fn index_bytes(&self) -> usize {
+        if self.trackers.is_empty() {
+            0
+        } else {
+            self.sum_over_indexes(|index| index.documents * index.document_bytes)
+        }
     }
 
     /// The memory of the keys that indexes have yet to take. An eviction adds to it.
@@ -155,7 +159,7 @@ impl Shard {
         for tracker in &mut self.trackers {
             tracker.add(hash, entry.key());
             if let Some(index) = tracker.share_of(entry) {
-                index.bytes += index.document_bytes;
+                index.documents += 1;
             }
         }
     }
@@ -165,7 +169,7 @@ impl Shard {
         for tracker in &mut self.trackers {
             tracker.add(hash, entry.key());
             if let Some(index) = tracker.share_of(entry) {
-                index.bytes = index.bytes.saturating_sub(index.document_bytes);
+                index.documents = index.documents.saturating_sub(1);
             }
         }
     }
