@@ -155,9 +155,12 @@ fn existing_keys_are_indexed_and_a_swap_rebuilds_the_index() {
     assert_eq!(client.query("SELECT 0;SWAPDB 0 1"), "OK");
     assert_eq!(search(client, "*", "LIMIT 0 0").0, 40);
     assert_agrees(client);
-    assert_eq!(client.text("SWAPDB 0 1"), "OK");
-    let timeout = client.text("FT.SEARCH docs * TIMEOUT 1");
-    assert!(timeout.starts_with("ERR Timeout limit was reached while the index is being built"), "{timeout}");
+    // The transaction keeps the background build from getting ahead of the search.
+    for line in ["MULTI", "SWAPDB 0 1", "FT.SEARCH docs * TIMEOUT 1"] {
+        client.run(line);
+    }
+    let replies = client.query("EXEC");
+    assert!(replies.starts_with("OK\nERR Timeout limit was reached"), "{replies}");
     assert_agrees(client);
     assert_eq!(metric(&node, "timeouts_total", ""), Some(1.0));
 }
