@@ -1,6 +1,6 @@
 //! Runs `FT.SEARCH` and `FT.INFO` over the shards that this node leads, and merges the parts of a sharded store.
 //!
-//! A node that leads only some shards replies with its part as a bulk string, which neither command otherwise returns.
+//! Each leader of a sharded store replies with its part as a bulk string, which neither command otherwise returns.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -42,8 +42,9 @@ const PROGRESS_BEHIND: f64 = 0.99;
 pub struct Query<'a> {
     store: &'a Store,
     shards: Shards<'a>,
-    /// By shard, whether this node leads it.
+    /// By shard, whether this node leads it. Without replicas that includes the empty shards of other nodes' partitions.
     led: Vec<bool>,
+    is_sharded: bool,
     began: Instant,
     /// Zero means none.
     timeout: Duration,
@@ -67,6 +68,7 @@ impl<'a> Query<'a> {
             store,
             shards: Shards { keyspace, held },
             led: (0..keyspace.shards()).map(|shard| registry.leads(store, shard)).collect(),
+            is_sharded: registry.streams().is_some() && store.group().is_sharded(),
             began: Instant::now(),
             timeout: registry.search_timeout(),
             touches: true,
@@ -82,9 +84,11 @@ impl<'a> Query<'a> {
 
     /// Runs `FT.SEARCH` or `FT.INFO`.
     pub fn run(mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Failure> {
-        let is_part = self.led.contains(&false);
         let is_locked = !self.shards.held.is_empty();
-        if !self.led.contains(&true) || is_part && is_locked || self.store.is_frozen() && !is_locked {
+        // A transaction or a script can search a sharded store only in a cluster of one node.
+        let is_part = self.is_sharded && !is_locked;
+        let is_led = if is_part { self.led.contains(&true) } else { !self.led.contains(&false) };
+        if !is_led || self.store.is_frozen() && !is_locked {
             return Err(Failure::NotLed);
         }
         let index = catalog::find(self.store, &args[1])?;

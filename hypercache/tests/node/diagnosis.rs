@@ -79,7 +79,9 @@ pub fn check_noise_floor(node: &TestNode) {
     (0..3).for_each(|_| assert_eq!(client.text("GET large").len(), 8 << 20));
     let top = client.text("HOTKEYS TOP BY BYTES");
     assert!(top.contains("large") && top.contains("estimated"), "{top}");
-    assert_eq!(json(node, "/api/hotkeys?by=bytes")["keys"][0]["bytes"].as_u64().unwrap() >> 20, 32);
+    // A replica reports the reads that it has served a moment later.
+    let megabytes = || json(node, "/api/hotkeys?by=bytes")["keys"][0]["bytes"].as_u64().unwrap() >> 20;
+    assert_eq!(wait_for("every access is counted", || Some(megabytes()).filter(|it| *it >= 32)), 32);
     assert_eq!(json(node, "/api/hotkeys")["keys"][0]["count"], 4);
 }
 
