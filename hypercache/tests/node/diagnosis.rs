@@ -63,7 +63,8 @@ fn disabled_curves_are_not_reported() {
 }
 
 /// Checks that keys written once are not hot, and that a few reads of a large value are counted exactly.
-pub fn check_noise_floor(node: &TestNode) {
+/// `node` must lead the key `large`, because each node applies the floor to the accesses that it serves.
+pub fn check_noise_floor(node: &TestNode, large: &str) {
     let mut client = node.client();
     client.send((0..1000).flat_map(|key| wire(&["SET", &format!("once:{key}"), "v"])).collect::<Vec<_>>());
     (0..1000).for_each(|_| assert_eq!(text(&client.reply()), "OK"));
@@ -75,19 +76,17 @@ pub fn check_noise_floor(node: &TestNode) {
         assert!(top["estimated"] == true && top["total"].as_u64() > Some(0), "{top}");
         assert_eq!(top["keys"], serde_json::json!([]));
     }
-    assert_eq!(text(&client.command(&["SET", "large", &"x".repeat(8 << 20)])), "OK");
-    (0..3).for_each(|_| assert_eq!(client.text("GET large").len(), 8 << 20));
+    assert_eq!(text(&client.command(&["SET", large, &"x".repeat(8 << 20)])), "OK");
+    (0..3).for_each(|_| assert_eq!(client.text(&format!("GET {large}")).len(), 8 << 20));
     let top = client.text("HOTKEYS TOP BY BYTES");
-    assert!(top.contains("large") && top.contains("estimated"), "{top}");
-    // A replica reports the reads that it has served a moment later.
-    let megabytes = || json(node, "/api/hotkeys?by=bytes")["keys"][0]["bytes"].as_u64().unwrap() >> 20;
-    assert_eq!(wait_for("every access is counted", || Some(megabytes()).filter(|it| *it >= 32)), 32);
+    assert!(top.contains(large) && top.contains("estimated"), "{top}");
+    assert_eq!(json(node, "/api/hotkeys?by=bytes")["keys"][0]["bytes"].as_u64().unwrap() >> 20, 32);
     assert_eq!(json(node, "/api/hotkeys")["keys"][0]["count"], 4);
 }
 
 #[test]
 fn hot_keys_hide_noise_and_show_large_values() {
-    check_noise_floor(&TestNode::start());
+    check_noise_floor(&TestNode::start(), "large");
 }
 
 #[test]

@@ -227,7 +227,7 @@ fn the_slow_log_covers_all_nodes_and_a_missing_node_is_named() {
 #[test]
 fn replicas_inflate_neither_hot_keys_nor_bytes_per_key() {
     let cluster = Cluster::builder().flags(&["--replication-factor", "2"]).start();
-    check_noise_floor(&cluster[0]);
+    check_noise_floor(&cluster[0], &format!("{}large", cluster.tag_led_by(0)));
     assert_eq!(get(&cluster[2], "/api/hotkeys?by=size")["keys"].as_array().unwrap().len(), 1);
     let store = wait_for("every key has a replica", || {
         Some(get(&cluster[0], "/stats?scope=cluster")["stores"][0].take())
