@@ -44,7 +44,8 @@ for fault in no-lease uncommitted; do
   export HYPERCACHE_DEBUG_REPLICA_READ_FAULT=$fault
   expect_report chaos.sh '^  registers:.* not linearizable: .* GET: ' \
     scripts/chaos.sh --copies 3 --fsync never --faults alone,deaf,pair_apart --fault-seconds 3 --seed 1 --keep "$kept"
+  # One run can miss a bug, because it has a single fault.
   expect_report fault-generator.sh stale-read \
-    scripts/fault-generator.sh --cases isolated-replica --seeds 1-2 --jobs 2 --keep "$kept"
+    scripts/fault-generator.sh --cases isolated-replica --seeds 1-8 --jobs 2 --keep "$kept"
 done
 exit "$status"
