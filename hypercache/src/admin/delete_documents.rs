@@ -1,7 +1,6 @@
 //! Deletes the documents of a search index, for `FT.DROPINDEX .. DD`. It runs as a bulk job.
 
 use crate::indexing::Definition;
-use crate::indexing::KeyType;
 
 use crate::admin::Context;
 use crate::bulk_jobs::Documents;
@@ -14,13 +13,9 @@ use crate::command::ReplyError;
 /// # Errors
 /// The user may not delete the keys, or the store does not accept writes.
 pub(super) fn prepare(cx: &Context<'_>, definition: &Definition) -> Result<Task, ReplyError> {
-    let type_name = match definition.key_type {
-        KeyType::Hash => "hash",
-        KeyType::Json => "ReJSON-RL",
-    };
     let documents = Documents {
         index: String::from_utf8_lossy(&definition.name).into_owned(),
-        type_name: type_name.to_owned(),
+        type_name: definition.key_type.type_name().to_owned(),
         prefixes: definition.prefixes.iter().map(|prefix| prefix.to_vec()).collect(),
     };
     cx.node.bulk_jobs.prepare(Request::deleting(documents), cx.session)

@@ -1,8 +1,8 @@
 //! An index in memory, and the steps that bring it up to date with its store.
 //!
 //! A thread takes changes from a shard's tracker only while it holds the index's write lock, and applies them before it
-//! releases that lock. Whoever finds a tracker empty and then takes the read lock therefore sees all its changes. No
-//! thread waits for a shard while it holds the index, because a transaction locks them in the opposite order.
+//! releases that lock. A thread that finds a tracker empty and then takes the read lock therefore sees all its changes.
+//! No thread waits for a shard while it holds the index, because a transaction locks them in the opposite order.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -12,7 +12,6 @@ use std::time::Duration;
 use crate::indexing::Definition;
 use crate::indexing::Document;
 use crate::indexing::Index;
-use crate::indexing::KeyType;
 use parking_lot::Mutex;
 use parking_lot::RwLock;
 use parking_lot::RwLockReadGuard;
@@ -88,11 +87,10 @@ pub(super) struct LiveIndex {
 
 impl LiveIndex {
     pub fn new(stored: &StoredIndex, shards: usize) -> Result<Arc<Self>, Failure> {
-        let args: Vec<&[u8]> = stored.args.iter().map(Vec::as_slice).collect();
         let invalid =
             |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
-        let definition = Arc::new(Definition::parse(&args).map_err(invalid)?);
-        let type_name = if definition.key_type == KeyType::Hash { "hash" } else { "ReJSON-RL" };
+        let definition = Arc::new(Definition::parse(&stored.arg_slices()).map_err(invalid)?);
+        let type_name = definition.key_type.type_name();
         let type_index = TYPE_NAMES.iter().position(|name| *name == type_name).expect("both types exist");
         let index = Index::new(Arc::clone(&definition));
         Ok(Arc::new(Self {

@@ -27,6 +27,16 @@ pub enum KeyType {
     Json,
 }
 
+impl KeyType {
+    /// The name that `TYPE` returns.
+    pub fn type_name(self) -> &'static str {
+        match self {
+            Self::Hash => "hash",
+            Self::Json => "ReJSON-RL",
+        }
+    }
+}
+
 /// Which keys an index covers, and its schema.
 #[derive(Debug)]
 pub struct Definition {
