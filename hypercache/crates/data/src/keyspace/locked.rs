@@ -93,10 +93,6 @@ impl<'a> LockedShard<'a> {
         self.shard.compressing.as_deref_mut()
     }
 
-    pub(super) fn is_changed(&self) -> bool {
-        self.is_changed
-    }
-
     /// As `Shard::note_access`.
     #[inline]
     pub fn note_access(&mut self, hash: u64) {
@@ -149,7 +145,7 @@ impl DerefMut for LockedShard<'_> {
 impl Drop for LockedShard<'_> {
     #[inline]
     fn drop(&mut self) {
-        if self.shard.compressing.is_some() {
+        if self.shard.compressing.as_ref().is_some_and(|state| self.is_changed || state.has_read()) {
             self.settle_compression();
         }
         if self.is_changed {

@@ -92,8 +92,7 @@ impl LockedShard<'_> {
     #[inline(never)]
     pub(in crate::keyspace) fn settle_compression(&mut self) {
         let (control, published) = (&self.keyspace.compression, &self.sizes.compression);
-        let is_changed = self.is_changed();
-        let Some(state) = self.compressing().filter(|state| is_changed || state.has_read()) else { return };
+        let Some(state) = self.compressing() else { return };
         if state.take_replaced() {
             control.note_replaced();
         }

@@ -157,6 +157,10 @@ impl Piece {
 
     /// Prefetches a separately allocated value. This has to load the value's address from the piece.
     pub(super) fn prefetch_own(&self) {
+        if let Some(encoded) = self.compressed() {
+            // zstd reads its streams backwards, which the CPU does not predict.
+            return prefetch::<6>(encoded.as_ptr());
+        }
         let address = if self.is_whole() {
             self.text_address()
         } else {

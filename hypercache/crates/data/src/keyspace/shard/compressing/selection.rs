@@ -38,8 +38,9 @@ const COLD_AFTER_READS: Ticks = 10 * TICKS_PER_SECOND;
 /// A compressed value is expanded by the read that follows this many, so that a scan or two expand nothing. A second read
 /// suffices if the value has not become cold since the first.
 const READS_BEFORE_EXPANSION: u8 = 2;
-/// How often hot values are examined.
+/// How often hot values are examined. That costs a cache miss for each, so a longer list waits for `COLD_AFTER_READS`.
 const HOT_INTERVAL: Ticks = 3 * TICKS_PER_SECOND;
+const SHORT_HOT_LIST_MAX: usize = 256;
 /// While memory is short, this fraction of the keys may be hot.
 const HOT_DIVISOR: usize = 64;
 /// The most hashes that one step takes from a queue.
@@ -115,8 +116,12 @@ impl Queues {
         if self.bytes_min == 0 {
             (self.written, self.hot) = Default::default();
         }
-        if ticks(orders.now).wrapping_sub(self.hot_examined) >= HOT_INTERVAL && self.hot_due == 0 {
-            (self.hot_due, self.hot_examined) = (self.hot.len(), ticks(orders.now));
+        let is_long = self.hot.len() > SHORT_HOT_LIST_MAX && !orders.is_evicting;
+        let interval = if is_long { COLD_AFTER_READS } else { HOT_INTERVAL };
+        if self.hot_due > 0 || ticks(orders.now).wrapping_sub(self.hot_examined) >= interval {
+            // The pause counts from the end of an examination, which can take long on a busy node.
+            self.hot_due = if self.hot_due > 0 { self.hot_due } else { self.hot.len() };
+            self.hot_examined = ticks(orders.now);
         }
         self.hot_due = self.hot_due.min(self.hot.len());
     }
