@@ -4,6 +4,7 @@
 //! releases that lock. A thread that finds a tracker empty and then takes the read lock therefore sees all its changes.
 //! No thread waits for a shard while it holds the index, because a transaction locks them in the opposite order.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,6 +22,7 @@ use crate::budget::BUDGET;
 use crate::budget::Purpose;
 use crate::clock::unix_millis;
 use crate::keyspace::Keyspace;
+use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Shard;
@@ -32,6 +34,7 @@ use crate::search::metrics::Measurements;
 use crate::search::shards::Shards;
 use crate::store::indexes::StoredIndex;
 use crate::value::view::TYPE_NAMES;
+use crate::value::view::ValueRef;
 
 /// The longest wait for a lock, after which the caller checks its timeout.
 pub(super) const LOCK_WAIT: Duration = Duration::from_millis(2);
@@ -63,15 +66,40 @@ enum Build {
     Complete,
 }
 
-/// A key as it was read from the store. Without a document, it does not belong in the index.
+/// A key as it was read from the store.
 struct Update {
     key: Box<[u8]>,
-    document: Option<(Document, Option<UnixMillis>)>,
+    /// None if the key does not belong in the index.
+    document: Result<Option<Document>, Damaged>,
+    /// When expiry may change the document.
+    due: Option<UnixMillis>,
 }
 
 pub(super) struct State {
     pub index: Index,
     builds: Box<[Build]>,
+    /// The keys that the index lacks because their values are damaged, with their shards.
+    damaged: BTreeMap<Box<[u8]>, usize>,
+}
+
+impl State {
+    /// Fails if the index lacks a damaged key of one of the selected shards.
+    pub fn require_whole(&self, selects: impl Fn(usize) -> bool) -> Result<(), Failure> {
+        let damaged = self.damaged.iter().find(|(_, shard)| selects(**shard));
+        damaged.map_or(Ok(()), |(key, _)| Err(Failure::Damaged(key.clone())))
+    }
+
+    fn apply(&mut self, shard: usize, Update { key, document, due }: Update) {
+        self.damaged.remove(&key);
+        match document {
+            Ok(Some(document)) => self.index.put(&key, shard, due, document),
+            Ok(None) => self.index.remove(&key),
+            Err(Damaged) => {
+                self.index.remove(&key);
+                self.damaged.insert(key, shard);
+            }
+        }
+    }
 }
 
 pub(super) struct LiveIndex {
@@ -92,12 +120,12 @@ impl LiveIndex {
         let definition = Arc::new(Definition::parse(&stored.arg_slices()).map_err(invalid)?);
         let type_name = definition.key_type.type_name();
         let type_index = TYPE_NAMES.iter().position(|name| *name == type_name).expect("both types exist");
-        let index = Index::new(Arc::clone(&definition));
+        let (index, builds) = (Index::new(Arc::clone(&definition)), vec![Build::Clearing; shards].into());
         Ok(Arc::new(Self {
             measurements: Mutex::default(),
             tracker: TrackerId::unique(),
             keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
-            state: RwLock::new(State { index, builds: vec![Build::Clearing; shards].into() }),
+            state: RwLock::new(State { index, builds, damaged: BTreeMap::new() }),
             built: (0..shards).map(|_| AtomicBool::new(false)).collect(),
             is_dropped: AtomicBool::new(false),
             definition,
@@ -126,22 +154,31 @@ impl LiveIndex {
         if all == built { 1.0 } else { f64::from(built) / f64::from(all) }
     }
 
-    /// The document of a key, and when expiry may change it.
-    pub fn document_of(&self, entry: Seen<'_>, now: UnixMillis) -> Option<(Document, Option<UnixMillis>)> {
-        if entry.type_index() != self.keys.type_index || entry.expired(now) {
-            return None;
+    /// Calls `read` with the document and the value of a key, unless the key does not belong in the index.
+    pub fn with_document<R>(
+        &self,
+        entry: Option<Seen<'_>>,
+        now: UnixMillis,
+        read: impl FnOnce(Document, ValueRef<'_>) -> Option<R>,
+    ) -> Result<Option<R>, Damaged> {
+        match entry.filter(|entry| entry.type_index() == self.keys.type_index && !entry.expired(now)) {
+            Some(entry) => entry.with_value(|value| read(self.definition.read(value, now)?, value)),
+            None => Ok(None),
         }
-        // A field that has expired hides the later deadlines until it is removed.
-        let fields_due = entry.earliest_part().map(|due| due.max(now + 1));
-        let document = entry.with_value(|value| self.definition.read(value, now)).ok()??;
-        Some((document, entry.deadline().into_iter().chain(fields_due).min()))
     }
 
+    fn update_from(&self, key: Box<[u8]>, entry: Option<Seen<'_>>, now: UnixMillis) -> Update {
+        let document = self.with_document(entry, now, |document, _| Some(document));
+        // A field that has expired hides the later deadlines until it is removed.
+        let fields_due = entry.and_then(|entry| entry.earliest_part()).map(|due| due.max(now + 1));
+        Update { key, document, due: entry.and_then(Seen::deadline).into_iter().chain(fields_due).min() }
+    }
+
+    /// Also returns the size of the key.
     fn update_of(&self, keyspace: &Keyspace, data: &Shard, key: Box<[u8]>) -> (Update, usize) {
         let entry = data.see(keyspace.hashed(&key));
         let bytes = entry.map_or(0, |entry| entry.plain_footprint());
-        let document = entry.and_then(|entry| self.document_of(entry, data.time(unix_millis())));
-        (Update { key, document }, bytes)
+        (self.update_from(key, entry, data.time(unix_millis())), bytes)
     }
 
     /// Indexes some of a shard's changed or existing keys.
@@ -156,17 +193,18 @@ impl LiveIndex {
             Some(true) => return Step::Done,
             Some(false) => {}
         }
-        self.with_write_lock(|State { index, builds }| {
-            let (keyspace, build) = (shards.keyspace, &mut builds[shard]);
+        self.with_write_lock(|state| {
+            let (keyspace, build) = (shards.keyspace, &mut state.builds[shard]);
             if matches!(build, Build::From(_)) && BUDGET.free_bytes(Purpose::Write) < FREE_BYTES_MIN {
                 return Step::NoMemory;
             }
             let collect = |data: &mut Shard| self.collect(keyspace, (data, shard), build);
             let Some(updates) = shards.write(shard, Duration::ZERO, collect) else { return Step::Blocked };
-            updates.into_iter().for_each(|update| apply(index, shard, update));
-            match build {
-                Build::Clearing if !index.remove_shard(shard, CLEARED_PER_STEP) => {
-                    *build = Build::From(keyspace.first_position(shard));
+            updates.into_iter().for_each(|update| state.apply(shard, update));
+            match state.builds[shard] {
+                Build::Clearing if !state.index.remove_shard(shard, CLEARED_PER_STEP) => {
+                    state.damaged.retain(|_, of_key| *of_key != shard);
+                    state.builds[shard] = Build::From(keyspace.first_position(shard));
                 }
                 Build::Complete => self.built[shard].store(true, Relaxed),
                 _ => {}
@@ -195,10 +233,8 @@ impl LiveIndex {
             Build::From(position) => {
                 let now = data.time(unix_millis());
                 let next = data.scan(position, SCANNED_PER_STEP, |entry| {
-                    if self.keys.covers(entry.key())
-                        && let document @ Some(_) = self.document_of(entry, now)
-                    {
-                        updates.push(Update { key: entry.key().into(), document });
+                    if self.keys.covers(entry.key()) && entry.type_index() == self.keys.type_index {
+                        updates.push(self.update_from(entry.key().into(), Some(entry), now));
                     }
                 });
                 *build = next.map_or(Build::Complete, Build::From);
@@ -227,11 +263,11 @@ impl LiveIndex {
         if shards.read(shard, LOCK_WAIT, |_| ()).is_none() {
             return Step::Blocked;
         }
-        self.with_write_lock(|State { index, .. }| {
-            let Some((key, shard)) = index.first_due(now) else { return Step::Done };
+        self.with_write_lock(|state| {
+            let Some((key, shard)) = state.index.first_due(now) else { return Step::Done };
             let read = |data: &Shard| self.update_of(shards.keyspace, data, key.into());
             let Some((update, _)) = shards.read(shard, Duration::ZERO, read) else { return Step::Blocked };
-            apply(index, shard, update);
+            state.apply(shard, update);
             Step::Worked
         })
     }
@@ -274,12 +310,5 @@ impl LiveIndex {
     pub fn release(&self, shards: &mut Shards<'_>) -> bool {
         (0..self.built.len())
             .all(|shard| shards.write(shard, LOCK_WAIT, |data| data.stop_tracking(self.tracker)).is_some())
-    }
-}
-
-fn apply(index: &mut Index, shard: usize, update: Update) {
-    match update.document {
-        Some((document, due)) => index.put(&update.key, shard, due, document),
-        None => index.remove(&update.key),
     }
 }

@@ -34,6 +34,8 @@ pub enum Failure {
     /// The client has gone.
     Abandoned,
     NotLed,
+    /// The compressed value of this key, which belongs in the index, cannot be read.
+    Damaged(Box<[u8]>),
     Reply(Cut),
     /// Another node has sent a malformed part.
     Unreadable,

@@ -165,6 +165,7 @@ impl<'a> Query<'a> {
             let state = self.lock(index)?;
             // A swap or a full sync may have restarted the build since.
             if self.progress(index) == 1.0 {
+                state.require_whole(|shard| self.led[shard])?;
                 let stop = || self.check(index).is_err();
                 let found = state.index.search(request, &|shard| self.led[shard], &stop);
                 return found
@@ -228,24 +229,24 @@ impl<'a> Query<'a> {
             let start = encoded.len();
             let mut read = |data: &mut Shard| {
                 let (key, now) = (keyspace.hashed(&hit.key), data.time(unix_millis()));
-                let entry = data.see(key)?;
-                let (document, _) = index.document_of(entry, now)?;
-                let changed = if document.fingerprint() == hit.fingerprint {
-                    None
-                } else {
-                    Some(request.recheck(&hit, document)?)
-                };
-                let current = changed.as_ref().unwrap_or(&hit);
-                entry.with_value(|value| request.write_hit(current, value, now, &mut encoded)).ok()?;
-                if touches {
+                let written = index.with_document(data.see(key), now, |document, value| {
+                    let changed = if document.fingerprint() == hit.fingerprint {
+                        None
+                    } else {
+                        Some(request.recheck(&hit, document)?)
+                    };
+                    request.write_hit(changed.as_ref().unwrap_or(&hit), value, now, &mut encoded);
+                    Some(changed)
+                });
+                if touches && matches!(written, Ok(Some(_))) {
                     data.read(key, now);
                 }
-                Some(changed)
+                written
             };
             let outcome = loop {
                 self.check(index)?;
                 if let Some(outcome) = self.shards.write(hit.shard, LOCK_WAIT, &mut read) {
-                    break outcome;
+                    break outcome.map_err(|_| Failure::Damaged(hit.key.clone()))?;
                 }
             };
             if encoded.is_cut() {

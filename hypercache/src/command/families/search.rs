@@ -8,6 +8,7 @@ use crate::command::spec::Group;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Spec;
+use crate::keyspace::compression::Damaged;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::search::Failure;
@@ -51,6 +52,7 @@ pub fn error_of(failure: Failure, args: Args<'_>) -> ReplyError {
         Failure::InUse => ReplyError::new("TRYAGAIN", "another client's search is using the index"),
         Failure::Abandoned => ReplyError::err("the client has disconnected"),
         Failure::NotLed => error::NOT_LED,
+        Failure::Damaged(key) => ReplyError::text(format!("key '{}': {Damaged}", key.escape_ascii())),
         Failure::Reply(cut) => cut.into(),
         Failure::Unreadable => ReplyError::err("malformed reply from another node"),
     }

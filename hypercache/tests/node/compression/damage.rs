@@ -47,6 +47,33 @@ fn commands_fail_until_the_key_is_deleted_or_overwritten() {
 }
 
 #[test]
+fn a_search_fails_while_a_key_of_its_index_is_damaged() {
+    let node = configured("");
+    let mut client = node.client();
+    let create = |name: &str| format!("FT.CREATE {name} PREFIX 1 doc: SCHEMA n NUMERIC");
+    client.query("DEBUG COMPRESSION FORCE; HSET doc:1 n 1; HSET doc:2 n 2; HSET doc:3 n 3; HSET other n 4");
+    client.query(&create("earlier"));
+    let count = |name: &str| node.client().text(&format!("FT.SEARCH {name} * LIMIT 0 0"));
+    let all = count("earlier");
+    assert!(all.contains('3'), "{all}");
+    client.query("DEBUG COMPRESSION DAMAGE doc:2; DEBUG COMPRESSION DAMAGE other");
+    client.query(&create("later"));
+
+    let error = "ERR key 'doc:2': the compressed value is damaged";
+    for reply in [client.text("FT.SEARCH earlier *"), client.text("FT.SEARCH later *"), count("later")] {
+        assert!(reply.starts_with(error), "{reply}");
+    }
+    client.query("DEL doc:2; HSET doc:2 n 5");
+    assert_eq!([count("earlier"), count("later")], [all.as_str(); 2]);
+
+    // A change of the TTL makes the indexes read the key again. A swap replaces it.
+    client.query("DEBUG COMPRESSION DAMAGE doc:2; EXPIRE doc:2 1000");
+    assert!(count("earlier").starts_with(error));
+    client.query("SWAPDB 0 1; HSET doc:4 n 4; HSET doc:5 n 5; HSET doc:6 n 6");
+    assert_eq!(count("earlier"), all);
+}
+
+#[test]
 fn a_snapshot_and_a_backup_fail_and_say_why() {
     let (work, mut cluster) = (temp_dir(), standalone("").persistence("snapshot_only").start());
     let node = &cluster[0];
