@@ -12,6 +12,7 @@ use crate::error::invalid;
 use crate::text::Language;
 use crate::text::StopWords;
 
+/// Bounds the work of parsing, which precedes the smaller limit on stored definitions.
 const BYTES_MAX: usize = 256 << 10;
 const NAME_BYTES_MAX: usize = 1024;
 pub const FIELDS_MAX: usize = 1024;

@@ -21,7 +21,7 @@ const COMMANDS: &str = "\
 const MODULES: [&str; 9] =
     ["_ft.", "cms.", "ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts."];
 
-const CATEGORIES: [&str; 3] = ["@array", "@search", "@timeseries"];
+const CATEGORIES: [&str; 2] = ["@array", "@timeseries"];
 
 /// Whether `name`, a rule without its sign, names such a command, one of its subcommands, or such a category.
 pub fn contains(name: &[u8]) -> bool {

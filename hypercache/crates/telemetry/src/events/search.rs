@@ -12,7 +12,7 @@ events! {
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
         client_id: u64 as "hypercache.client.id",
-    } => |_e| {};
+    };
 
     /// A client ran FT.DROPINDEX, or flushed the store.
     INFO Audit ["configuration"] ["deletion"] success "search.index_dropped" "search index dropped"
@@ -24,7 +24,7 @@ events! {
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
         client_id: u64 as "hypercache.client.id",
-    } => |_e| {};
+    };
 
     INFO Node ["database"] ["end"] success "search.index_built" "search index built"
     IndexBuilt<'a> {
