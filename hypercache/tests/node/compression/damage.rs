@@ -51,7 +51,10 @@ fn a_search_fails_while_a_key_of_its_index_is_damaged() {
     let node = configured("");
     let mut client = node.client();
     let create = |name: &str| format!("FT.CREATE {name} PREFIX 1 doc: SCHEMA n NUMERIC");
-    client.query("DEBUG COMPRESSION FORCE; HSET doc:1 n 1; HSET doc:2 n 2; HSET doc:3 n 3; HSET other n 4");
+    let add =
+        |keys: &str| keys.split(' ').for_each(|key| assert_eq!(node.query(&format!("HSET {key} n 1")), "1"));
+    client.query("DEBUG COMPRESSION FORCE");
+    add("doc:1 doc:2 doc:3 other");
     client.query(&create("earlier"));
     let count = |name: &str| node.client().text(&format!("FT.SEARCH {name} * LIMIT 0 0"));
     let all = count("earlier");
@@ -63,13 +66,15 @@ fn a_search_fails_while_a_key_of_its_index_is_damaged() {
     for reply in [client.text("FT.SEARCH earlier *"), client.text("FT.SEARCH later *"), count("later")] {
         assert!(reply.starts_with(error), "{reply}");
     }
-    client.query("DEL doc:2; HSET doc:2 n 5");
+    client.query("DEL doc:2");
+    add("doc:2");
     assert_eq!([count("earlier"), count("later")], [all.as_str(); 2]);
 
     // A change of the TTL makes the indexes read the key again. A swap replaces it.
     client.query("DEBUG COMPRESSION DAMAGE doc:2; EXPIRE doc:2 1000");
     assert!(count("earlier").starts_with(error));
-    client.query("SWAPDB 0 1; HSET doc:4 n 4; HSET doc:5 n 5; HSET doc:6 n 6");
+    client.query("SWAPDB 0 1");
+    add("doc:4 doc:5 doc:6");
     assert_eq!(count("earlier"), all);
 }
 
