@@ -63,7 +63,11 @@ def browse() -> None:
         if choices.random() < NEW_VISITOR_SHARE:
             visitors[seat] = Client()
         page = visitors[seat].get(f"/articles/{popular(ARTICLES)}/")
-        assert (page.status_code, visitors[seat].get("/cart/").status_code) == (200, 200)
+        statuses = [page.status_code, visitors[seat].get("/cart/").status_code]
+        # Django replies 400 if the session is deleted during a request, as the drill's flush can do. A new one must work.
+        if statuses[1] == 400:
+            statuses[1] = visitors[seat].get("/cart/").status_code
+        assert statuses == [200, 200], statuses
         # Django adds this header to a page that comes from the cache.
         if page.has_header("Age"):
             report("page-hit")
