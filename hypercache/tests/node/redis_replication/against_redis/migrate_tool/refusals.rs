@@ -99,8 +99,12 @@ fn the_estimate_is_close_to_the_size_on_the_target() {
         replica_of(&mut client, source.address);
         catch_up(&mut client, &mut source.client());
         let store = client.text("STORE INFO default");
-        let mut numbers = store.split_once("memory-bytes").unwrap().1.split(|it: char| !it.is_ascii_digit());
-        let used: u64 = numbers.find_map(|number| number.parse().ok()).unwrap();
+        let figure = |name: &str| -> u64 {
+            let mut numbers = store.split_once(name).unwrap().1.split(|it: char| !it.is_ascii_digit());
+            numbers.find_map(|number| number.parse().ok()).unwrap()
+        };
+        // The estimate is for uncompressed values, and one suite compresses all.
+        let used = figure("memory-bytes") + figure("saved-bytes");
         run_all(&mut client, &["REPLICAOF NO ONE", &format!("CONFIG SET maxmemory {}", used * 19 / 20)]);
         expect(migrate(source.address, node.resp, &["--replace"]), 1, "the data does not fit");
         run_all(&mut client, &[&format!("CONFIG SET maxmemory {}", used * 13 / 10)]);
