@@ -395,6 +395,7 @@ impl<'a> Context<'a> {
             self.locks[at].data.set(hashed, StrRef::Growing(&[]).into(), deadline, now);
             self.note_new(self.store.index(), key);
         }
+        self.charge_expansion(hashed, at)?;
         let changed = self.locks[at]
             .data
             .update(hashed, now, |value| value.as_str().is_some(), |value| value.as_str_mut().map(change))
@@ -449,7 +450,8 @@ impl<'a> Context<'a> {
     /// a value. Fails without a change if that is damaged.
     pub fn take(&mut self, key: &[u8]) -> Result<Option<Value>, ReplyError> {
         let (hashed, at) = self.locate(self.store.index(), key);
-        if self.locks[at].data.get(hashed).is_some_and(Entry::is_compressed) {
+        if self.locks[at].data.compressed(hashed).is_some() {
+            self.charge_expansion(hashed, at)?;
             self.locks[at].data.expand_for_write(hashed);
         }
         if self.peek(key).is_some_and(|entry| entry.is_compressed()) {
@@ -609,11 +611,7 @@ impl<'a> Context<'a> {
     /// Why a value could not be changed in place. It is still compressed only if it is damaged.
     #[cold]
     fn refusal(&self, key: HashedKey<'_>, at: usize) -> ReplyError {
-        if self.locks[at].data.get(key).is_some_and(Entry::is_compressed) {
-            Damaged.into()
-        } else {
-            error::WRONG_TYPE
-        }
+        if self.locks[at].data.compressed(key).is_some() { Damaged.into() } else { error::WRONG_TYPE }
     }
 
     /// Records how long after its `deadline` an expired key was removed.

@@ -75,11 +75,14 @@ impl Query for UsageOf {
     }
 }
 
-/// Whether more keys in a shadow store could make this node evict others or refuse writes.
+/// Whether more keys in a shadow store could make this node evict others or refuse writes. They arrive uncompressed, so
+/// this first compresses what exceeds the plan, and blocks meanwhile.
 pub(super) fn is_exhausted(registry: &Registry) -> bool {
-    let limit = registry.limit_bytes();
-    limit != 0 && registry.used_bytes() > limit / 100 * EXHAUSTED_PERCENT
-        || registry.pressure().level() >= Level::High
+    let share = |percent: u64| registry.limit_bytes() / 100 * percent;
+    let is_full = registry.limit_bytes() != 0
+        && !registry.compress_to(share(PLANNED_PERCENT))
+        && registry.used_bytes() > share(EXHAUSTED_PERCENT);
+    is_full || registry.pressure().level() >= Level::High
 }
 
 /// Checks that the store at `index`, and those that migrate with it, fit in `target`. `max_memory` is the store's new

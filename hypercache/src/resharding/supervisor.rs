@@ -24,6 +24,10 @@ const FREEZE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The time between two checks during a migration.
 const INTERVAL: Duration = Duration::from_millis(20);
 
+async fn is_exhausted(registry: Arc<Registry>) -> bool {
+    tokio::task::spawn_blocking(move || capacity::is_exhausted(&registry)).await.unwrap_or(false)
+}
+
 /// Supervises for as long as the node runs.
 pub async fn run(registry: Arc<Registry>, cluster: Arc<Cluster>) {
     let (mut metadata_updates, mut known) = (cluster.metadata_updates(), Arc::<ClusterMetadata>::default());
@@ -42,7 +46,9 @@ pub async fn run(registry: Arc<Registry>, cluster: Arc<Cluster>) {
                     let message = "the last changes were not copied in time, so the freeze was lifted";
                     MigrationDelayed { store: &migration.store, message }.emit();
                 }
-            } else if capacity::is_exhausted(&registry) && holds_shadow(&metadata, migration, &cluster) {
+            } else if holds_shadow(&metadata, migration, &cluster)
+                && is_exhausted(Arc::clone(&registry)).await
+            {
                 let reason = format!("node {} is near its memory limit", metadata.map.name_of(cluster.me()));
                 // It is proposed again while the migration exists.
                 drop(cluster.settle(Change::CancelMigration { id, reason }, PROPOSAL_TIMEOUT).await);

@@ -76,6 +76,7 @@ impl Context<'_> {
         at: usize,
         change: impl FnOnce(&mut C) -> R,
     ) -> Result<R, ReplyError> {
+        self.charge_expansion(key, at)?;
         let fits = |value: ValueRef<'_>| C::of(value).is_some();
         let (result, emptied) = self.locks[at]
             .data

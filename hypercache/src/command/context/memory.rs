@@ -100,6 +100,30 @@ impl<'a> Context<'a> {
         Memory { registry: self.registry, store: self.store, budgeted: self.budgeted }
     }
 
+    /// Fails if a change would expand a compressed value for which the process has no memory. Nothing is compressed
+    /// again while a transaction or a script holds its locks.
+    #[inline(always)]
+    pub(super) fn charge_expansion(&self, key: HashedKey<'_>, at: usize) -> Result<(), ReplyError> {
+        match self.locks[at].data.compressed(key) {
+            // A command must not fail after its first change.
+            Some(entry) if self.budgeted && self.effects.changes == 0 => {
+                Ok(BUDGET.charge(Purpose::Write, entry.plain_bytes()).map(drop)?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
+    /// `key` is compressed and the data is over its limit.
+    pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
+        let is_expanded = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
+        if is_expanded && !self.registry.may_stay_expanded(self.store) {
+            Err(error::OUT_OF_MEMORY)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Reserves what it takes to store a computed value of `bytes` under `key`. The replicas compute it too.
     pub fn reserve_result(&mut self, key: &[u8], bytes: usize) -> Result<(), ReplyError> {
         if bytes < WRITE_BYTES_MIN || !self.budgeted {

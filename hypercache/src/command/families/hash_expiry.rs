@@ -156,6 +156,9 @@ fn set_deadlines(
     let (condition, fields) = Condition::parse_hexpire(cx, args)?;
     let now = cx.now();
     let event = if deadline <= now { "hdel" } else { "hexpire" };
+    if deadline > now {
+        cx.require_room_to_expand(&args[1])?;
+    }
     each_field(cx, &args[1], fields, reply, event, |hash, field| {
         let Some(pair) = hash.pair(field) else { return NO_FIELD };
         if condition.is_some_and(|condition| !condition.holds(pair.deadline, deadline)) {
@@ -291,7 +294,10 @@ fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     reply.array(fields.len());
     memory.reply(reply, |reply| fields.iter().for_each(|field| write_value(reply, hash.get(field))))?;
     let (event, deadline) = match expiry {
-        Expiry::At(deadline) => ("hexpire", Some(deadline)),
+        Expiry::At(deadline) => {
+            cx.require_room_to_expand(key)?;
+            ("hexpire", Some(deadline))
+        }
         Expiry::Never => ("hpersist", None),
         Expiry::Unsaid | Expiry::Keep => return Ok(()),
     };

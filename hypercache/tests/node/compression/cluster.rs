@@ -86,6 +86,19 @@ fn a_replica_with_the_smallest_limit_compresses_before_its_leader_evicts_or_refu
     }
 }
 
+/// The nodes have room for two compressed copies of the data, but not for an uncompressed one.
+#[test]
+fn a_store_is_resharded_if_its_compressed_data_fits() {
+    let (cluster, count) = (start("none", [2 * LIMIT; 3]), TWICE_THE_LIMIT);
+    let node = &cluster[0];
+    write(node, order, 0..count);
+    cluster.running().for_each(|node| wait_for_compressed_keys(node, count));
+    assert_eq!(node.query("STORE ALTER default SHARDED YES"), "OK");
+    cluster.wait_for_status("the migration has ended", |status| status["migrations"][0].is_null());
+    wait_until("the store is sharded", || crate::databases::setting(node, "default", "sharded") == "yes");
+    assert_eq!(read(&mut node.client(), order, 0..count), count);
+}
+
 /// One replica differs and needs a full sync. The other must stay in sync, or the repair would be refused.
 #[test]
 fn a_full_sync_waits_for_the_repair_of_a_damaged_value() {

@@ -4,6 +4,7 @@ use hypercache_test_support::Cluster;
 use hypercache_test_support::temp_dir;
 
 use super::*;
+use crate::reservations;
 
 /// Restarts a node whose keys are among `written`. All of them must return. A new dictionary may take them beyond
 /// the limit by 1/64.
@@ -161,6 +162,57 @@ fn hdel_and_rename_of_every_key_stay_within_the_limit() {
         assert_eq!(keys(&node), TWICE_THE_LIMIT, "{policy} {setting}");
         assert_eq!(node.query("HGET old:order:7 items"), order(7).1);
     }
+}
+
+/// Redis accepts these commands when it is full. After them the value stays uncompressed, except in the last case.
+#[test]
+fn commands_that_keep_a_value_expanded_are_refused_beyond_the_limit() {
+    let cases = [
+        ("HEXPIRE KEY 9999 FIELDS 1 note", true),
+        ("HGETEX KEY EX 9999 FIELDS 1 note", true),
+        ("MOVE KEY plain", true),
+        ("MOVE KEY 5", false),
+    ];
+    for (command, is_refused) in cases {
+        let node = configured(&limited("none", LIMIT));
+        let (mut client, orders) = (node.client(), || (0..TWICE_THE_LIMIT).map(order));
+        assert_eq!(node.query("STORE CREATE plain VALUECOMPRESSION no"), "OK");
+        pipelined(
+            &mut client,
+            orders().map(|(key, value)| wire(&["HSET", &key, "items", &value, "note", "new"])),
+        );
+        wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
+        let commands =
+            orders().map(|(key, _)| wire(&Vec::from_iter(command.replace("KEY", &key).split(' '))));
+        let replies = pipelined(&mut client, commands);
+        let refused = replies.iter().filter(|reply| text(reply).starts_with("OOM")).count();
+        assert!((refused > 0) == is_refused && refused < replies.len(), "{command}: {refused}");
+        assert!(used(&node) <= LIMIT + LIMIT / 64 + WRITE_BYTES_MAX, "{command}: {}", used(&node));
+        if is_refused {
+            let (key, value) = order(TWICE_THE_LIMIT - 1);
+            assert_eq!(
+                [format!("HGET {key} items"), format!("HTTL {key} FIELDS 1 note")].map(|it| node.query(&it)),
+                [&*value, "-1"]
+            );
+        }
+    }
+}
+
+#[test]
+fn a_script_cannot_expand_values_beyond_the_limit_of_the_process() {
+    let node =
+        TestNode::configured(&for_tests(&format!("node: {{memory_limit: {}}}", reservations::limit())));
+    let (mut client, count) = (node.client(), reservations::limit() / 60_000);
+    assert_eq!(client.text("DEBUG COMPRESSION FORCE"), "OK");
+    for number in 0..count {
+        let script = "redis.call('HSET', KEYS[1], 'text', string.rep('abcdefghij', 6000), 'note', 'new')";
+        reservations::accept(&mut client, &["EVAL", script, "1", &number.to_string()]);
+    }
+    let script = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('HDEL', key, 'note') end";
+    let reply = text(&client.command(&["EVAL", script, "0"]));
+    assert!(reply.contains("OOM"), "{reply}");
+    reservations::assert_within_limit(&node, script);
+    assert_eq!(keys(&node), count);
 }
 
 #[test]

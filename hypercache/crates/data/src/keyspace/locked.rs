@@ -8,7 +8,6 @@ use parking_lot::MutexGuard;
 
 use crate::keyspace::Keyspace;
 use crate::keyspace::Sizes;
-use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::seen::Seen;
@@ -77,15 +76,10 @@ impl<'a> LockedShard<'a> {
     /// As `Shard::see`, and frees the copies that earlier lookups have decompressed.
     #[inline]
     pub fn look(&mut self, key: HashedKey<'_>) -> Option<Seen<'_>> {
-        if self.is_compressed(key) {
+        if self.shard.compressed(key).is_some() {
             self.prepare_read(key, None);
         }
         self.shard.see(key)
-    }
-
-    #[inline(always)]
-    fn is_compressed(&self, key: HashedKey<'_>) -> bool {
-        self.shard.compressing.is_some() && self.shard.get(key).is_some_and(Entry::is_compressed)
     }
 
     /// The shard's state of compression, for changes that do not affect its sizes.

@@ -27,7 +27,8 @@ const LOADING: Duration = Duration::from_secs(10);
 /// Loaded data is compressed despite the setting if it exceeds a limit by this fraction, which is more than a replica
 /// does in normal operation.
 const RESCUE_DIVISOR: u64 = 16;
-/// After a restart or a failover, data may exceed a limit by this fraction until a write needs memory.
+/// Data may exceed a limit by this fraction after a restart or a failover, until a write needs memory, and through values
+/// that stay expanded.
 const LOADED_DIVISOR: u64 = 64;
 
 /// The outcome of compressing for a number of bytes.
@@ -78,6 +79,10 @@ impl Effort {
     fn is_over(&self) -> bool {
         self.freed >= self.wanted || self.steps == 0
     }
+}
+
+fn unix_millis() -> UnixMillis {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
 impl Store {
@@ -204,11 +209,33 @@ impl Registry {
     }
 
     /// Compresses if a write that cannot be refused has left the store or the node over its limit. Such a write, like
-    /// `HDEL` or `RENAME`, expands a compressed value.
+    /// `HDEL` or `RENAME`, expands a compressed value. `MOVE` also takes it to another store.
     #[inline]
     pub fn compress_excess(&self, store: &Store) {
         if store.keyspace().compression().goal() != Goal::Keep && self.is_over_limit(store) {
-            self.fit(store, false);
+            for store in std::iter::once(store).chain(self.all().filter(|it| it.index() != store.index())) {
+                self.fit(store, false);
+            }
+        }
+    }
+
+    /// Whether a value of `store` may be expanded although it might never be compressed again.
+    pub fn may_stay_expanded(&self, store: &Store) -> bool {
+        self.pressure_limit().is_none()
+            && self
+                .limit_reached(store)
+                .is_none_or(|it| it.used_bytes <= it.limit_bytes + it.limit_bytes / LOADED_DIVISOR)
+    }
+
+    /// Compresses until the node's data takes at most `bytes`. Returns false if it does not fit even so.
+    pub fn compress_to(&self, bytes: u64) -> bool {
+        loop {
+            let Some(excess @ 1..) = self.used_bytes().checked_sub(bytes) else { return true };
+            match self.compress_for(self.all(), excess, unix_millis()) {
+                (Relief::Exhausted, 0) => return false,
+                (Relief::Enough, _) | (Relief::Later, 0) => return true,
+                _ => {}
+            }
         }
     }
 
@@ -276,8 +303,7 @@ impl Registry {
         if is_loading {
             store.note_loading();
         }
-        let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
-        let relief = self.compress_stores(std::iter::once(store), excess, now).0;
+        let relief = self.compress_stores(std::iter::once(store), excess, unix_millis()).0;
         // A replica can become the leader at any time.
         if is_loading && !self.is_as_loaded.load(Relaxed) && store.keyspace().compression_figures().keys > 0 {
             self.is_as_loaded.store(true, Relaxed);

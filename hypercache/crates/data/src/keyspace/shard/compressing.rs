@@ -147,6 +147,13 @@ impl Compressing {
 }
 
 impl Shard {
+    /// The entry of `key`, if its value is compressed.
+    #[inline(always)]
+    pub fn compressed(&self, key: HashedKey<'_>) -> Option<&Entry> {
+        self.compressing.as_ref()?;
+        self.get(key).filter(|entry| entry.is_compressed())
+    }
+
     /// A copy of the value of one of its compressed entries.
     pub(in crate::keyspace) fn decompress(&self, entry: &Entry) -> Result<Value, Damaged> {
         self.compressing.as_ref().ok_or(Damaged)?.decode(entry)?.into_value()
