@@ -67,8 +67,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 impl Server {
     fn start() -> Self {
-        let (fixture, authority, (stop, stopping)) =
-            (Fixture::new(), Authority::new(), watch::channel(false));
+        // A busy machine must not make the node shed load.
+        let fixture = Fixture::with(|config| config.network.max_queue_delay = Duration::ZERO);
+        let (authority, (stop, stopping)) = (Authority::new(), watch::channel(false));
         let (node, files) = (&fixture.node, authority.sign(&["localhost"]));
         let rules =
             config::Tls { cert_file: Some(files.cert), key_file: Some(files.key), ..config::Tls::default() };
