@@ -152,7 +152,17 @@ def differs(expected, printed):
 
 def follow(page, folder, environment):
     """Does what a page says; how many blocks passed, and what was wrong."""
-    shell, printed, done = Shell(folder, environment), "", 0
+    shell = Shell(folder, environment)
+    done, fault = run_blocks(page, folder, shell)
+    # The server of a page that has failed would keep its ports.
+    if shell.server:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(shell.server, signal.SIGKILL)
+    return done, fault
+
+
+def run_blocks(page, folder, shell):
+    printed, done = "", 0
     for block in blocks((folder / page).read_text()):
         if block.kind == "text" and printed is not None and differs(block.text, printed):
             return done, f"{page}:{block.line}: expected output:\n{block.text}\nactual output:\n{printed}"
