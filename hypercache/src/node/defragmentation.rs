@@ -33,8 +33,10 @@ const TABLES_IDLE_BYTES_MIN: u64 = 1 << 20;
 const TABLES_IDLE_DIVISOR: u64 = 128;
 
 /// A full pass that moves more than one key per this many unmoved ones is productive: the next will probably find work
-/// too.
+/// too. That does not hold if it changes fragmentation by less than this many bytes, because the keys of a small store can
+/// move between the same pages forever.
 const PRODUCTIVE_KEYS_DIVISOR: u64 = 16;
+const PRODUCTIVE_IDLE_BYTES_MIN: u64 = 64 << 10;
 /// A table pass is productive if it moves the allocated bytes divided by this, and at least the minimum below.
 const PRODUCTIVE_TABLES_DIVISOR: u64 = 512;
 const PRODUCTIVE_TABLES_BYTES_MIN: u64 = 256 << 10;
@@ -100,12 +102,15 @@ impl Heap {
 struct Unreclaimed {
     by_everything: u64,
     by_tables: u64,
+    /// The idle bytes at the last check.
+    idle: u64,
 }
 
 impl Unreclaimed {
     /// The pass that is worth running now, if any.
     fn next_pass(&mut self, Heap { allocated, idle }: Heap, occasion: Occasion) -> Option<Extent> {
         (self.by_everything, self.by_tables) = (self.by_everything.min(idle), self.by_tables.min(idle));
+        self.idle = idle;
         let much = match occasion {
             Occasion::Usual => IDLE_BYTES_MIN.max(allocated / 4),
             Occasion::Compressed => COMPRESSED_IDLE_BYTES_MIN.max(allocated / COMPRESSED_IDLE_DIVISOR),
@@ -128,8 +133,9 @@ impl Unreclaimed {
                 self.by_tables = left_unless(moved.bytes >= much);
             }
             Extent::Everything => {
-                (self.by_tables, self.by_everything) =
-                    (idle, left_unless(moved.keys > moved.kept / PRODUCTIVE_KEYS_DIVISOR));
+                let is_productive = moved.keys > moved.kept / PRODUCTIVE_KEYS_DIVISOR
+                    && self.idle.abs_diff(idle) >= PRODUCTIVE_IDLE_BYTES_MIN;
+                (self.by_tables, self.by_everything) = (idle, left_unless(is_productive));
             }
         }
     }
@@ -177,9 +183,12 @@ mod tests {
         assert_eq!(unreclaimed.next_pass(heap(23), Occasion::Usual), None);
         assert_eq!(unreclaimed.next_pass(heap(24), Occasion::Usual), Some(Extent::Tables));
         assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), Some(Extent::Everything));
-        unreclaimed.note(Extent::Everything, much, heap(200));
-        assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), Some(Extent::Everything));
-        unreclaimed.note(Extent::Everything, little, heap(200));
-        assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), None);
+        unreclaimed.note(Extent::Everything, much, heap(190));
+        assert_eq!(unreclaimed.next_pass(heap(190), Occasion::Usual), Some(Extent::Everything));
+        unreclaimed.note(Extent::Everything, little, heap(180));
+        assert_eq!(unreclaimed.next_pass(heap(180), Occasion::Usual), None);
+        assert_eq!(unreclaimed.next_pass(heap(300), Occasion::Usual), Some(Extent::Everything));
+        unreclaimed.note(Extent::Everything, much, heap(300));
+        assert_eq!(unreclaimed.next_pass(heap(300), Occasion::Usual), None, "moving the keys gained nothing");
     }
 }
