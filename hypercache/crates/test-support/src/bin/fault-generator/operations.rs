@@ -115,6 +115,14 @@ fn survives_a_lost_disk(scenario: &Scenario) -> bool {
     scenario.shape.factor >= 3 && scenario.guarantees_data()
 }
 
+/// Without its Raft log, a node cannot prove that its data is current. With factor 2, another fault can have left it the
+/// only replica in sync, and the partition then waits for an operator.
+fn survives_a_lost_raft_log(scenario: &Scenario) -> bool {
+    is_clustered(scenario)
+        && scenario.shape.has_wal()
+        && (scenario.shape.factor != 2 || scenario.disruptions() == 1)
+}
+
 pub const OPERATIONS: &[Operation] = &[
     Operation::new("restart", "Stops a node gracefully and starts it again", Restart, processes::restart)
         .weight(3),
@@ -153,7 +161,7 @@ pub const OPERATIONS: &[Operation] = &[
         Restart,
         membership::lose_raft_log,
     )
-    .when(|it| is_clustered(it) && it.shape.has_wal())
+    .when(survives_a_lost_raft_log)
     .with(&[RemovesMember])
     .weight(1),
     Operation::new("freeze", "Stops a process with SIGSTOP", Fault, faults::freeze)
