@@ -64,7 +64,7 @@ def browse() -> None:
             visitors[seat] = Client()
         page = visitors[seat].get(f"/articles/{popular(ARTICLES)}/")
         statuses = [page.status_code, visitors[seat].get("/cart/").status_code]
-        # Django replies 400 if the session is deleted during a request, as the drill's flush can do. A new one must work.
+        # Django replies 400 if the drill's flush deletes the session during a request. A new one must work.
         if statuses[1] == 400:
             statuses[1] = visitors[seat].get("/cart/").status_code
         assert statuses == [200, 200], statuses
