@@ -220,7 +220,9 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     }
     let deadline = cx.deadline(key);
     let taken = if cx.peek_in(there, key).is_none() {
-        cx.require_room_to_expand(key)?;
+        if cx.registry().get(there).is_some_and(|target| !cx.registry().allows_compression(target)) {
+            cx.require_room_to_expand(key)?;
+        }
         if cx.is_recorded(there) {
             cx.reserve_record(there, key, cx.seen(key).map_or(0, |entry| entry.plain_bytes()))?;
         }

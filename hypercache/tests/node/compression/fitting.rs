@@ -198,6 +198,20 @@ fn commands_that_keep_a_value_expanded_are_refused_beyond_the_limit() {
     }
 }
 
+/// The second store needs a dictionary of its own, which does not fit.
+#[test]
+fn a_full_store_moves_every_key_to_one_that_compresses() {
+    let node = configured(&limited("none", LIMIT));
+    let (numbers, mut client) = (fill(&node, order), node.client());
+    let count = keys(&node);
+    let replies =
+        pipelined(&mut client, numbers.clone().map(|number| wire(&["MOVE", &order(number).0, "1"])));
+    assert_eq!(replies.iter().filter(|reply| text(reply) == "1").count() as u64, count);
+    assert_eq!(client.text("SELECT 1"), "OK");
+    assert_eq!(read(&mut client, order, numbers), count);
+    wait_until("the data fits", || used(&node) <= LIMIT + LIMIT / 8);
+}
+
 #[test]
 fn a_script_cannot_expand_values_beyond_the_limit_of_the_process() {
     let node =

@@ -186,9 +186,12 @@ impl Registry {
         wanted: u64,
         now: UnixMillis,
     ) -> (Relief, u64) {
-        let allows =
-            |store: &&Store| self.compression_mode(store).is_some_and(|it| it != ValueCompression::No);
-        self.compress_stores(stores.filter(allows), wanted, now)
+        self.compress_stores(stores.filter(|store| self.allows_compression(store)), wanted, now)
+    }
+
+    /// Whether the store's setting and the cluster let it compress for memory.
+    pub fn allows_compression(&self, store: &Store) -> bool {
+        self.compression_mode(store).is_some_and(|mode| mode != ValueCompression::No)
     }
 
     fn compress_stores<'a>(
@@ -289,7 +292,7 @@ impl Registry {
         if excess == 0 {
             return Relief::Enough;
         }
-        if self.compression_mode(store).is_none_or(|mode| mode == ValueCompression::No) {
+        if !self.allows_compression(store) {
             let state = &store.compression.shortage;
             let is_far =
                 sizes.iter().any(|(bytes, limit)| bytes.saturating_sub(*limit) > limit / RESCUE_DIVISOR);
@@ -314,8 +317,7 @@ impl Registry {
     /// Whether a store may compress despite its setting. For the node's limit, the other stores come first.
     fn may_rescue(&self, store: &Store, is_loading: bool, (bytes, limit): (u64, u64)) -> bool {
         let is_spent = |other: &Store| {
-            self.compression_mode(other).is_none_or(|mode| mode == ValueCompression::No)
-                || other.compression.shortage.exhausted.is_within(EVICTING)
+            !self.allows_compression(other) || other.compression.shortage.exhausted.is_within(EVICTING)
         };
         (is_loading || store.keyspace().compression().goal() != Goal::Keep)
             && (bytes > limit || self.all().all(is_spent))
