@@ -215,8 +215,8 @@ pub const OPERATIONS: &[Operation] = &[
         .with(&[Erases])
         .weight(4),
     Operation::new("merge", "Adds the keys of another node with restore --merge", Online, admin::merge)
-        // A merge refuses to evict.
-        .when(|it| it.shape.fill <= 60),
+        // A merge refuses to evict, and a cluster that follows Redis refuses writes.
+        .when(|it| it.shape.fill <= 60 && !it.has(FollowsRedis)),
     Operation::new("flush", "FLUSHALL", Online, admin::flush).with(&[Erases, WorksOnRelease]),
     Operation::new("bulk", "BULK DELETE and BULK EXPIRE, for the duration", Online, bulk::jobs)
         // Its keys must fit, and must not return with a backup.
