@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::Status;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
 use crate::engine::version::VERSION;
@@ -35,10 +36,10 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
 
 /// Whether the node is ready, and the body of `/health`.
 pub(super) fn report(state: &HttpState) -> (bool, Value) {
-    let unready_reason = unready_reason(state);
+    let cluster = Availability::of(state);
+    let unready_reason = unready_reason(state, cluster.as_ref());
     let ready = unready_reason.is_none();
-    let cluster = state.cluster.as_ref().map(|cluster| cluster.status());
-    let fault = cluster.as_ref().and_then(|status| status.fault);
+    let fault = cluster.as_ref().and_then(|cluster| cluster.status.fault);
     let full: Vec<_> = state
         .registry
         .named()
@@ -56,16 +57,14 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
         "uptime_seconds": state.started.elapsed().as_secs(),
         "stores": state.registry.named().map(|store| store.name()).collect::<Vec<_>>(),
         "checks": { "ready": ready, "stores_at_their_limit": full, "disk_error": disk_error },
-        "cluster": cluster.map(|status| json!({
-            "state": cluster::state_word(&status),
-            "reason": status.fault,
-            "quorum": has_quorum(state),
-            "partitions": status.metadata.map.used_partitions().count(),
-            "unavailable_partitions": unavailable_partitions(state, &status.metadata.map),
-            "unreachable_leaders": unreachable_leaders(state)
-                .into_iter()
-                .map(|node| status.metadata.map.name_of(node))
-                .collect::<Vec<_>>(),
+        "cluster": cluster.map(|it| json!({
+            "state": cluster::state_word(&it.status),
+            "reason": fault,
+            "quorum": it.has_quorum,
+            "partitions": it.map().used_partitions().count(),
+            "unavailable_partitions": it.unavailable_partitions(),
+            "unreachable_leaders":
+                it.unreachable_leaders.iter().map(|node| it.map().name_of(*node)).collect::<Vec<_>>(),
         })),
     });
     (ready, body)
@@ -98,51 +97,67 @@ pub async fn ready(State(state): State<Arc<HttpState>>) -> Response {
         } });
         return (code(false), [(header::RETRY_AFTER, "1")], Json(body)).into_response();
     }
-    let unready_reason = unready_reason(&state);
-    let unavailable =
-        state.cluster.as_ref().map(|cluster| unavailable_partitions(&state, &cluster.view().map()));
-    let status = unready_reason.unwrap_or(if unavailable.unwrap_or(0) == 0 { "ok" } else { "degraded" });
+    let cluster = Availability::of(&state);
+    let unready_reason = unready_reason(&state, cluster.as_ref());
+    let unavailable = cluster.map_or(0, |cluster| cluster.unavailable_partitions());
+    let status = unready_reason.unwrap_or(if unavailable == 0 { "ok" } else { "degraded" });
     (code(unready_reason.is_none()), Json(json!({ "status": status }))).into_response()
 }
 
 /// Why the node is not ready; none if it is.
-fn unready_reason(state: &HttpState) -> Option<&'static str> {
+fn unready_reason(state: &HttpState, cluster: Option<&Availability>) -> Option<&'static str> {
     match () {
         () if *state.stopping.borrow() => Some("stopping"),
         () if state.durability.loading.progress().is_some() => Some("loading"),
         () if is_joining(state) || !state.authenticator.catch_up().is_done() => Some("joining the cluster"),
-        () if !has_quorum(state) => Some("no quorum"),
-        () if has_no_leader(state) => Some("no partition has a leader"),
-        () if !unreachable_leaders(state).is_empty() => Some("a leader is unreachable"),
+        () if cluster.is_some_and(|it| !it.has_quorum) => Some("no quorum"),
+        () if cluster.is_some_and(|it| it.has_no_leader(state)) => Some("no partition has a leader"),
+        () if cluster.is_some_and(|it| !it.unreachable_leaders.is_empty()) => Some("a leader is unreachable"),
         () if state.durability.replication().is_some_and(|it| !it.has_caught_up()) => Some("syncing"),
         () => None,
     }
 }
 
-/// Whether the node gets leases. Commands wait out a Raft election, so a gap of that length does not count.
-fn has_quorum(state: &HttpState) -> bool {
-    state.cluster.as_ref().is_none_or(|cluster| cluster.view().had_lease_within(FAILOVER_WAIT))
+/// The cluster as this node sees it. A response uses one reading, so that its status and its details agree.
+struct Availability {
+    status: Status,
+    /// Whether the node gets leases. Commands wait out a Raft election, so a gap of that length does not count.
+    has_quorum: bool,
+    /// The live leaders that this node cannot forward to. Other nodes can, so a load balancer should prefer them.
+    unreachable_leaders: BTreeSet<NodeId>,
 }
 
-/// Whether no key of any store has a leader.
-fn has_no_leader(state: &HttpState) -> bool {
-    let Some(cluster) = &state.cluster else { return false };
-    let map = cluster.view().map();
-    let mut partitions =
-        state.registry.all().filter_map(|store| map.placements.get(&store.group())).flatten();
-    partitions.all(|partition| partition.leader.is_none())
-}
+impl Availability {
+    /// None for a standalone node.
+    fn of(state: &HttpState) -> Option<Self> {
+        let cluster = state.cluster.as_ref()?;
+        let status = cluster.status();
+        let unreachable =
+            state.router.as_ref().map(|router| router.unreachable_leaders(&status.metadata.map));
+        Some(Self {
+            status,
+            has_quorum: cluster.view().had_lease_within(FAILOVER_WAIT),
+            unreachable_leaders: unreachable.unwrap_or_default(),
+        })
+    }
 
-/// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
-fn unavailable_partitions(state: &HttpState, map: &ClusterMap) -> usize {
-    let (has_quorum, unreachable) = (has_quorum(state), unreachable_leaders(state));
-    let is_served = |leader: NodeId| has_quorum && !unreachable.contains(&leader);
-    map.used_partitions().filter(|partition| !partition.leader.is_some_and(is_served)).count()
-}
+    fn map(&self) -> &ClusterMap {
+        &self.status.metadata.map
+    }
 
-/// The live leaders that this node cannot forward to. Other nodes can, so a load balancer should prefer them.
-fn unreachable_leaders(state: &HttpState) -> BTreeSet<NodeId> {
-    state.router.as_ref().map(|router| router.unreachable_leaders(&router.view().map())).unwrap_or_default()
+    /// Whether no key of any store has a leader.
+    fn has_no_leader(&self, state: &HttpState) -> bool {
+        let placements = &self.map().placements;
+        let mut partitions =
+            state.registry.all().filter_map(|store| placements.get(&store.group())).flatten();
+        partitions.all(|partition| partition.leader.is_none())
+    }
+
+    /// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
+    fn unavailable_partitions(&self) -> usize {
+        let is_served = |leader: NodeId| self.has_quorum && !self.unreachable_leaders.contains(&leader);
+        self.map().used_partitions().filter(|partition| !partition.leader.is_some_and(is_served)).count()
+    }
 }
 
 /// Whether the node is still joining: the cluster has not formed, or the node has not taken over the partitions of
