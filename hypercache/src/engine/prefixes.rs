@@ -43,9 +43,9 @@ pub(super) fn count(context: &Context<'_>, call: &Call<'_>, client: &Client, byt
 #[cold]
 #[inline(never)]
 fn note_expired(context: &Context<'_>, call: &Call<'_>, client: &Client) {
-    let store = context.store();
+    let (store, is_first) = (context.store(), context.effects().expired > 0);
     for key in call.keys().take(KEYS_MAX).filter(|key| context.presence(key) == Err(Some(Departure::Expired)))
     {
-        store.stampedes().missed(store.keyspace().hashed(key), client.id, context.now());
+        store.stampedes().missed(store.keyspace().hashed(key), client.id, is_first, context.now());
     }
 }

@@ -50,13 +50,14 @@ pub struct Stampedes {
 }
 
 impl Stampedes {
-    /// Notes that a client has missed an expired key.
-    pub fn missed(&self, key: HashedKey<'_>, mut client: u64, now: UnixMillis) {
+    /// Notes that a client has missed an expired key. `is_first` means that this read removed the key, so any earlier
+    /// misses were of a previous value.
+    pub fn missed(&self, key: HashedKey<'_>, mut client: u64, is_first: bool, now: UnixMillis) {
         let slots = self.slots.get_or_init(|| (0..SLOTS).map(|_| AtomicU64::new(0)).collect());
         let slot = &slots[key.hash as usize % SLOTS];
         let (word, tag, tick) = (slot.load(Relaxed), (key.hash >> 8) as u16, (now / TICK_MS) as u16);
         let began = (word >> 32) as u16;
-        let is_same = (word >> 48) as u16 == tag && tick.wrapping_sub(began) < BURST_TICKS;
+        let is_same = !is_first && (word >> 48) as u16 == tag && tick.wrapping_sub(began) < BURST_TICKS;
         let (began, before) = if is_same { (began, word as u32) } else { (tick, 0) };
         let clients = before | 1 << (split_mix::next(&mut client) % 32);
         slot.store(u64::from(tag) << 48 | u64::from(began) << 32 | u64::from(clients), Relaxed);
@@ -129,15 +130,16 @@ mod tests {
     #[test]
     fn a_stampede_needs_many_clients_at_the_same_time_and_a_new_value() {
         let (keyspace, stampedes) = (Keyspace::new(1, Setup::plain(HashSeed(1))), Stampedes::default());
-        let [herd, polled, lone, slow] =
-            ["herd", "polled", "lone", "slow"].map(|key| keyspace.hashed(key.as_bytes()));
+        let [herd, polled, lone, slow, brief] =
+            ["herd", "polled", "lone", "slow", "brief"].map(|key| keyspace.hashed(key.as_bytes()));
         for client in 0..20 {
-            stampedes.missed(herd, client, 50_000);
-            stampedes.missed(polled, client, 50_000);
-            stampedes.missed(lone, 1, 50_000);
-            stampedes.missed(slow, client, 30_000 + client * 1000);
+            stampedes.missed(herd, client, client == 0, 50_000);
+            stampedes.missed(polled, client, client == 0, 50_000);
+            stampedes.missed(lone, 1, client == 0, 50_000);
+            stampedes.missed(slow, client, client == 0, 30_000 + client * 1000);
+            stampedes.missed(brief, client, client % 2 == 0, 49_000 + client * 50);
         }
-        for key in [herd, lone, slow] {
+        for key in [herd, lone, slow, brief] {
             keyspace.lock(0).set(key, Str::new(b"new").into(), None, 50_000);
         }
         stampedes.tick(&keyspace, 51_000);
