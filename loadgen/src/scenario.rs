@@ -380,7 +380,10 @@ fn tour() -> Vec<Draft> {
             .tour_phase("evictions", 15, 0.5)
             .incident("A store is too small for its working set"),
         sessions.in_store("tour-sessions", SESSIONS).no_preload().tour_phase("sessions", 15, 0.5),
-        expiry.no_preload().tour_phase("expiry", 10, 1.0),
+        expiry
+            .no_preload()
+            .tour_phase("expiry", 10, 1.0)
+            .incident("Popular keys expire while many clients read them"),
         errors().no_preload().tour_phase("errors", 10, 0.5).incident("A client sends invalid commands"),
         // Long enough for the WritesRefused alert to fire.
         refusals.tour_phase("refusals", 30, 0.0017).incident("A full store rejects writes"),

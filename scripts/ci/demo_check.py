@@ -26,6 +26,7 @@ EXPECTED = {"WritesRefused": "refusals"}
 # Findings that an incident may cause, depending on the machine's speed. They outlast it, and so do their alerts.
 FINDINGS = {
     "evictions": {"needs-memory", "poor-hit-ratio"},
+    "expiry": {"stampede"},
     "errors": {"commands-failing"},
     "refusals": {"store-full", "commands-failing"},
     "slow-and-large": {"expensive-client", "big-value"},
