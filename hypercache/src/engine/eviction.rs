@@ -9,7 +9,7 @@ use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::context::Garbage;
 use crate::command::context::Place;
-use crate::command::error;
+use crate::command::context::memory::refuse_write;
 use crate::command::spec::Flags;
 use crate::config::Eviction;
 use crate::engine::Engine;
@@ -17,8 +17,6 @@ use crate::keyspace::entry::UnixMillis;
 use crate::store::Store;
 use crate::store::eviction::Freed;
 use crate::store::registry::LimitReached;
-use crate::telemetry::Event;
-use crate::telemetry::events::store::StoreWriteRefused;
 use crate::telemetry::nanoseconds;
 
 /// A command with `Flags::RELOADS` may exceed a limit by this fraction. The same keys take a little more or less memory when
@@ -84,22 +82,20 @@ impl Engine {
         let (effects, reached) = self.evict(store, call, session);
         match reached {
             None => Ok(effects),
-            Some(LimitReached { reason, used_bytes, limit_bytes }) => {
-                cold_path();
-                StoreWriteRefused { store: &store.name(), reason, used_bytes, limit_bytes }.emit();
-                Err(error::OUT_OF_MEMORY)
-            }
+            Some(reached) => Err(refuse_write(store, reached)),
         }
     }
 
-    /// Evicts keys before a script runs. Returns the effects of any eviction, and whether the selected store or the
-    /// node is still at its memory limit.
-    pub fn evict_for_script(&self, call: &Call<'_>, session: &Session) -> (Option<Effects>, bool) {
-        let Some(store) = self.registry.selected(session.selected()) else {
-            return (None, false);
-        };
-        let (effects, reached) = self.evict(store, call, session);
-        (effects, reached.is_some())
+    /// Evicts keys before a script runs. Returns the effects of any eviction, and the limit of the selected store or the
+    /// node if it is still reached.
+    pub fn evict_for_script(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+    ) -> (Option<Effects>, Option<LimitReached>) {
+        self.registry
+            .selected(session.selected())
+            .map_or((None, None), |store| self.evict(store, call, session))
     }
 
     #[inline(always)]

@@ -59,6 +59,7 @@ use crate::security::acl::log::Scene;
 use crate::server::Dispatch;
 use crate::server::databases::creation;
 use crate::server::databases::creation::Requester;
+use crate::store::registry::LimitReached;
 use crate::telemetry::nanoseconds;
 
 pub use crate::script::STACK_BYTES;
@@ -231,7 +232,7 @@ impl Dispatch {
             home: selected.index,
             locks: Some(locks),
             rules: Rules { read_only: true, ..Rules::default() },
-            full: false,
+            full: None,
             effects: Effects::default(),
             written: Places::new(),
             unchecked: WriteSize::default(),
@@ -294,8 +295,8 @@ struct ScriptHost<'a, 's, 'c> {
     /// None only while a command is using them.
     locks: Option<Locks<'a>>,
     rules: Rules,
-    /// The memory limit was reached when the script began.
-    full: bool,
+    /// The memory limit that was reached when the script began.
+    full: Option<LimitReached>,
     effects: Effects,
     /// The places of the keys that it may have changed.
     written: Places,
@@ -317,7 +318,7 @@ impl Stage for ScriptHost<'_, '_, '_> {
             self.effects.add(eviction_effects);
         }
         self.full = full;
-        if rules.refused_when_full && self.full {
+        if rules.refused_when_full && self.refuses_write() {
             return Err(FULL);
         }
         self.rules = rules;
@@ -453,10 +454,19 @@ impl<'a> ScriptHost<'a, '_, '_> {
             self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
         }
         let needs_memory = spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && !running.has_written();
-        if needs_memory && self.full {
+        if needs_memory && self.refuses_write() {
             return Err(error::OUT_OF_MEMORY.to_string());
         }
         Ok(())
+    }
+
+    /// Whether a memory limit refuses the script's write. Reports the refusal.
+    fn refuses_write(&self) -> bool {
+        let Some(reached) = self.full else { return false };
+        if let Some(store) = self.dispatch.engine.registry().get(self.home) {
+            reached.report_refusal(store);
+        }
+        true
     }
 
     /// Creates the unused databases that a command names. A script cannot be held and run again, so it waits for that.

@@ -34,7 +34,6 @@ const COMMON: &str = "budget build_info clock command config keyspace os resp st
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
-    ("clock", "keyspace"),
     ("build_info", ""),
     ("human", ""),
     ("resp_client", "config resp"),

@@ -23,6 +23,11 @@ fn stores_are_isolated_and_have_their_own_settings() {
     let value = "x".repeat(1000);
     let refused = (0..1000).map(|n| client.text(&format!("SET k{n} {value}"))).find(|reply| reply != "OK");
     assert_eq!(refused.as_deref(), Some("OOM command not allowed when used memory > 'maxmemory'."));
+    for header in ["", "#!lua\n"] {
+        let script = format!("{header}return redis.call('SET', 'scripted', ARGV[1])");
+        let reply = text(&client.command(&["EVAL", &script, "0", &value]));
+        assert!(reply.starts_with("OOM"), "{reply}");
+    }
     assert_eq!(client.text("GET k0").len(), 1000);
     // Commands that need no memory still run, and can free some.
     assert_eq!(
@@ -33,7 +38,7 @@ fn stores_are_isolated_and_have_their_own_settings() {
     assert_eq!(client.text(&format!("SET other {value}")), "OK");
     let page = node.metrics();
     assert!(
-        page.contains("hypercache_writes_refused_total{store=\"small\",reason=\"store_limit\"} 1"),
+        page.contains("hypercache_writes_refused_total{store=\"small\",reason=\"store_limit\"} 3"),
         "{page}"
     );
     assert!(node.get("/api/cache/k?store=sessions").text().contains("\"session\""));

@@ -6,6 +6,7 @@
 
 pub mod bulk;
 pub mod capacity;
+pub mod clock;
 pub mod compression;
 mod databases;
 pub mod defragmentation;

@@ -20,6 +20,8 @@ use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::keyspace::setup::Setup;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::number;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::store::StoreWriteRefused;
 use parking_lot::Mutex;
 
 use crate::Pressure;
@@ -557,4 +559,12 @@ pub struct LimitReached {
     pub reason: &'static str,
     pub used_bytes: u64,
     pub limit_bytes: u64,
+}
+
+impl LimitReached {
+    /// Logs and counts a write to `store` that this limit has refused.
+    pub fn report_refusal(self, store: &Store) {
+        let Self { reason, used_bytes, limit_bytes } = self;
+        StoreWriteRefused { store: &store.name(), reason, used_bytes, limit_bytes }.emit();
+    }
 }

@@ -16,6 +16,7 @@ use crate::keyspace::key::HashedKey;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::registry::LimitReached;
 
 /// Smaller writes are left to the memory pressure levels.
 pub const WRITE_BYTES_MIN: usize = 16 << 10;
@@ -116,11 +117,10 @@ impl<'a> Context<'a> {
     /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
     /// `key` is compressed and the data is over its limit.
     pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
-        let is_expanded = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
-        if is_expanded && !self.registry.may_stay_expanded(self.store) {
-            Err(error::OUT_OF_MEMORY)
-        } else {
-            Ok(())
+        let expands = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
+        match expands.then(|| self.registry.expansion_limit(self.store)).flatten() {
+            Some(reached) => Err(refuse_write(self.store, reached)),
+            None => Ok(()),
         }
     }
 
@@ -177,6 +177,13 @@ impl Locks<'_> {
         self.writes.hold(BUDGET.charge(purpose, bytes + 2 * self.writes.bytes())?);
         Ok(())
     }
+}
+
+/// Reports that a limit has refused a write to `store`, and returns the error reply.
+#[cold]
+pub fn refuse_write(store: &Store, reached: LimitReached) -> ReplyError {
+    reached.report_refusal(store);
+    error::OUT_OF_MEMORY
 }
 
 /// How many copies of a write exist at the same time on its way to the WAL and the replicas.

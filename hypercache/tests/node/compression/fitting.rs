@@ -189,6 +189,10 @@ fn commands_that_keep_a_value_expanded_are_refused_beyond_the_limit() {
         assert!((refused > 0) == is_refused && refused < replies.len(), "{command}: {refused}");
         assert!(used(&node) <= LIMIT + LIMIT / 64 + WRITE_BYTES_MAX, "{command}: {}", used(&node));
         if is_refused {
+            let series = format!(
+                "hypercache_writes_refused_total{{store=\"default\",reason=\"node_limit\"}} {refused}\n"
+            );
+            assert!(node.metrics().contains(&series), "{command}: {series}");
             let (key, value) = order(TWICE_THE_LIMIT - 1);
             assert_eq!(
                 [format!("HGET {key} items"), format!("HTTL {key} FIELDS 1 note")].map(|it| node.query(&it)),

@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use std::time::SystemTime;
 
+use crate::clock::unix_millis;
 use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::Goal;
 use hypercache_data::keyspace::compression::Pass;
@@ -17,6 +17,7 @@ use crate::Store;
 use crate::compression::Moment;
 use crate::compression::or_unlimited;
 use crate::compression::stopwatch;
+use crate::registry::LimitReached;
 
 /// The most steps for one caller, and two more for each shard. Each examines at most about 100 entries.
 const STEPS_MAX: usize = 1024;
@@ -79,10 +80,6 @@ impl Effort {
     fn is_over(&self) -> bool {
         self.freed >= self.wanted || self.steps == 0
     }
-}
-
-fn unix_millis() -> UnixMillis {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
 impl Store {
@@ -222,15 +219,15 @@ impl Registry {
         }
     }
 
-    /// Whether a value of `store` may be expanded although it might never be compressed again.
-    pub fn may_stay_expanded(&self, store: &Store) -> bool {
-        self.pressure_limit().is_none()
-            && self
-                .limit_reached(store)
-                .is_none_or(|it| it.used_bytes <= it.limit_bytes + it.limit_bytes / LOADED_DIVISOR)
+    /// The limit that forbids expanding a value of `store` that might never be compressed again.
+    pub fn expansion_limit(&self, store: &Store) -> Option<LimitReached> {
+        self.limit_reached(store).filter(|it| {
+            it.reason == "memory_pressure" || it.used_bytes > it.limit_bytes + it.limit_bytes / LOADED_DIVISOR
+        })
     }
 
-    /// Compresses until the node's data takes at most `bytes`. Returns false if it does not fit even so.
+    /// Compresses until the node's data takes at most `bytes`, or the remaining shards are locked. Returns false if the
+    /// data takes more and nothing is left to compress.
     pub fn compress_to(&self, bytes: u64) -> bool {
         loop {
             let Some(excess @ 1..) = self.used_bytes().checked_sub(bytes) else { return true };

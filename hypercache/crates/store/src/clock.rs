@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::keyspace::entry::UnixMillis;
+use hypercache_data::keyspace::entry::UnixMillis;
 
 /// Milliseconds since the Unix epoch. A clock set before 1970 reads as 0.
 pub fn unix_millis() -> UnixMillis {
