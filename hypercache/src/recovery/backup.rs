@@ -74,7 +74,7 @@ impl Storage {
     /// The stores whose files lack some of their data.
     fn unsaved_stores(&self) -> Vec<usize> {
         let snapshot_statuses = self.snapshot_statuses();
-        let incomplete = self.incomplete(&self.manifest.lock());
+        let incomplete = self.incomplete(&self.manifest.upgradable_read());
         let is_behind = |index: &usize| {
             incomplete.contains(index)
                 || self.registry.get(*index).is_some_and(|store| store.wal_policy().is_none())
@@ -95,7 +95,7 @@ impl Storage {
     /// Creates the backup. Returns its last record, its number of files and their size.
     fn copy_to(&self, directory: &Path) -> Result<(Sequence, u64, u64), SnapshotError> {
         // The files that the manifest names are not removed while it is locked.
-        let manifest = self.manifest.lock();
+        let manifest = self.manifest.upgradable_read();
         self.log.check().map_err(SnapshotError::Log)?;
         if !self.incomplete(&manifest).is_empty() {
             return Err(SnapshotError::Running);

@@ -31,7 +31,8 @@ use std::time::Duration;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
+use parking_lot::RwLockUpgradableReadGuard;
 
 use crate::config;
 use crate::keyspace::entry::UnixMillis;
@@ -82,7 +83,8 @@ pub struct Storage {
     /// The number of keys loaded at startup.
     loaded_keys: u64,
     /// Matches the file: a change is written before the lock is released.
-    manifest: Mutex<Manifest>,
+    /// Disk work takes the upgradable lock, which excludes other disk work but not `INFO` and the metrics.
+    manifest: RwLock<Manifest>,
     snapshots: Snapshots,
     /// The replication positions that the last clean stop saved.
     places: Vec<Place>,
@@ -168,25 +170,25 @@ impl Storage {
 
     /// Changes and persists the manifest. After an error it is unchanged.
     fn change_manifest<R>(&self, change: impl FnOnce(&mut Manifest) -> R) -> io::Result<R> {
-        let mut manifest = self.manifest.lock();
+        let manifest = self.manifest.upgradable_read();
         let mut changed = manifest.clone();
         let result = change(&mut changed);
         if changed != *manifest {
             changed.write(&*self.disk, &self.directory)?;
-            *manifest = changed;
+            *RwLockUpgradableReadGuard::upgrade(manifest) = changed;
         }
         Ok(result)
     }
 
     fn write_manifest(&self) -> io::Result<()> {
-        self.manifest.lock().write(&*self.disk, &self.directory)
+        self.manifest.upgradable_read().write(&*self.disk, &self.directory)
     }
 
     /// Removes the snapshots that the manifest no longer names, and the WAL segments that no store needs. A failed
     /// removal is retried next time.
     fn clean(&self) -> io::Result<()> {
         let (named, needs_after) = {
-            let manifest = self.manifest.lock();
+            let manifest = self.manifest.upgradable_read();
             let files = manifest.stores.iter().flat_map(|persisted| &persisted.snapshots);
             let named: Vec<String> = files.map(|snapshot| snapshot.file.clone()).collect();
             let needed = manifest.stores.iter().filter_map(|persisted| persisted.needs_after()).min();

@@ -123,7 +123,7 @@ impl Storage {
         if self.positions.is_none() && places.is_empty() {
             return Ok(());
         }
-        let log_id = self.manifest.lock().log_id;
+        let log_id = self.manifest.upgradable_read().log_id;
         let is_unsaved = |(index, changes): (usize, u64)| {
             changes > 0 && self.registry.get(index).is_some_and(|store| store.wal_policy().is_none())
         };

@@ -467,7 +467,7 @@ impl Storage {
 
     /// The snapshot status of each persistent store, by index.
     pub fn snapshot_statuses(&self) -> HashMap<usize, SnapshotStatus> {
-        let manifest = self.manifest.lock().clone();
+        let manifest = self.manifest.read().clone();
         let meters = self.telemetry.meters();
         let counted = self.snapshots.counted.lock();
         let running = self.running();

@@ -414,7 +414,7 @@ impl OpenParams<'_> {
             settings: ArcSwap::from_pointee(self.settings.clone()),
             opened_at: unix_millis(),
             loaded_keys: self.registry.all().map(|store| store.census().keys as u64).sum(),
-            manifest: parking_lot::Mutex::new(manifest),
+            manifest: parking_lot::RwLock::new(manifest),
             snapshots: Snapshots::default(),
             places,
             positions,
@@ -424,7 +424,7 @@ impl OpenParams<'_> {
             // The old manifest stays valid until the snapshots exist, so a crash before then loses nothing.
             storage.take_snapshots(&storage.persistent_stores(), Reason::Incomplete)?;
             storage.write_manifest().map_err(disk_error)?;
-        } else if *storage.manifest.lock() != before || !self.has_manifest() {
+        } else if *storage.manifest.upgradable_read() != before || !self.has_manifest() {
             storage.write_manifest().map_err(disk_error)?;
         }
         storage.note_running().map_err(disk_error)?;

@@ -171,7 +171,7 @@ fn a_corrupt_snapshot_falls_back_to_the_previous_one() {
     storage.take_snapshots(&storage.persistent_stores(), Reason::Command).unwrap();
     world.fill(&["INCR a"]);
     storage.log().sync().unwrap();
-    let newest = storage.manifest.lock().stores[0].snapshots[0].file.clone();
+    let newest = storage.manifest.read().stores[0].snapshots[0].file.clone();
     let expected = world.dump();
     let disk = world.end(Tear::All);
     disk.edit(&snapshot_directory(Path::new(DATA_DIR)).join(newest), |bytes| bytes[90] ^= 1);
@@ -188,7 +188,7 @@ fn a_corrupt_wal_is_refused_or_repaired() {
         world.fill(&[&format!("SET key{number} {number}")]);
         world.storage().log().sync().unwrap();
     }
-    let directory = wal_directory(Path::new(DATA_DIR), world.storage().manifest.lock().log_id);
+    let directory = wal_directory(Path::new(DATA_DIR), world.storage().manifest.read().log_id);
     let disk = world.end(Tear::Nothing);
     let segment = disk.list(&directory).unwrap().pop().unwrap();
     let middle = disk.read(&segment, u64::MAX).unwrap().windows(4).position(|part| part == b"key2").unwrap();
@@ -397,7 +397,7 @@ fn a_missing_wal_is_detected() {
     let disk = FaultyDisk::default();
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();
     world.fill(&["SET a 1"]);
-    let directory = wal_directory(Path::new(DATA_DIR), world.storage().manifest.lock().log_id);
+    let directory = wal_directory(Path::new(DATA_DIR), world.storage().manifest.read().log_id);
     let disk = world.end(Tear::Nothing);
     disk.list(&directory).unwrap().iter().for_each(|path| disk.remove(path).unwrap());
     let refused = World::start(&disk, NodePersistence::default()).err().unwrap().to_string();
@@ -438,4 +438,14 @@ fn saved_positions_are_valid_only_for_unchanged_data() {
             .places()
             .is_empty()
     );
+}
+
+#[test]
+fn the_snapshot_status_does_not_wait_for_a_write_of_the_manifest() {
+    let disk = FaultyDisk::default();
+    let world = World::start(&disk, NodePersistence::default()).unwrap();
+    let storage = world.storage();
+    let forget_all = || storage.change_manifest(|manifest| manifest.stores.clear()).unwrap();
+    assert_eq!(disk.while_stalled(forget_all, || storage.snapshot_statuses().len()), Some(3));
+    assert!(storage.snapshot_statuses().is_empty());
 }

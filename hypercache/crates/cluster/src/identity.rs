@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use hypercache_persistence::disk::Disk;
 use hypercache_persistence::manifest;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
+use parking_lot::RwLockUpgradableReadGuard;
 use serde::Deserialize;
 use serde::Serialize;
 use thiserror::Error;
@@ -116,7 +117,8 @@ pub enum IdentityError {
 pub struct Identity {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    content: Mutex<Content>,
+    /// A change holds the upgradable lock while it writes the file, so readers never wait for the disk.
+    content: RwLock<Content>,
 }
 
 impl Identity {
@@ -137,40 +139,42 @@ impl Identity {
                 content
             }
         };
-        Ok(Self { disk, directory: directory.to_owned(), content: Mutex::new(content) })
+        Ok(Self { disk, directory: directory.to_owned(), content: RwLock::new(content) })
     }
 
     pub fn node(&self) -> NodeId {
-        self.content.lock().node
+        self.content.read().node
     }
 
     /// The cluster that it has promised to join.
     pub fn join_promise(&self) -> Option<JoinPromise> {
-        self.content.lock().join_promise
+        self.content.read().join_promise
     }
 
     pub fn epoch(&self) -> Epoch {
-        self.content.lock().epoch
+        self.content.read().epoch
     }
 
     /// Persists a new epoch. The Raft files must already belong to it, or be absent.
     pub fn enter(&self, epoch: Epoch) -> Result<(), String> {
-        self.change(&mut self.content.lock(), |content| (content.epoch, content.format) = (epoch, FORMAT))
+        self.change(self.content.upgradable_read(), |content| {
+            (content.epoch, content.format) = (epoch, FORMAT)
+        })
     }
 
     /// Whether the files have the format of feature level 2.
     pub fn is_upgraded(&self) -> bool {
-        self.content.lock().format >= FORMAT
+        self.content.read().format >= FORMAT
     }
 
     /// Switches to that format, so that older builds refuse the directory before they read the Raft log.
     pub fn upgrade(&self) -> Result<(), String> {
-        self.change(&mut self.content.lock(), |content| content.format = FORMAT)
+        self.change(self.content.upgradable_read(), |content| content.format = FORMAT)
     }
 
     /// Becomes a new node, which has never voted, and remembers the cluster that it had these `members` in.
     pub fn renew(&self, drawn: u32, members: BTreeSet<NodeId>) -> Result<(), String> {
-        self.change(&mut self.content.lock(), |content| {
+        self.change(self.content.upgradable_read(), |content| {
             let mut origin = content.origin.take().unwrap_or_default();
             origin.cluster = content.join_promise.map(|join_promise| join_promise.cluster).or(origin.cluster);
             origin.members.extend(members);
@@ -181,12 +185,12 @@ impl Identity {
     /// Whether this node's keys came from `cluster`, which `member` belongs to.
     pub fn came_from(&self, cluster: ClusterId, member: NodeId) -> bool {
         let matches = |origin: &Origin| origin.cluster == Some(cluster) || origin.members.contains(&member);
-        self.content.lock().origin.as_ref().is_some_and(matches)
+        self.content.read().origin.as_ref().is_some_and(matches)
     }
 
     /// Persists a promise to join a cluster. Fails if the node has promised to join another one.
     pub fn promise(&self, join_promise: JoinPromise) -> Result<(), String> {
-        let mut content = self.content.lock();
+        let content = self.content.upgradable_read();
         match content.join_promise {
             Some(known) if known.cluster == join_promise.cluster => return Ok(()),
             Some(JoinPromise { cluster, asked_by }) => {
@@ -197,34 +201,36 @@ impl Identity {
             }
             None => {}
         }
-        self.change(&mut content, |content| {
-            (content.join_promise, content.origin) = (Some(join_promise), None)
-        })
+        self.change(content, |content| (content.join_promise, content.origin) = (Some(join_promise), None))
     }
 
     /// The persisted vote guard period (`raft::vote_guard`), if there is one.
     pub fn guard_period(&self) -> Option<Duration> {
-        self.content.lock().silence_millis.map(Duration::from_millis)
+        self.content.read().silence_millis.map(Duration::from_millis)
     }
 
     /// Persists the vote guard period.
     pub fn persist_guard_period(&self, time: Duration) -> Result<(), String> {
         let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        self.change(&mut self.content.lock(), |content| content.silence_millis = Some(millis))
+        self.change(self.content.upgradable_read(), |content| content.silence_millis = Some(millis))
     }
 
     /// Withdraws the promise to a cluster that never formed. Does nothing if the current promise is another one.
     pub fn release(&self, join_promise: JoinPromise) -> Result<(), String> {
-        let mut content = self.content.lock();
+        let content = self.content.upgradable_read();
         let is_it = content.join_promise == Some(join_promise);
-        if is_it { self.change(&mut content, |content| content.join_promise = None) } else { Ok(()) }
+        if is_it { self.change(content, |content| content.join_promise = None) } else { Ok(()) }
     }
 
-    fn change(&self, content: &mut Content, change: impl FnOnce(&mut Content)) -> Result<(), String> {
+    fn change(
+        &self,
+        content: RwLockUpgradableReadGuard<'_, Content>,
+        change: impl FnOnce(&mut Content),
+    ) -> Result<(), String> {
         let mut new = content.clone();
         change(&mut new);
         write(&*self.disk, &self.directory, &new).map_err(|error| error.to_string())?;
-        *content = new;
+        *RwLockUpgradableReadGuard::upgrade(content) = new;
         Ok(())
     }
 }
@@ -314,6 +320,16 @@ mod tests {
         disk.fail(1, Fault::From(io::ErrorKind::StorageFull));
         assert!(identity.promise(join_promise(1)).is_err());
         assert_eq!(identity.join_promise(), None);
+    }
+
+    #[test]
+    fn reading_does_not_wait_for_a_write() {
+        let disk = FaultyDisk::default();
+        let identity = open(&disk, 7).unwrap();
+        let seen =
+            disk.while_stalled(|| identity.upgrade().unwrap(), || (identity.node(), identity.is_upgraded()));
+        assert_eq!(seen, Some((NodeId(7), false)));
+        assert!(identity.is_upgraded());
     }
 
     #[test]

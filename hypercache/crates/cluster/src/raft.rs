@@ -270,7 +270,10 @@ impl RaftGroup {
     pub async fn upgrade_files(&self) -> Result<(), String> {
         let log = self.running.load().log.clone();
         log.upgrade().await.map_err(|error| error.to_string())?;
-        self.setup.transport.identity.upgrade()
+        let identity = Arc::clone(&self.setup.transport.identity);
+        run_blocking(&*self.setup.disk, move || identity.upgrade())
+            .await
+            .map_err(|error| error.to_string())?
     }
 
     /// Initializes the group with these voters, which must all have promised to join. Fails if it is already

@@ -63,7 +63,7 @@ impl Storage {
 
     /// The stores that need a snapshot now.
     fn due(&self, now: UnixMillis) -> Option<(Vec<usize>, Reason)> {
-        let manifest = self.manifest.lock().clone();
+        let manifest = self.manifest.upgradable_read().clone();
         let persisted = |store: &Store| manifest.store_entry(store.disk_id()).cloned();
         let incomplete = |store: &&Store| {
             store.wal_policy().is_some()

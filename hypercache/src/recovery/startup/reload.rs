@@ -46,7 +46,7 @@ impl Storage {
                 telemetry: &self.telemetry,
             };
             self.log.write(self.log.appended()).map_err(|_| FAILED)?;
-            let mut manifest = self.manifest.lock().clone();
+            let mut manifest = self.manifest.upgradable_read().clone();
             let logs = |number| {
                 self.registry.all().any(|store| store.disk_id() == number && store.wal_policy().is_some())
             };

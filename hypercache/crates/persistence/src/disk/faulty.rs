@@ -6,6 +6,9 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -123,6 +126,22 @@ impl FaultyDisk {
     pub fn fail_only(&self, name: &'static str, nth: u64, fault: Fault) {
         self.state.lock().only = Some(name);
         self.fail(nth, fault);
+    }
+
+    /// Runs `read` while `write` waits for the disk. Returns none if `read` waits too.
+    pub fn while_stalled<T: Send>(
+        &self,
+        write: impl FnOnce() + Send,
+        read: impl FnOnce() -> T + Send,
+    ) -> Option<T> {
+        let (sender, receiver) = mpsc::channel();
+        thread::scope(|scope| {
+            let _stall = self.state.lock();
+            scope.spawn(write);
+            thread::sleep(Duration::from_millis(100));
+            scope.spawn(move || sender.send(read()).is_ok());
+            receiver.recv_timeout(Duration::from_secs(10)).ok()
+        })
     }
 
     /// Cancels all faults.
