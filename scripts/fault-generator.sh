@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs seeded schedules of overlapping faults on real nodes.
 set -euo pipefail
-release=6ba0f74
+release=a4b55f3
 
 usage() {
   cat <<'HELP'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade from the last release to the current build.
 set -euo pipefail
-release=6ba0f74
+release=a4b55f3
 
 usage() {
   cat <<HELP
