@@ -62,7 +62,10 @@ COPY deploy/docker/redis-server.sh /usr/local/bin/redis-server
 COPY deploy/docker/valkey-cli.sh /usr/local/bin/valkey-cli
 COPY deploy/docker/supervise.sh /usr/local/libexec/supervise
 COPY deploy/docker/sh.sh /usr/local/libexec/sh
-RUN ln -sf /usr/local/libexec/sh /bin/sh
+# COPY keeps the modes of the checkout, which may have been made with umask 077.
+RUN chmod 755 /usr/local/bin/docker-entrypoint.sh /usr/local/bin/redis-server /usr/local/bin/valkey-cli \
+      /usr/local/libexec/supervise /usr/local/libexec/sh \
+ && ln -sf /usr/local/libexec/sh /bin/sh
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/hypercache /usr/local/bin/
 

@@ -1,7 +1,8 @@
 # The log pipeline: Elasticsearch, jobs that install its templates and limit its size, Filebeat and Grafana.
 # docker-compose.yml includes this file. Run it alone for nodes started by scripts/build-and-run.sh:
 #   docker compose -f docker-compose.logging.yml up -d
-# Filebeat reads ./logs/<node>/. Set NODE_LOGS to read another directory.
+# Filebeat reads ./logs/<node>/. Set NODE_LOGS to read another directory, which Docker relabels under
+# SELinux. .env.example lists the other settings.
 name: hypercache
 
 x-hardened: &hardened
@@ -29,7 +30,7 @@ services:
     # Direct buffers, metaspace and the launcher JVM come on top of the heap.
     mem_limit: 1536m
     volumes: ["elasticsearch-data:/usr/share/elasticsearch/data"]
-    ports: ["127.0.0.1:9200:9200"]
+    ports: ["127.0.0.1:${ELASTICSEARCH_PORT:-9200}:9200"]
     stop_grace_period: 30s
     healthcheck:
       # Returns 408 until the cluster status is yellow or green.
@@ -48,7 +49,7 @@ services:
     mem_limit: 128m
     environment:
       ELASTICSEARCH_URL: http://elasticsearch:9200
-    volumes: ["./elasticsearch:/setup:ro"]
+    volumes: ["./elasticsearch:/setup:ro,z"]
     entrypoint: ["bash", "/setup/apply.sh"]
     depends_on:
       elasticsearch: { condition: service_healthy }
@@ -66,7 +67,7 @@ services:
       NODE_LOG_MB: ${NODE_LOG_MB:-256}
       AUDIT_LOG_MB: ${AUDIT_LOG_MB:-128}
       FAILURE_STORE_MB: 16
-    volumes: ["./elasticsearch:/setup:ro"]
+    volumes: ["./elasticsearch:/setup:ro,z"]
     init: true
     entrypoint: ["bash", "-c", "while :; do bash /setup/trim.sh && touch /tmp/ok || rm -f /tmp/ok; sleep 30; done"]
     healthcheck:
@@ -90,10 +91,10 @@ services:
       GOMEMLIMIT: 400MiB
     mem_limit: 512m
     volumes:
-      - "./filebeat.yml:/usr/share/filebeat/filebeat.yml:ro"
+      - "./filebeat.yml:/usr/share/filebeat/filebeat.yml:ro,z"
       - "node-logs:/var/log/hypercache:ro"
       # ./logs is in the repository, so Docker does not create it with root as its owner.
-      - "${NODE_LOGS:-./logs}:/var/log/hypercache-local:ro"
+      - "${NODE_LOGS:-./logs}:/var/log/hypercache-local:ro,z"
       # The registry of read offsets. Without it, every restart would ship all lines again.
       - "filebeat-data:/usr/share/filebeat/data"
     healthcheck:
@@ -115,6 +116,8 @@ services:
       GF_SECURITY_ADMIN_USER: admin
       # Applied on first start only; change it in Grafana afterwards.
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_ADMIN_PASSWORD:-admin123}
+      # The base of the links that Grafana generates.
+      GF_SERVER_ROOT_URL: http://localhost:${GRAFANA_PORT:-3000}/
       GF_USERS_ALLOW_SIGN_UP: "false"
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
@@ -127,11 +130,11 @@ services:
     mem_limit: 768m
     volumes:
       # Mounted separately: Grafana logs errors if the image's other provisioning directories are hidden.
-      - "./grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro"
-      - "./grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro"
-      - "./grafana/dashboards:/etc/grafana/dashboards:ro"
+      - "./grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro,z"
+      - "./grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro,z"
+      - "./grafana/dashboards:/etc/grafana/dashboards:ro,z"
       - "grafana-data:/var/lib/grafana"
-    ports: ["127.0.0.1:3000:3000"]
+    ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     healthcheck:
       test: ["CMD-SHELL", "curl -fsS http://localhost:3000/api/health | grep -q '\"database\": *\"ok\"'"]
       interval: 5s

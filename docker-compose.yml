@@ -1,9 +1,14 @@
 # A three-node cluster with Prometheus, Tempo, Elasticsearch, Filebeat and Grafana.
 #   docker compose up -d --build                        Grafana: http://localhost:3000 (admin / admin123)
-#   docker compose --profile load up -d loadgen         traffic for the dashboards
+#   docker compose --profile load up -d                 the same, with traffic for the dashboards
 #   docker compose --profile alerts up -d alertmanager  notifications (prometheus/alertmanager.yml)
-# scripts/start-system.sh starts all or some of the services and waits until they are healthy. Every
-# port is published on localhost only. docs/sizing.md lists the limits on disk space.
+#   docker compose --profile '*' down                   remove all containers, and keep the data
+# To move a port or set a password, copy .env.example to .env. Every port is published on localhost only.
+# scripts/start-system.sh checks the host, starts all or some of the services, and waits until they are
+# healthy. docs/sizing.md lists the limits on disk space.
+#
+# The option z lets containers read a bind mount under SELinux. Compose ignores it in a mount that has
+# create_host_path: false.
 name: hypercache
 
 include:
@@ -22,6 +27,8 @@ x-node: &node
   image: hypercache:local
   # The node-1 service builds this image; it is not in any registry.
   pull_policy: never
+  # The file is for: docker compose exec node-1 hypercache diagnose --password-file /tmp/password
+  entrypoint: [sh, -c, 'printenv HYPERCACHE_REQUIREPASS >/tmp/password; exec hypercache "$$@"', hypercache]
   mem_limit: 512m
   # Covers network.max_connections plus open files. Rootless Docker may not allow more.
   ulimits:
@@ -37,8 +44,9 @@ x-node: &node
 
 x-node-environment: &node-environment
   HYPERCACHE_CONFIG: /etc/hypercache/config.yaml
-  # No password is set because the ports are published on localhost only. Set
-  # HYPERCACHE_REQUIREPASS_FILE before publishing them on another address.
+  # There is no password by default, because the ports are published on localhost only. Set
+  # HYPERCACHE_REQUIREPASS in .env before you publish the nodes' ports on another address.
+  HYPERCACHE_REQUIREPASS: ${HYPERCACHE_REQUIREPASS:-}
   HYPERCACHE_PROTECTED_MODE: "no"
   HYPERCACHE_RESP_ADDR: 0.0.0.0:8080
   HYPERCACHE_HTTP_ADDR: 0.0.0.0:9080
@@ -85,16 +93,19 @@ services:
       <<: *node-environment
       HYPERCACHE_NODE_ID: node-1
       HYPERCACHE_ANNOUNCE_HOST: node-1
-      HYPERCACHE_ANNOUNCE_RESP_PORT: 8080
-      HYPERCACHE_ANNOUNCE_HTTP_PORT: 9080
-      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: 8180
+      HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE1_RESP_PORT:-8080}
+      HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE1_HTTP_PORT:-9080}
+      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE1_CLUSTER_PORT:-8180}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-1
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-1
     volumes:
-      - { type: bind, source: ./configs/node1-config.yaml, target: /etc/hypercache/config.yaml, read_only: true, bind: { create_host_path: false } }
+      - "./configs/node1-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-1-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
-    ports: ["127.0.0.1:8080:8080", "127.0.0.1:8180:8180", "127.0.0.1:9080:9080"]
+    ports:
+      - "127.0.0.1:${NODE1_RESP_PORT:-8080}:8080"
+      - "127.0.0.1:${NODE1_CLUSTER_PORT:-8180}:8180"
+      - "127.0.0.1:${NODE1_HTTP_PORT:-9080}:9080"
 
   node-2:
     <<: *node
@@ -103,16 +114,19 @@ services:
       <<: *node-environment
       HYPERCACHE_NODE_ID: node-2
       HYPERCACHE_ANNOUNCE_HOST: node-2
-      HYPERCACHE_ANNOUNCE_RESP_PORT: 8081
-      HYPERCACHE_ANNOUNCE_HTTP_PORT: 9081
-      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: 8181
+      HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE2_RESP_PORT:-8081}
+      HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE2_HTTP_PORT:-9081}
+      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE2_CLUSTER_PORT:-8181}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-2
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-2
     volumes:
-      - { type: bind, source: ./configs/node2-config.yaml, target: /etc/hypercache/config.yaml, read_only: true, bind: { create_host_path: false } }
+      - "./configs/node2-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-2-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
-    ports: ["127.0.0.1:8081:8080", "127.0.0.1:8181:8180", "127.0.0.1:9081:9080"]
+    ports:
+      - "127.0.0.1:${NODE2_RESP_PORT:-8081}:8080"
+      - "127.0.0.1:${NODE2_CLUSTER_PORT:-8181}:8180"
+      - "127.0.0.1:${NODE2_HTTP_PORT:-9081}:9080"
 
   node-3:
     <<: *node
@@ -121,20 +135,27 @@ services:
       <<: *node-environment
       HYPERCACHE_NODE_ID: node-3
       HYPERCACHE_ANNOUNCE_HOST: node-3
-      HYPERCACHE_ANNOUNCE_RESP_PORT: 8082
-      HYPERCACHE_ANNOUNCE_HTTP_PORT: 9082
-      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: 8182
+      HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE3_RESP_PORT:-8082}
+      HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE3_HTTP_PORT:-9082}
+      HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE3_CLUSTER_PORT:-8182}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-3
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-3
     volumes:
-      - { type: bind, source: ./configs/node3-config.yaml, target: /etc/hypercache/config.yaml, read_only: true, bind: { create_host_path: false } }
+      - "./configs/node3-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-3-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
-    ports: ["127.0.0.1:8082:8080", "127.0.0.1:8182:8180", "127.0.0.1:9082:9080"]
+    ports:
+      - "127.0.0.1:${NODE3_RESP_PORT:-8082}:8080"
+      - "127.0.0.1:${NODE3_CLUSTER_PORT:-8182}:8180"
+      - "127.0.0.1:${NODE3_HTTP_PORT:-9082}:9080"
 
   prometheus:
     <<: *hardened
     image: prom/prometheus:v3.13.1
+    entrypoint: [sh, /etc/prometheus/start.sh]
+    environment:
+      HYPERCACHE_REQUIREPASS: ${HYPERCACHE_REQUIREPASS:-}
+      GRAFANA_PORT: ${GRAFANA_PORT:-3000}
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -147,10 +168,11 @@ services:
       - --web.enable-remote-write-receiver
     mem_limit: 512m
     volumes:
-      - "./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro"
-      - "./prometheus/rules:/etc/prometheus/rules:ro"
+      - "./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro,z"
+      - "./prometheus/start.sh:/etc/prometheus/start.sh:ro,z"
+      - "./prometheus/rules:/etc/prometheus/rules:ro,z"
       - "prometheus-data:/prometheus"
-    ports: ["127.0.0.1:9090:9090"]
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     healthcheck:
       test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://localhost:9090/-/ready"]
       interval: 5s
@@ -165,8 +187,8 @@ services:
     command: ["--config.file=/etc/alertmanager/alertmanager.yml", "--storage.path=/alertmanager"]
     mem_limit: 64m
     tmpfs: ["/alertmanager:size=16m,mode=1777"]
-    volumes: ["./prometheus/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro"]
-    ports: ["127.0.0.1:9093:9093"]
+    volumes: ["./prometheus/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro,z"]
+    ports: ["127.0.0.1:${ALERTMANAGER_PORT:-9093}:9093"]
     healthcheck:
       test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://localhost:9093/-/ready"]
       interval: 5s
@@ -182,9 +204,9 @@ services:
       GOMEMLIMIT: 800MiB
     mem_limit: 1g
     volumes:
-      - "./tempo/tempo.yaml:/etc/tempo.yaml:ro"
+      - "./tempo/tempo.yaml:/etc/tempo.yaml:ro,z"
       - "tempo-data:/var/tempo"
-    ports: ["127.0.0.1:3200:3200"]
+    ports: ["127.0.0.1:${TEMPO_PORT:-3200}:3200"]
     healthcheck:
       # The image has no shell; the binary queries its own /ready endpoint.
       test: ["CMD", "/tempo", "-health", "-health.url=http://localhost:3200/ready"]
@@ -202,7 +224,7 @@ services:
     mem_limit: 32m
     environment:
       TRACES_MB: ${TRACES_MB:-1024}
-    volumes: ["./tempo:/setup:ro", "tempo-data:/var/tempo"]
+    volumes: ["./tempo:/setup:ro,z", "tempo-data:/var/tempo"]
     init: true
     entrypoint: ["bash", "-c", "while :; do bash /setup/trim.sh && touch /tmp/ok || rm -f /tmp/ok; sleep 30; done"]
     healthcheck:
@@ -220,14 +242,21 @@ services:
     profiles: [load]
     restart: "no"
     mem_limit: 256m
-    entrypoint: ["loadgen"]
+    entrypoint:
+      - bash
+      - -c
+      # loadgen would send an empty password. Only the tour has an HTTP phase, which cannot authenticate.
+      - |
+        if [ -z "$$LOADGEN_PASSWORD" ]; then
+          unset LOADGEN_PASSWORD
+          [[ " $$* " != *" --scenario=tour "* ]] || set -- "$$@" --http-target=node-{1,2,3}:9080
+        fi
+        exec loadgen "$$@"
+      - loadgen
     command:
       - --target=node-1:8080
       - --target=node-2:8080
       - --target=node-3:8080
-      - --http-target=node-1:9080
-      - --http-target=node-2:9080
-      - --http-target=node-3:9080
       - --scenario=${LOADGEN_SCENARIO:-tour}
       - --rate=${LOADGEN_RATE:-3000}
       - --connections=${LOADGEN_CONNECTIONS:-24}
@@ -236,6 +265,7 @@ services:
       - --metrics-addr=0.0.0.0:9100
       - --quiet
     environment:
+      LOADGEN_PASSWORD: ${HYPERCACHE_REQUIREPASS:-}
       # Exports client spans for a sample of requests, so that traces start at the client.
       OTEL_EXPORTER_OTLP_ENDPOINT: http://tempo:4317
     # The image's health check is for the server.

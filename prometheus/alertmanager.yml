@@ -1,5 +1,6 @@
 # Routes alerts. Start it with: docker compose --profile alerts up -d alertmanager
-# Until you configure the receivers below, alerts are only listed at http://localhost:9093.
+# Until you configure the receivers below, alerts are only listed at http://localhost:9093
+# (ALERTMANAGER_PORT in .env).
 route:
   receiver: warnings
   group_by: [cluster, alertname]

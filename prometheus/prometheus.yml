@@ -7,7 +7,8 @@ storage:
   exemplars:
     max_exemplars: 200000
 
-rule_files: ["/etc/prometheus/rules/*.yml"]
+# start.sh provides /tmp/rules and /tmp/password.
+rule_files: ["/tmp/rules/*.yml"]
 
 # Alertmanager is found only while the `alerts` compose profile is running.
 alerting:
@@ -17,6 +18,8 @@ alerting:
 
 scrape_configs:
   - job_name: hypercache
+    # Without a user name, this is the default user. A node that has no password ignores it.
+    basic_auth: { password_file: /tmp/password }
     static_configs:
       - { targets: ["node-1:9080"], labels: { cluster: hypercache, node: node-1 } }
       - { targets: ["node-2:9080"], labels: { cluster: hypercache, node: node-2 } }

@@ -4,6 +4,8 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=scripts/lib/portable.sh
 . "$root/scripts/lib/portable.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
 
 usage() {
   cat <<'HELP'
@@ -11,7 +13,8 @@ Usage: clean-elasticsearch.sh [--url URL] [--dry-run] [--yes] [--help]
 
 Deletes HyperCache's log data streams. The templates and the lifecycle policy are kept.
 
-  --url URL   Elasticsearch URL (default: $ELASTICSEARCH_URL or http://localhost:9200)
+  --url URL   Elasticsearch URL (default: $ELASTICSEARCH_URL, or localhost with ELASTICSEARCH_PORT
+              of .env or 9200)
   --dry-run   list the data streams without deleting them
   --yes       do not ask for confirmation
 
@@ -20,7 +23,7 @@ recreate the data streams. Filebeat does not resend lines that it has already sh
 HELP
 }
 
-url=${ELASTICSEARCH_URL:-http://localhost:9200} dry_run=false yes=false
+url=${ELASTICSEARCH_URL:-} port='' dry_run=false yes=false
 while [ $# -gt 0 ]; do
   case $1 in
     --url) url=${2:?--url requires a value}; shift 2 ;;
@@ -30,6 +33,10 @@ while [ $# -gt 0 ]; do
     *) echo "clean-elasticsearch.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
   esac
 done
+if [ -z "$url" ] && docker compose version >/dev/null 2>&1; then
+  port=$(cd "$root" && docker compose config | host_ports | sed -n 's/^elasticsearch 9200 //p')
+fi
+url=${url:-http://localhost:${port:-9200}}
 url=${url%/}
 command -v curl >/dev/null 2>&1 || { echo "error: curl is not installed." >&2; exit 3; }
 

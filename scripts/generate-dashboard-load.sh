@@ -18,11 +18,12 @@ Sends traffic to the running nodes until you press Ctrl-C, then prints a report.
   --connections N   total connections (default: 24)
   --duration TIME   length of one round, such as 90s (default: set by the scenario)
   --repeat N        number of rounds, or forever (default: forever)
-  --local           build the load generator with cargo and use the nodes on localhost
+  --local           build the load generator with cargo and run it on this host
   --help            show this help
 
 If nodes are running in Docker, the load generator runs in a container on their network.
-Otherwise --local is implied.
+Otherwise --local is implied. It uses the password that the nodes in Docker were started with, or
+LOADGEN_PASSWORD. With a password, the tour skips its HTTP phase.
 HELP
 }
 
@@ -38,38 +39,45 @@ while [ $# -gt 0 ]; do
     --local) local=true; shift ;;
     --help | -h) usage; exit 0 ;;
     --) shift; further+=("$@"); break ;;
-    *) echo "generate-dashboard-load.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
+    *) echo "generate-dashboard-load.sh: unknown argument $1; put loadgen's own options after -- (see --help)" >&2; exit 2 ;;
   esac
 done
 cd "$root"
 load=(--scenario "$scenario" --rate "$rate" --connections "$connections" --repeat "$repeat" ${further[@]+"${further[@]}"})
 
-nodes=()
-$local || read_lines nodes < <(running_docker_nodes)
+nodes=() targets=() password=''
+read_lines nodes < <(running_docker_nodes)
+[ ${#nodes[@]} -eq 0 ] || password=$(node_password "${nodes[0]}")
+password=${password:-${LOADGEN_PASSWORD:-}}
 
-listens() { # port
-  (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null
+add_target() { # RESP address, HTTP address
+  targets+=(--target "$1")
+  # Only the tour has an HTTP phase, which cannot authenticate.
+  if [ "$scenario" = tour ] && [ -z "$password" ] && [[ " ${load[*]}" != *" --password"* ]]; then
+    targets+=(--http-target "$2")
+  fi
 }
 
-if [ ${#nodes[@]} -eq 0 ]; then
-  targets=()
-  for index in 0 1 2; do
-    if listens $((8080 + index)); then
-      targets+=(--target "127.0.0.1:$((8080 + index))")
-      [ "$scenario" != tour ] || targets+=(--http-target "127.0.0.1:$((9080 + index))")
-    fi
-  done
-  if [ ${#targets[@]} -eq 0 ]; then
-    echo "error: no node is listening on localhost:8080, 8081 or 8082." >&2
-    echo "       Start nodes with scripts/start-system.sh or scripts/build-and-run.sh cluster" >&2
-    exit 1
-  fi
-  exec cargo run --release --package loadgen -- "${targets[@]}" "${load[@]}" --metrics-addr 127.0.0.1:9100
+if [ ${#nodes[@]} -gt 0 ] && ! $local; then
+  for node in "${nodes[@]}"; do add_target "$node:8080" "$node:9080"; done
+  exec docker compose --profile load run --rm --no-deps --use-aliases loadgen "${targets[@]}" "${load[@]}" --metrics-addr 0.0.0.0:9100
 fi
 
-targets=()
-for node in "${nodes[@]}"; do
-  targets+=(--target "$node:8080")
-  [ "$scenario" != tour ] || targets+=(--http-target "$node:9080")
-done
-exec docker compose --profile load run --rm --no-deps --use-aliases loadgen "${targets[@]}" "${load[@]}" --metrics-addr 0.0.0.0:9100
+if [ ${#nodes[@]} -gt 0 ]; then
+  for node in "${nodes[@]}"; do
+    resp=$(published_address "$node" 8080)
+    http=$(published_address "$node" 9080)
+    add_target "$resp" "$http"
+  done
+else
+  for index in 0 1 2; do
+    if is_listening $((8080 + index)); then add_target "127.0.0.1:$((8080 + index))" "127.0.0.1:$((9080 + index))"; fi
+  done
+fi
+if [ ${#targets[@]} -eq 0 ]; then
+  echo "error: no node is listening on localhost:8080, 8081 or 8082." >&2
+  echo "       Start nodes with scripts/start-system.sh or scripts/build-and-run.sh cluster" >&2
+  exit 1
+fi
+[ -z "$password" ] || export LOADGEN_PASSWORD=$password
+exec cargo run --release --package loadgen -- "${targets[@]}" "${load[@]}" --metrics-addr 127.0.0.1:9100

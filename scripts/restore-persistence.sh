@@ -8,19 +8,27 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 usage() {
   cat <<'HELP'
 Usage: restore-persistence.sh FILE [--running|--url URL] [--user NAME] [--password-file FILE]
-                              [--local|--docker|--data-dir DIR] [--persistent-only] [--force]
-                              [--dry-run] [--help]
+                              [--merge [--overwrite] [--store STORE]... [--match PATTERN]...]
+                              [--allow-partial] [--local|--docker|--data-dir DIR] [--persistent-only]
+                              [--force|--replace] [--dry-run] [--help]
 
 Restores an archive made by backup-persistence.sh or `hypercache backup`, or by `tar -czf FILE data/`
 while the nodes were stopped. The whole archive is verified before anything is changed.
 
-Into running nodes, with `hypercache restore`. The cluster can have any size, and must have no keys.
+Into running nodes, with `hypercache restore`. The cluster can have any size. If it has keys, use
+--merge or --replace.
 
   --running             use the nodes of docker-compose.yml, or else those on localhost ports 9080
-                        to 9082 (implied for a .hcb archive)
+                        to 9082 (implied for a .hcb archive, and by --merge and --allow-partial)
   --url URL             use the node at this HTTP address
   --user NAME           user to authenticate as (default: default)
-  --password-file FILE  file containing the password
+  --password-file FILE  file containing the password (default for the nodes of docker-compose.yml:
+                        the password that they were started with)
+  --merge               add the keys that the nodes do not have, and keep the others
+  --overwrite           with --merge: also replace the keys that they have
+  --store STORE         with --merge: only this store of the archive
+  --match PATTERN       with --merge: only the keys that match this pattern
+  --allow-partial       go ahead even though the nodes cannot have some search indexes
 
 Into stopped nodes, from the data files in a tar archive:
 
@@ -31,7 +39,7 @@ Into stopped nodes, from the data files in a tar archive:
 
 Both:
 
-  --force               delete the existing data. Without it, running nodes and --data-dir refuse to
+  --force, --replace    delete the existing data. Without it, running nodes and --data-dir refuse to
                         replace data, and otherwise it is moved to replaced-<time> in each directory
   --dry-run             verify the archive and list what would be replaced
 
@@ -41,17 +49,19 @@ hypercache binary in $BINARY, PATH and target/.
 HELP
 }
 
-archive='' data_dir='' place='' running=false force='' dry_run='' persistent_only=''
+archive='' data_dir='' place='' running=false force='' dry_run='' persistent_only='' forwarded=()
 while [ $# -gt 0 ]; do
   words=1
   case $1 in
     --help | -h) usage; exit 0 ;;
-    --force) force=$1 ;;
+    --force | --replace) force=$1 ;;
+    --merge | --overwrite | --allow-partial) running=true forwarded+=("$1") ;;
+    --store | --match) running=true words=2 forwarded+=("$1=${2:-}") ;;
     --dry-run) dry_run=$1 ;;
     --persistent-only) persistent_only=$1 ;;
     --local | --docker) place=${1#--} ;;
     --running) running=true ;;
-    --url) url=${2:-} running=true words=2 ;;
+    --url) urls=() running=true words=2; add_url "${2:-}" ;;
     --data-dir) data_dir=${2:-} words=2 ;;
     --user) user=${2:-} words=2 ;;
     --password-file) password_file=${2:-} words=2 ;;
@@ -71,7 +81,7 @@ magic=$(head -c 5 -- "$archive" | od -An -tx1 | tr -d ' \n')
 if $running || [ "$magic" = 484342414b ]; then
   [ -z "$data_dir" ] || fail "--data-dir cannot be used to restore into running nodes; start the node and use --url"
   find_nodes "$place"
-  options=(restore --url "${urls[0]}" ${force:+--replace} ${dry_run:+--dry-run})
+  options=(restore --url "${urls[0]}" ${force:+--replace} ${dry_run:+--dry-run} ${forwarded[@]+"${forwarded[@]}"})
 elif [ -n "$data_dir" ]; then
   options=(archive restore "--data-dir=$data_dir")
 else

@@ -14,7 +14,8 @@ remaining nodes running and exits with status 1.
   URL=COMMAND            a node's HTTP address and the command that restarts it. List every node.
                          The default is the three nodes of docker-compose.yml.
   --limit SECONDS        timeout for each node (default: 300)
-  --password-file FILE   file that contains the client password
+  --password-file FILE   file that contains the client password. The default for the nodes of
+                         docker-compose.yml is the password that they were started with.
 
 Examples of URL=COMMAND:
   'http://10.0.0.1:9080=ssh 10.0.0.1 systemctl restart hypercache'
@@ -48,5 +49,12 @@ if [ ${#nodes[@]} -eq 0 ]; then
     address=$(published_address "$service" 9080)
     nodes+=("http://$address=docker compose restart $service")
   done
+  if [[ " ${options[*]+${options[*]}} " != *" --password-file "* ]]; then
+    password=$(node_password node-1)
+    if [ -n "$password" ]; then
+      exec 3< <(printf %s "$password")
+      options+=(--password-file /dev/fd/3)
+    fi
+  fi
 fi
 exec python3 "$scripts/lib/rolling_restart.py" ${options[@]+"${options[@]}"} "${nodes[@]}"

@@ -11,7 +11,8 @@ usage() {
 Usage: smoke-compose.sh [--keep] [--help]
 
 Builds the image and runs three nodes and Prometheus in a separate compose project. Tests RESP,
-HTTP, load, backup and restore, and checks that every dashboard panel and rule has data.
+HTTP, load, backup, restore and a password, and checks that every dashboard panel and rule
+has data.
 
   --keep   leave the containers running and print how to remove them
 
@@ -43,6 +44,8 @@ project=hypercache-smoke-$$
 compose=(docker compose --project-name "$project" --file docker-compose.yml --file scripts/ci/smoke-compose.yml --profile load)
 # The backup, restore and clean scripts act on the same project.
 export COMPOSE_PROJECT_NAME=$project COMPOSE_FILE=docker-compose.yml:scripts/ci/smoke-compose.yml
+# These override .env. With another port for Grafana, Prometheus loads copies of the rules.
+export HYPERCACHE_REQUIREPASS='' GRAFANA_PORT=3001
 passed=0 failed=0
 SMOKE_FOLDER=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-smoke.XXXXXX")
 export SMOKE_FOLDER
@@ -102,7 +105,7 @@ eventually() { # command ...
 }
 # A node can be ready while partitions still move or replicas still sync.
 has_settled() { # node
-  curl -fsS "http://$(host_port "$1" 9080)/api/cluster" | python3 -c '
+  curl -fsS --user "default:$HYPERCACHE_REQUIREPASS" "http://$(host_port "$1" 9080)/api/cluster" | python3 -c '
 import json, sys
 cluster = json.load(sys.stdin)
 synced = all(one["leader"] and set(one["in_sync"]) == set(one["replicas"]) for one in cluster["partitions"])
@@ -232,6 +235,26 @@ for store in tour-pages tour-full; do
 done
 succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/backup.hcb" --force
 succeeds "the cluster serves all restored keys" has_all_keys node-2
+
+step "one password for the nodes, Prometheus, the load generator and the scripts"
+# shellcheck disable=SC2016 # the dollar sign is part of the password
+HYPERCACHE_REQUIREPASS='smoke-secret $a #b: "c" \d '\''é'
+"${compose[@]}" up --detach --no-build node-1 node-2 node-3 prometheus
+await_nodes
+address=$(host_port node-2 8080)
+expect "a client without the password is refused" NOAUTH redis-cli -h "${address%:*}" -p "${address##*:}" GET smoke:backup:1
+REDISCLI_AUTH=$HYPERCACHE_REQUIREPASS succeeds "a client with the password gets all keys" has_all_keys node-2
+prometheus_api() { curl -fsS "http://$(host_port prometheus 9090)/api/v1/$1"; }
+# Unlike a query, the list of targets has no results from before the restart.
+targets_are_up() { [ "$(prometheus_api targets | grep -o '9080/metrics","lastError":"","[^}]*"health":"up"' | wc -l)" -eq 3 ]; }
+succeeds "prometheus scrapes all nodes" eventually targets_are_up
+expect "the alerts link to Grafana's port" //localhost:3001/d/ prometheus_api rules
+expect "the CLI works in a container" node-3 "${compose[@]}" exec -T node-1 hypercache cluster status --password-file /tmp/password
+succeeds "load" scripts/generate-dashboard-load.sh --scenario steady --rate 100 --duration 1s --repeat 1 -- --max-errors 0 --quiet </dev/null
+succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/protected.hcb"
+succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/protected.hcb" --merge --match 'smoke:backup:*'
+logs_are_clean() { local logs; logs=$("${compose[@]}" logs) && [[ $logs != *smoke-secret* ]]; }
+succeeds "no container logs the password" logs_are_clean
 
 printf '\nsmoke: %s passed, %s failed\n' "$passed" "$failed"
 [ "$failed" -eq 0 ]

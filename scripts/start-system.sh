@@ -4,6 +4,8 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=scripts/lib/build-commit.sh
 . "$root/scripts/lib/build-commit.sh"
+# shellcheck source=scripts/lib/host-checks.sh
+. "$root/scripts/lib/host-checks.sh"
 # shellcheck source=scripts/lib/portable.sh
 . "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/require-docker.sh
@@ -13,7 +15,8 @@ usage() {
   cat <<'HELP'
 Usage: start-system.sh [--all|--cluster|--monitor] [--clean] [--dry-run] [--help]
 
-Starts services with Docker Compose and waits until they are healthy.
+Starts services with Docker Compose and waits until they are healthy. It first checks the password,
+the ports, Docker's memory and the file modes. To move a port or set a password, see .env.example.
 
   --all       the three nodes and the monitoring services (default)
   --cluster   the three nodes only
@@ -22,7 +25,7 @@ Starts services with Docker Compose and waits until they are healthy.
   --dry-run   print the commands without running them
 
 START_TIMEOUT sets how many seconds to wait (default: 300). Services that are already running and
-up to date are not restarted. To stop everything: docker compose --profile load down
+up to date are not restarted. To stop everything: docker compose --profile '*' down
 HELP
 }
 
@@ -47,9 +50,19 @@ case $scope in
   monitor) services=("${monitor[@]}") volumes=("${monitor_volumes[@]}") ;;
 esac
 
-require_docker
 cd "$root"
+# This comes first, because Compose would print parts of a password that it misreads.
+check_password
+require_docker
 export_build_commit
+config=$(docker compose config) || { echo "error: Compose rejects the configuration; compare .env with .env.example" >&2; exit 1; }
+ports=$(host_ports <<<"$config")
+
+status=0
+check_ports "$ports" "${services[@]}" || status=1
+[ "$scope" = monitor ] || check_build_memory || status=1
+check_file_modes "$scope" || status=1
+[ "$status" -eq 0 ] || exit 1
 
 run() {
   if $dry_run; then
@@ -86,8 +99,15 @@ not_ready() {
 }
 
 wait_until_ready() {
-  local deadline=$((SECONDS + ${START_TIMEOUT:-300})) waiting
+  local deadline=$((SECONDS + ${START_TIMEOUT:-300})) waiting failing restarts=0
   while waiting=$(not_ready) && [ -n "$waiting" ]; do
+    # elasticsearch-setup has a limited number of attempts.
+    failing=$(awk '$2 == "(restarting" && $1 != "elasticsearch-setup" { print $1; exit }' <<<"$waiting")
+    if [ -n "$failing" ] && [ $((restarts += 1)) -ge 5 ]; then
+      echo "error: $failing keeps restarting. Its log ends with:" >&2
+      docker compose logs --no-log-prefix --tail 5 "$failing" >&2
+      exit 1
+    fi
     if [ $SECONDS -ge $deadline ]; then
       echo "error: timed out waiting for these services:" >&2
       while IFS= read -r line; do echo "  $line" >&2; done <<<"$waiting"
@@ -115,11 +135,14 @@ fi
 echo "Waiting for ${services[*]} ..."
 wait_until_ready
 
+port() { sed -n "s/^$1 $2 //p" <<<"$ports"; } # service, container port
 if [ "$scope" != monitor ]; then
-  echo "Nodes      redis-cli -p 8080 (8081, 8082)      http://localhost:9080/health (9081, 9082)"
+  echo "Nodes      redis-cli -p $(port node-1 8080)${has_password:+ --askpass} ($(port node-2 8080), $(port node-3 8080))"
+  echo "Console    http://localhost:$(port node-1 9080)/ ($(port node-2 9080), $(port node-3 9080))"
 fi
 if [ "$scope" != cluster ]; then
-  echo "Grafana    http://localhost:3000 (admin / \$GRAFANA_ADMIN_PASSWORD, default admin123)"
-  echo "Prometheus http://localhost:9090      Elasticsearch http://localhost:9200      Tempo http://localhost:3200"
+  echo "Grafana    http://localhost:$(port grafana 3000) (admin / \$GRAFANA_ADMIN_PASSWORD, default admin123)"
+  echo "Prometheus http://localhost:$(port prometheus 9090)      Elasticsearch http://localhost:$(port elasticsearch 9200)" \
+    "     Tempo http://localhost:$(port tempo 3200)"
 fi
 echo "Traffic    scripts/generate-dashboard-load.sh"

@@ -12,7 +12,9 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import subprocess
+import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -46,17 +48,30 @@ IMAGES = {
     ),
     "prom/alertmanager:v0.33.1": Image("--config.file --storage.path", "sh wget", "/alertmanager"),
     "hypercache:local": Image(
-        "--target --http-target --scenario --rate --connections --repeat --wait --metrics-addr --quiet",
-        "hypercache loadgen",
+        "--target --scenario --rate --connections --repeat --wait --metrics-addr --quiet",
+        "sh bash hypercache loadgen",
         "/var/lib/hypercache /var/log/hypercache",
     ),
 }
+SETTINGS = dict(re.findall(r"(?m)^#(\w+)='?([^'\n]*)", (ROOT / ".env.example").read_text()))
+PORTS = [name for name in SETTINGS if name.endswith("_PORT")]
+
+
+def without_settings():
+    prefixes = ("COMPOSE_", "LOADGEN_", "NODE_LOGS", *SETTINGS)
+    return {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
+
+
+def resolve(file, directory, environment):
+    command = ["docker", "compose", "--file", file, "--profile", "*", "config", "--format", "json"]
+    # Compose doubles every dollar sign in its output.
+    text = subprocess.check_output(command, cwd=directory, env=environment, text=True).replace("$$", "$")
+    return json.loads(text)["services"]
 
 
 def load(file, **variables):
-    environment = {name: value for name, value in os.environ.items() if name != "NODE_LOGS"} | variables
-    command = ["docker", "compose", "--file", file, "--profile", "*", "config", "--format", "json"]
-    return json.loads(subprocess.check_output(command, cwd=ROOT, env=environment))["services"]
+    """An empty variable overrides this checkout's .env, and selects the default."""
+    return resolve(file, ROOT, without_settings() | dict.fromkeys([*SETTINGS, "NODE_LOGS"], "") | variables)
 
 
 def programs(service):
@@ -163,6 +178,69 @@ class Compose(unittest.TestCase):
             self.assertIn(int(port), [one["target"] for one in self.system[host]["ports"]])
         # Grafana would expand a single dollar sign as an environment variable.
         self.assertNotIn("$", text.replace("$$", ""))
+
+    def test_bind_mounts_are_relabelled_for_selinux(self):
+        mounts = [one for service in self.system.values() for one in service.get("volumes", [])]
+        binds = [one for one in mounts if one["type"] == "bind"]
+        self.assertTrue(binds)
+        for one in binds:
+            self.assertEqual(one["bind"].get("selinux"), "z", one)
+        # With this option, Compose uses an API of the engine that cannot relabel.
+        for file in ROOT.glob("docker-compose*.yml"):
+            self.assertNotRegex(file.read_text(), r"(?m)^[^#\n]*create_host_path")
+
+
+class Settings(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for file in ROOT.glob("docker-compose*.yml"):
+            shutil.copy(file, self.directory)
+
+    def services(self, settings=None):
+        if settings is not None:
+            (self.directory / ".env").write_text(settings)
+        return resolve("docker-compose.yml", self.directory, without_settings())
+
+    def test_the_example_has_the_defaults(self):
+        defaults = self.services()
+        self.assertEqual(self.services(re.sub(r"(?m)^#(?=\w)", "", (ROOT / ".env.example").read_text())), defaults)
+
+    def test_every_port_moves_and_the_announced_ones_follow(self):
+        moved = {name: str(20000 + index) for index, name in enumerate(PORTS)}
+        services = self.services("".join(f"{name}={port}\n" for name, port in moved.items()))
+        ports = {(name, one["target"]): one for name, service in services.items() for one in service.get("ports", [])}
+        self.assertCountEqual([one["published"] for one in ports.values()], moved.values())
+        self.assertEqual({one["host_ip"] for one in ports.values()}, {"127.0.0.1"})
+        for number in (1, 2, 3):
+            for kind, target in [("RESP", 8080), ("CLUSTER", 8180), ("HTTP", 9080)]:
+                node, port = f"node-{number}", moved[f"NODE{number}_{kind}_PORT"]
+                self.assertEqual(ports[node, target]["published"], port)
+                self.assertEqual(services[node]["environment"][f"HYPERCACHE_ANNOUNCE_{kind}_PORT"], port)
+        url = services["grafana"]["environment"]["GF_SERVER_ROOT_URL"]
+        self.assertEqual(url, f"http://localhost:{moved['GRAFANA_PORT']}/")
+
+    def test_one_password_reaches_the_nodes_and_their_clients_unchanged(self):
+        services = self.services(r"""HYPERCACHE_REQUIREPASS='a $b ${c} #d: "e" \'f\g é'""")
+        password = r"""a $b ${c} #d: "e" 'f\g é"""
+        for name in ("node-1", "node-2", "node-3", "prometheus"):
+            self.assertEqual(services[name]["environment"].pop("HYPERCACHE_REQUIREPASS"), password)
+        self.assertEqual(services["loadgen"]["environment"].pop("LOADGEN_PASSWORD"), password)
+        # On a command line it would be in the host's process list.
+        self.assertNotIn("#d", json.dumps(services))
+
+    def test_loadgen_gets_only_what_it_accepts(self):
+        mock = self.directory / "loadgen"
+        mock.write_text('#!/bin/sh\necho "${LOADGEN_PASSWORD-unset}" "$@"\n')
+        mock.chmod(0o755)
+        for settings, password, http_targets in [
+            ("", "unset", 3),
+            ("LOADGEN_SCENARIO=steady", "unset", 0),
+            ("HYPERCACHE_REQUIREPASS=secret", "secret", 0),
+        ]:
+            service = self.services(settings)["loadgen"]
+            environment = service["environment"] | {"PATH": f"{self.directory}:{os.environ['PATH']}"}
+            words = subprocess.check_output(service["entrypoint"] + service["command"], env=environment, text=True)
+            self.assertEqual((words.split()[0], words.count("--http-target=")), (password, http_targets), settings)
 
 
 if __name__ == "__main__":

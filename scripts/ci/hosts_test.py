@@ -79,6 +79,7 @@ class Scripts(unittest.TestCase):
             copy = self.root / script.relative_to(ROOT)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(script, copy)
+        subprocess.run(["chmod", "-R", "a+rX", self.root], check=True)
         macos_like.reject_empty_arrays(self.root)
         self.tools = self.root / "tools"
         self.tools.mkdir()

@@ -60,6 +60,7 @@ class Checkout(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="hypercache-operations-")))
         for directory in ("scripts", "configs"):
             shutil.copytree(ROOT / directory, self.root / directory)
+        subprocess.run(["chmod", "-R", "a+rX", self.root / "configs"], check=True)
         macos_like.reject_empty_arrays(self.root / "scripts")
         (self.root / "target/release").mkdir(parents=True)
         (self.root / "target/release/hypercache").symlink_to(os.environ["BINARY"])
@@ -151,10 +152,15 @@ class Backups(Checkout):
         self.wait_until(lambda: "node-3 is not running" in self.sh("./scripts/build-and-run.sh status"))
         self.fails("./scripts/backup-persistence.sh --output short.tar.gz", "the cluster")
         self.assertEqual(list(self.root.glob("short.tar.gz*")), [])
+        self.sh("./scripts/backup-persistence.sh --output short.tar.gz --single")
+        self.sh("./scripts/restore-persistence.sh short.tar.gz --data-dir one")
 
     def test_archives_of_single_cluster_nodes_restore_into_empty_directories(self):
         self.start_cluster()
         self.fill(8080, "old")
+        two = "./scripts/backup-persistence.sh --output all.tar.gz --url 127.0.0.1:9080 --url 127.0.0.1:9081"
+        self.fails(two, "give each with --url")
+        self.assertIn("data/node-3/manifest.json", self.sh(f"{two} --url 127.0.0.1:9082; tar -tzf all.tar.gz"))
         for n in (1, 2, 3):
             self.sh(f"./scripts/backup-persistence.sh --url http://127.0.0.1:{9079 + n} --output {n}.tar.gz")
         self.sh("./scripts/build-and-run.sh stop; rm -r data")
@@ -212,6 +218,24 @@ class Backups(Checkout):
         self.sh("./scripts/restore-persistence.sh all.tar.gz --persistent-only; ./scripts/build-and-run.sh run node-1")
         self.sh("./scripts/restore-persistence.sh all.tar.gz --running")
         self.assertEqual(redis(8080, "SELECT scratch", "GET a"), ["OK", "1"])
+
+    def test_the_flags_that_a_refused_restore_suggests_work(self):
+        self.sh("./scripts/build-and-run.sh run node-1")
+        redis(8080, "MSET a old b old c old")
+        self.sh("./scripts/backup-persistence.sh --output all.hcb; ./scripts/backup-persistence.sh --output all.tar.gz")
+        redis(8080, "DEL b c", "MSET a new d new")
+        self.fails("./scripts/restore-persistence.sh all.hcb", "--merge to add to them, or --replace")
+        self.fails("./scripts/restore-persistence.sh all.hcb --overwrite", "--merge")
+        self.fails("./scripts/restore-persistence.sh all.hcb --merge --force", "cannot be used with")
+        for arguments, expected in [
+            ("all.hcb --merge --dry-run", ["new", "", "", "new"]),
+            ("all.hcb --merge --store default --match '[ab]*'", ["new", "old", "", "new"]),
+            ("all.tar.gz --merge", ["new", "old", "old", "new"]),
+            ("all.hcb --merge --overwrite", ["old", "old", "old", "new"]),
+            ("all.hcb --replace --allow-partial", ["old", "old", "old", ""]),
+        ]:
+            self.sh(f"./scripts/restore-persistence.sh {arguments}")
+            self.assertEqual(redis(8080, "MGET a b c d"), expected, arguments)
 
     def test_a_backup_restores_into_running_nodes_of_another_shape(self):
         self.start_cluster()

@@ -14,6 +14,10 @@ read_lines() { # array name
   done
 }
 
+is_listening() { # port on 127.0.0.1
+  (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null
+}
+
 # The path need not exist.
 absolute_path() {
   case $1 in

@@ -40,11 +40,28 @@ published_address() { # service, container port
   echo "$address"
 }
 
+# Prints "SERVICE CONTAINER_PORT HOST_PORT" for each fixed host port. Standard input is the output of `docker compose config`.
+host_ports() {
+  awk '/^[a-z]/ { section = $1 }
+    section != "services:" { next }
+    /^  [^ ]/ { service = $1; sub(/:$/, "", service) }
+    $1 == "target:" { target = $2 }
+    $1 == "published:" { gsub(/"/, "", $2); print service, target, $2 }'
+}
+
+# Prints the password that a running node was started with; nothing if it has none. Call it from the repository root.
+node_password() { # service
+  # shellcheck disable=SC2016 # the shell in the container expands it
+  docker compose exec -T "$1" sh -c 'printf %s "${HYPERCACHE_REQUIREPASS:-}"' </dev/null
+}
+
 # The names of this project's volumes that a service's short volume names stand for, as far as they exist.
 project_volumes() {
-  local project=${COMPOSE_PROJECT_NAME:-hypercache} short
+  local project short
+  # .env can name the project too.
+  project=$(docker compose config | sed -n 's/^name: //p' | tr -d '"')
   for short in "$@"; do
     docker volume ls --quiet \
-      --filter "label=com.docker.compose.project=$project" --filter "label=com.docker.compose.volume=$short"
+      --filter "label=com.docker.compose.project=${project:-hypercache}" --filter "label=com.docker.compose.volume=$short"
   done
 }

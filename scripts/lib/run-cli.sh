@@ -7,7 +7,7 @@
 # shellcheck source=scripts/lib/require-docker.sh
 . "$root/scripts/lib/require-docker.sh"
 
-url='' user=default password_file='' urls=() services=() mounts=() network=none
+user=default password_file='' urls=() services=() mounts=() network=none
 
 fail() { # message, exit status
   echo "error: $1" >&2
@@ -16,18 +16,23 @@ fail() { # message, exit status
 usage_error() { echo "${0##*/}: $1 (see --help)" >&2; exit 2; }
 compose() { (cd "$root" && docker compose "$@"); }
 
-# Sets `urls`, and `services` if the nodes run in Docker.
+add_url() { # URL or HOST:PORT
+  case $1 in
+    '') usage_error "--url requires a value" ;;
+    *://*) urls+=("$1") ;;
+    *) urls+=("http://$1") ;;
+  esac
+}
+
+# Unless `urls` is given, sets it, and `services` if the nodes run in Docker.
 find_nodes() { # 'local', 'docker' or nothing for either
   local port
-  case $url in
-    *://*) urls=("$url"); return ;;
-    ?*) urls=("http://$url"); return ;;
-  esac
+  [ ${#urls[@]} -eq 0 ] || return 0
   [ "$1" = local ] || read_lines services < <(cd "$root" && running_docker_nodes)
   if [ ${#services[@]} -gt 0 ]; then inspect_services running; return; fi
   [ "$1" != docker ] || fail "no node is running in Docker"
   for port in 9080 9081 9082; do
-    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then urls+=("http://127.0.0.1:$port"); fi
+    if is_listening "$port"; then urls+=("http://127.0.0.1:$port"); fi
   done
   [ ${#urls[@]} -gt 0 ] || fail "no node is running in Docker or on localhost ports 9080 to 9082; use --url for another address"
 }
@@ -54,9 +59,13 @@ inspect_services() { # 'running' or 'stopped'
 # input. What `archive create` writes leaves on standard output, wrapped in tar so that a truncation shows.
 run_in_docker() { # file for /tmp/archive, arguments ...
   local password='' options=("${@:2}")
-  if [ -n "$password_file" ] && [ "$network" != none ]; then
-    password=$(head -n 1 -- "$password_file") || exit 1
-    options+=(--user "$user" --password-file /tmp/password)
+  if [ "$network" != none ]; then
+    if [ -n "$password_file" ]; then
+      password=$(head -n 1 -- "$password_file") || exit 1
+    else
+      password=$(cd "$root" && node_password "${services[0]}") || exit 1
+    fi
+    [ -z "$password_file$password" ] || options+=(--user "$user" --password-file /tmp/password)
   fi
   # shellcheck disable=SC2016 # the shell in the container expands it
   { printf '%s\n' "$password"; cat -- "$1"; } |
