@@ -1,12 +1,21 @@
 #!/usr/bin/env bash
 # Fetches the source package of Redis 8.0 from Debian 13, for its test suite, and prints the path of the archive.
-# Fails if there is no apt, or if its mirror has no sources.
+# On another distribution it runs in a Debian container. Fails if the mirror has no sources.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 home=${CARGO_TARGET_DIR:-$PWD/target}/redis-suite/debian
 rm -rf "$home/source"
 mkdir -p "$home/lists/partial" "$home/cache/archives/partial" "$home/source"
+
+if ! grep -qx ID=debian /etc/os-release; then
+  archive=$home/source/redis.tar.gz
+  # shellcheck disable=SC2016 # the shell in the container expands it
+  docker run --rm --interactive debian:bookworm-slim bash -euc \
+    'mkdir -p /work/.ci; cat >/work/.ci/fetch.sh; archive=$(bash /work/.ci/fetch.sh); cat "$archive"' <.ci/fetch-redis-source.sh >"$archive"
+  echo "$archive"
+  exit
+fi
 
 # A separate list with the machine's first Debian mirror, which leaves apt's configuration unchanged.
 if [ -f /etc/apt/sources.list.d/debian.sources ]; then

@@ -24,7 +24,7 @@ Environment:
   BINARY   path of the hypercache binary (default: a debug build)
 
 Requires Linux, a C compiler, python3 (with venv), Node.js 20 or later with npm, Ruby with
-Sidekiq 6.4 and prometheus, and cargo unless BINARY is set. Libraries are installed in target/compat.
+Sidekiq 6.4 or 6.5 and prometheus, and cargo unless BINARY is set. Libraries are installed in target/compat.
 HELP
 }
 

@@ -1,7 +1,7 @@
 # The jobs that the Sidekiq process loads. Sidekiq reads the address from REDIS_URL.
 
-# The version in Debian 12, from which CI installs it.
-gem "sidekiq", "~> 6.4.1"
+# CI installs the distribution's package: 6.4 on Debian 12, and 6.5 on Ubuntu 24.04.
+gem "sidekiq", "~> 6.4"
 require "sidekiq"
 
 # Appends its name to the list "done".
