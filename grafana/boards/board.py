@@ -14,7 +14,7 @@ ALERTS = {
     "datasource": PROMETHEUS,
     "enable": True,
     "iconColor": "red",
-    "expr": f"{FIRING} unless {FIRING} offset $__interval",
+    "expr": f"last_over_time({FIRING}[$__interval]) unless {FIRING} offset $__interval",
     "titleFormat": "{{alertname}}",
     "textFormat": "{{node}}",
     "tagKeys": "severity",

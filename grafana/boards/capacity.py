@@ -142,7 +142,7 @@ BOARD = board(
             "Additional memory that the cluster needs to give every partition its replicas.",
             {"now": gauge("hypercache_cluster_memory_missing_bytes", of="max"), "if one node failed": FAILOVER_MISSING},
             unit="bytes",
-            empty="Not clustered",
+            empty="No cluster data",
         ),
         graph(
             "Data, replicas and capacity by node",
@@ -227,7 +227,7 @@ BOARD = board(
                     gauge(COMPRESSED, "store", where='kind="uncompressed"'), gauge(COMPRESSED, "store", where='kind!="uncompressed"')
                 )
             },
-            empty="Nothing is compressed",
+            empty="No compressed values reported",
         ),
         graph(
             "CPU cores used by compression",
@@ -298,9 +298,9 @@ BOARD = board(
         timeline(
             "Memory pressure level",
             "At high, the node disconnects clients that use much memory and evicts keys. At critical, it rejects writes.",
-            {"{{node}}": gauge("hypercache_memory_pressure_level", "node", of="max")},
-            words={0: "normal", 1: "elevated", 2: "high", 3: "critical"},
-            colours=steps("green", (1, "yellow"), (2, "orange"), (3, "red")),
+            "{{node}}",
+            gauge("hypercache_memory_pressure_level", "node", of="max"),
+            {0: ("normal", "green"), 1: ("elevated", "yellow"), 2: ("high", "orange"), 3: ("critical", "red")},
             links=[to("cluster", "node")],
         ),
         graph(

@@ -47,7 +47,7 @@ BOARD = board(
             "Server-side failures count against the availability SLO, whatever their code. Client errors do not.",
             {"{{error_type}} ({{fault}})": rate("hypercache_errors_total", "error_type", "fault") + " > 0"},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[FAILED_TRACES, to("logs")],
         ),
         graph(
@@ -55,7 +55,7 @@ BOARD = board(
             "The ten commands with the most errors per second.",
             {"{{command}}": f"topk(10, {rate(ERRORS, 'command')} > 0)"},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[FAILED_TRACES, to("logs")],
         ),
         graph(
@@ -63,7 +63,7 @@ BOARD = board(
             "Share of each node's commands that returned an error.",
             {"{{node}}": share(COUNT, 'outcome="error"', "node")},
             unit="percentunit",
-            empty="None",
+            empty="None reported",
             links=[to("cluster", "node"), LOG_OF_NODE],
         ),
         graph(
@@ -71,7 +71,7 @@ BOARD = board(
             "Writes rejected per second, by store and by the memory limit that was reached.",
             {"{{store}} {{reason}}": rate("hypercache_writes_refused_total", "store", "reason") + " > 0"},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[to("capacity", "store")],
         ),
     ],
@@ -99,7 +99,7 @@ BOARD = board(
             "Per second, by reason.",
             {"{{reason}}": rate("hypercache_connections_rejected_total", "reason")},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[to("capacity"), to("logs")],
         ),
         graph(
@@ -107,7 +107,7 @@ BOARD = board(
             "Per second, by reason. The reasons client and quit mean that the client closed the connection.",
             {"{{proto}} {{reason}}": rate("hypercache_connections_closed_total", "proto", "reason")},
             unit="ops",
-            empty="None",
+            empty="None reported",
         ),
         graph(
             "Authentication failures",
@@ -119,7 +119,7 @@ BOARD = board(
                 + " > 0"
             },
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[to("logs", "node")],
         ),
     ],
@@ -130,7 +130,7 @@ BOARD = board(
             "per-client limits.",
             {"{{node}} {{limit}}": rate("hypercache_limit_refusals_total", "node", "limit")},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[to("performance", "node"), to("capacity")],
         ),
         graph(
@@ -153,7 +153,7 @@ BOARD = board(
                 + " > 0"
             },
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[LOG_OF_NODE],
         ),
         graph(
@@ -161,7 +161,7 @@ BOARD = board(
             "Send SIGHUP to make a node load a new certificate.",
             {"{{node}}": gauge("hypercache_tls_certificate_expiry_timestamp_seconds", "node", of="min") + " - time()"},
             unit="s",
-            empty="No certificates",
+            empty="No certificates reported",
             links=[LOG_OF_NODE],
         ),
         graph(
@@ -177,7 +177,7 @@ BOARD = board(
                 )
             },
             unit="reqps",
-            empty="None",
+            empty="None reported",
             links=[FAILED_TRACES],
         ),
     ],
@@ -186,7 +186,8 @@ BOARD = board(
         graph(
             "Node restarts",
             "In the preceding 15 minutes.",
-            {"{{node}}": "changes(" + select("process_start_time_seconds") + "[15m])"},
+            # By node, because a pod's series get another instance label when it is replaced.
+            {"{{node}}": f"changes({gauge('process_start_time_seconds', 'node', of='max')}[15m:5s])"},
             links=[to("cluster", "node"), LOG_OF_NODE],
         ),
         graph(
@@ -194,7 +195,7 @@ BOARD = board(
             "Each panic is a bug. It fails one connection or task and the node keeps running. The node log has the source "
             "location.",
             {"{{node}}": more("hypercache_panics_total", "node")},
-            empty="None",
+            empty="None reported",
             links=[LOG_OF_NODE],
         ),
     ],

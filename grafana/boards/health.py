@@ -34,7 +34,6 @@ def ranked(labels: str, warning: str, worse: str) -> str:
 
 FINDINGS = ranked(FINDING, findings("warning"), findings("critical"))
 ALERTS = ranked("cluster, alertname, node, store", alerts("warning"), alerts("page"))
-SEVERITY_COLOURS = steps("orange", (2, "red"))
 # Text, colour and condition. The last state whose condition returns a series is shown.
 STATES = [
     ("UNKNOWN", GREY, UP),
@@ -71,8 +70,7 @@ def listing(title: str, about: str, query: str, columns: list[str], worst: str, 
         "custom.width": 90,
     }
     targets = queries({None: query}, format="table", range=False, instant=True)
-    # Grafana would write the text for an empty table into empty cells too.
-    overrides = [override("/.*/", {"noValue": " "}), override("/^severity$/", severity)]
+    overrides = [override("/^severity$/", severity)]
     shown = table(title, about, targets, PROMETHEUS, overrides=overrides, empty="None reported", **layout)
     shown["options"]["sortBy"] = [{"displayName": "severity", "desc": True}]
     arrangement = {
@@ -109,17 +107,17 @@ def history() -> list[Panel]:
         timeline(
             "Findings over time",
             "One bar per finding. DIAGNOSE SINCE returns their evidence.",
-            {"{{kind}} {{culprit}} {{store}}": FINDINGS},
-            words={1: "warning", 2: "critical"},
-            colours=SEVERITY_COLOURS,
+            "{{kind}} {{culprit}} {{store}}",
+            FINDINGS,
+            {1: ("warning", "orange"), 2: ("critical", "red")},
             empty="None reported",
         ),
         timeline(
             "Alerts over time",
             "One bar per firing alert.",
-            {"{{alertname}} {{node}} {{store}}": ALERTS},
-            words={1: "warning", 2: "page"},
-            colours=SEVERITY_COLOURS,
+            "{{alertname}} {{node}} {{store}}",
+            ALERTS,
+            {1: ("warning", "orange"), 2: ("page", "red")},
             empty="None reported",
         ),
         graph(
@@ -151,9 +149,15 @@ def present(offset: str = "") -> str:
     return f"group by ({FINDING}) (max_over_time({ACTIVE}[$__rate_interval]{offset}) > 0)"
 
 
-def changes(counter: str, text: str, *labels: str) -> str:
-    """Where a counter has risen since the previous step, with `text` in the label `what`."""
-    risen = f"group by ({', '.join(['cluster', *labels])}) ({counter} > {counter} offset $__interval)"
+def changes(metric: str, text: str, *labels: str, shared: bool = False) -> str:
+    """Where a metric has risen since the previous step, with `text` in the label `what`.
+
+    `shared`: all series with the same `labels` report one value, such as a node's before and after its address changed.
+    """
+    by = f"by ({', '.join(['cluster', *labels])})"
+    # A failed scrape ends a series, so the previous step may have no value.
+    now, before = metric, f"last_over_time({metric}[1h] offset $__interval)"
+    risen = f"group {by} (max {by} ({now}) > max {by} ({before}))" if shared else f"group {by} ({now} > {before})"
     return f'label_replace({risen}, "what", "{text}", "", "")'
 
 
@@ -165,8 +169,8 @@ CHANGES = [
     changes("hypercache_config_changes_total", "Configuration changed"),
     changes('hypercache_store_changes_total{change!="refused"}', "Store", "change"),
     changes(f'hypercache_commands_total{{command=~"{ADMINISTRATIVE}"}}', "Command", "command", "node"),
-    changes('process_start_time_seconds{job="hypercache"}', "Node restarted", "node"),
-    changes("hypercache_cluster_term", "Raft election"),
+    changes('process_start_time_seconds{job="hypercache"}', "Node restarted", "node", shared=True),
+    changes("hypercache_cluster_term", "Raft election", shared=True),
 ]
 # Lines, not regions: a finding that lasts would paint every graph.
 ANNOTATIONS = [

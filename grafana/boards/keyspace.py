@@ -28,6 +28,7 @@ LOOKUP_RATE = f"({HIT_RATE} + {rate(MISSES, *PREFIX)})"
 HIT_RATIO = ratio(HIT_RATE, LOOKUP_RATE)
 # Nodes sample independently, so their margins add in quadrature.
 MEMORY_ERROR = f"sqrt({total(select('hypercache_prefix_memory_error_bytes') + ' ^ 2', *PREFIX)})"
+NONE = "None reported"
 NO_PREFIXES = "No prefix data"
 
 
@@ -52,7 +53,7 @@ def by_client(title: str, about: str, counter: str, unit: str, **options: Any) -
 def usage_panels(label: str, calls: str, cpu: str, about: str) -> list[dict[str, Any]]:
     legend = "{{" + label + "}}"
     return [
-        graph(f"{title} by {label}", f"{text}, {about}", {legend: top(rate(counter, label))}, unit=unit, empty="None")
+        graph(f"{title} by {label}", f"{text}, {about}", {legend: top(rate(counter, label))}, unit=unit, empty=NONE)
         for title, text, counter, unit in [
             ("CPU usage", "CPU cores", cpu, "short"),
             ("Calls", "Calls per second", calls, "ops"),
@@ -193,7 +194,7 @@ BOARD = board(
             "never_seen means that the key was never written, or was removed too long ago to be remembered.",
             {PREFIX_LEGEND + " {{reason}}": top(rate(MISSES, *PREFIX, "reason") + " > 0")},
             unit="ops",
-            empty="None",
+            empty=NONE,
             links=[to("effectiveness", "store")],
         ),
         by_prefix(
@@ -201,7 +202,7 @@ BOARD = board(
             "Keys evicted per second. The prefix that loses keys may not be the one that fills the store.",
             top(rate("hypercache_prefix_evictions_total", *PREFIX) + " > 0"),
             "ops",
-            empty="None",
+            empty=NONE,
             links=[to("capacity", "store")],
         ),
     ],

@@ -44,7 +44,7 @@ BOARD = board(
                 "logins: {{result}}": rate("hypercache_authentications_total", "result"),
             },
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[to("errors")],
         ),
     ],

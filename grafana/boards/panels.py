@@ -51,7 +51,8 @@ def queries(named, **options):
 def panel(
     kind, title, about, targets, defaults, options, *, source=PROMETHEUS, overrides=(), width=None, height=9, links=(), empty=None
 ):
-    """`width`: in 24ths of the screen; else panels share their line. `empty`: what it says where there is nothing to show."""
+    """`width`: in 24ths of the screen; else panels share their line. `empty`: what it says where there is nothing to show. That
+    also happens while nodes are down or not scraped, so the text may say what was not reported, but not why."""
     defaults, further = dict(defaults), {}
     if links and source is PROMETHEUS:
         defaults["links"] = list(links)
@@ -60,6 +61,9 @@ def panel(
         further["links"] = list(links)
     if empty:
         defaults["noValue"] = empty
+    if kind in ("timeseries", "table"):
+        # Grafana also prints noValue in an empty cell, and for a series that has ended. A graph would plot a space as 0.
+        overrides = [override("/.*/", {"noValue": "-"}), *overrides]
     return {
         "type": kind,
         "title": title,
@@ -157,8 +161,7 @@ def graph(title, about, named, unit="short", stacked=False, smallest=0, largest=
 
 
 def durations(title, about, named, overrides=(), **rest):
-    """As `graph`, for times of which the longest are a thousand times as long as most. It has no word for `empty`: Grafana would write that
-    beside each line of such an axis that has no number."""
+    """As `graph`, for times of which the longest are a thousand times as long as most."""
     lines = graph(title, about, named, unit="s", smallest=None, overrides=overrides, **rest)
     lines["fieldConfig"]["defaults"]["custom"]["scaleDistribution"] = {"type": "log", "log": 10}
     return lines
@@ -185,19 +188,26 @@ def heatmap(title, about, expression, unit="s", **rest):
     return panel("heatmap", title, about, targets, defaults, options, **rest)
 
 
-def timeline(title, about, named, words, colours, **rest):
-    """A bar for each series, in the colour of its state."""
+def timeline(title, about, legend, query, states, empty="No data", **rest):
+    """A bar for each series, in the colour of its state. `states`: {value: (text, colour)}."""
+    # Grafana shows an error for an empty result, so a time range without any series gets one bar that says `empty`.
+    nothing = f"-absent_over_time(({query})[$__range:$__interval] @ end())"
+    named = {legend + "{{empty}}": f'({query}) or label_replace({nothing}, "empty", "-", "", "")'}
+    results = {
+        str(value): {"text": text, "color": colour, "index": index}
+        for index, (value, (text, colour)) in enumerate({**states, -1: (empty, GREY)}.items())
+    }
     defaults = {
         "custom": {"fillOpacity": 80, "lineWidth": 0},
-        "color": {"mode": "thresholds"},
-        "thresholds": colours,
-        "mappings": words_for(words),
+        # With threshold colours, Grafana discards the mappings and names the states "< 1" and "1+".
+        "color": {"mode": "fixed", "fixedColor": GREY},
+        "mappings": [{"type": "value", "options": results}],
     }
     options = {
         "alignValue": "left",
         "mergeValues": True,
         "rowHeight": 0.85,
-        "showValue": "never",
+        "showValue": "auto",
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": False},
         "tooltip": {"mode": "single", "sort": "none"},
     }

@@ -64,7 +64,7 @@ BOARD = board(
             "Commands per second over the telemetry.slow_command threshold (10 ms by default). They get a trace and a log line.",
             {"{{command}}": rate("hypercache_slow_commands_total", "command", where=OF_COMMAND) + " > 0"},
             unit="ops",
-            empty="None",
+            empty="None reported",
             links=[SLOW_TRACES],
         ),
         graph(

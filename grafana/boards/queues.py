@@ -22,7 +22,7 @@ def largest(metric: str) -> str:
     return f"{current(metric)} and topk(10, {peaks})"
 
 
-def by_queue(title: str, about: str, query: str, unit: str, empty: str = "No queues") -> dict[str, Any]:
+def by_queue(title: str, about: str, query: str, unit: str, empty: str = "No queues reported") -> dict[str, Any]:
     return graph(title, about, {LEGEND: query}, unit=unit, empty=empty)
 
 
@@ -61,14 +61,14 @@ def queue_row() -> list[Any]:
                 "Entries that consumer groups have read and not acknowledged.",
                 largest("hypercache_queue_pending"),
                 "short",
-                empty="No consumer groups",
+                empty="No consumer groups reported",
             ),
             by_queue(
                 "Oldest pending stream entry",
                 "A line that only rises means that a consumer has died or does not send XACK.",
                 largest("hypercache_queue_oldest_pending_seconds"),
                 "s",
-                empty="No consumer groups",
+                empty="No consumer groups reported",
             ),
         ],
     ]

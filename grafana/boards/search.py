@@ -25,7 +25,7 @@ def hit_ratio(threshold: str, window: str) -> str:
 
 
 def by_index(title: str, about: str, query: str, unit: str, **options: Any) -> dict[str, Any]:
-    return graph(title, about, {LEGEND: query}, unit=unit, empty="No indexes", **options)
+    return graph(title, about, {LEGEND: query}, unit=unit, empty="No indexes reported", **options)
 
 
 def threshold_row() -> list[Any]:
@@ -40,7 +40,6 @@ def threshold_row() -> list[Any]:
                 "wrong answers. A range query finds nothing beyond its own radius.",
                 {"Queries": (growth(DISTANCE + "_count", "$__range"), "short"), **columns},
                 height=6,
-                empty="-",
             )
         ],
         [
@@ -50,7 +49,7 @@ def threshold_row() -> list[Any]:
                 {f"{LEGEND} ≤ {threshold}": hit_ratio(threshold, "$__rate_interval") for threshold in GRAPHED},
                 unit="percentunit",
                 largest=1,
-                empty="No vector queries",
+                empty="No vector queries reported",
             ),
             heatmap(
                 "Distance of the nearest match (distribution)",
@@ -102,7 +101,7 @@ def index_row() -> list[Any]:
                     LEGEND: gauge("hypercache_search_index_documents", *INDEX),
                     f"{LEGEND} failed": gauge("hypercache_search_index_failed_documents", *INDEX),
                 },
-                empty="No indexes",
+                empty="No indexes reported",
             ),
             by_index(
                 "Index build progress",

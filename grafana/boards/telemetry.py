@@ -50,10 +50,10 @@ BOARD = board(
     [
         graph(
             "Exported spans",
-            "Per second, by sampling reason.",
+            "Per second, by sampling reason. If a busy node exports none, check its OTLP endpoint.",
             {"{{reason}}": rate("hypercache_telemetry_spans_total", "reason", where='result="exported"') + " > 0"},
             unit="cps",
-            empty="No spans; check the OTLP endpoint",
+            empty="None reported",
         ),
         graph(
             "Log lines",
