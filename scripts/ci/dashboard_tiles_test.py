@@ -1,12 +1,17 @@
-"""Evaluates the dashboards' tiles with promtool: none may look healthy without data, or during a failure."""
+"""Evaluates the dashboards with promtool and @grafana/data: no panel may mislead without data, or during a failure."""
 
 import json
+import re
 import subprocess
 import tempfile
 import unittest
 
 from check_dashboards import metric_names
-from dashboard_panels import BOARDS, display, panel, query, tiles
+from dashboard_panels import BOARDS, display, expand, panel, prometheus_panels, query, tiles
+from dashboard_text import faults, text_of
+
+
+STEP = {"__interval": "1m"}
 
 
 def series(name, node="a", **labels):
@@ -14,9 +19,15 @@ def series(name, node="a", **labels):
     return name + "{" + ",".join(f'{label}="{value}"' for label, value in labels.items()) + "}"
 
 
+def marks(name):
+    """The number of an annotation's marks in ten minutes, with a step of one minute."""
+    (found,) = (one for one in BOARDS["system-overview"]["annotations"]["list"] if one["name"] == name)
+    return f"count_over_time(({expand(found['expr'], '90s', __interval='1m')})[570s:1m])"
+
+
 class Tiles(unittest.TestCase):
-    def expect(self, inputs, results):
-        """`inputs` have one sample per minute. `results` maps queries to their value at minute 10, or to None."""
+    def expect(self, inputs, results, interval="1m"):
+        """`inputs` have one sample per interval. `results` maps queries to their value at minute 10, or to None."""
         checks = [
             {
                 "expr": f"sum({expression})",
@@ -27,7 +38,7 @@ class Tiles(unittest.TestCase):
         ]
         samples = [{"series": name, "values": values} for name, values in inputs.items()]
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
-            json.dump({"tests": [{"interval": "1m", "input_series": samples, "promql_expr_test": checks}]}, file)
+            json.dump({"tests": [{"interval": interval, "input_series": samples, "promql_expr_test": checks}]}, file)
             file.flush()
             result = subprocess.run(["promtool", "test", "rules", file.name], capture_output=True, text=True)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
@@ -84,12 +95,6 @@ class Tiles(unittest.TestCase):
                 self.expect(inputs, {query(tile, node="other", store="other"): value})
 
     def test_annotations_mark_starts_ends_and_changes_once(self):
-        def marks(name):
-            """The number of marks in ten minutes, with a step of one minute."""
-            (found,) = (one for one in BOARDS["system-overview"]["annotations"]["list"] if one["name"] == name)
-            expression = found["expr"].replace("$__interval", "1m").replace("$__rate_interval", "90s")
-            return f"count_over_time(({expression})[570s:1m])"
-
         def active(node, values):
             return {series("hypercache_finding_active", node, kind="hot-key", culprit="k"): values}
 
@@ -106,6 +111,36 @@ class Tiles(unittest.TestCase):
             series("process_start_time_seconds"): "0x5 350x4",
         }
         self.expect(counters, {marks("Changes"): 3})
+
+    def test_a_change_is_marked_once_although_scrapes_fail(self):
+        start, term = "process_start_time_seconds", "hypercache_cluster_term"
+        for name, inputs, count in [
+            ("one failed scrape", {series(start): "1x4 stale 350x4"}, 1),
+            ("a longer outage", {series(start): "1 1 stale _x5 470x2"}, 1),
+            ("a new address", {series(start, instance="a"): "1x4 stale", series(start, instance="b"): "_x6 350x4"}, 1),
+            ("no restart", {series(start): "1x4 stale 1x4"}, None),
+            ("the first start", {series(start): "_x5 290x5"}, None),
+            ("a setting", {series("hypercache_config_changes_total"): "3x4 stale 4x4"}, 1),
+            ("an election that one node missed", {series(term): "1x2 2x7", series(term, "b"): "1x2 stale _x3 2x3"}, 1),
+        ]:
+            with self.subTest(name):
+                self.expect(inputs, {marks("Changes"): count})
+
+    def test_restarts_are_counted_when_the_address_changes(self):
+        start = "process_start_time_seconds"
+        inputs = {series(start, instance="a"): "1x4 stale", series(start, instance="b"): "_x6 350x4"}
+        self.expect(inputs, {query(panel("errors", "Node restarts")): 1})
+
+    def test_an_alert_is_marked_once_even_if_it_is_shorter_than_a_step(self):
+        alert = series("ALERTS", alertname="X", alertstate="firing")
+        for values in ("_x13 1 stale", "_x13 1x27"):
+            self.expect({alert: values}, {marks("Alerts"): 1}, interval="15s")
+
+    def test_a_timeline_has_a_placeholder_only_if_its_whole_range_is_empty(self):
+        timelines = [one for _, one in prometheus_panels() if one["type"] == "state-timeline"]
+        self.expect({}, {query(one, **STEP): -1 for one in timelines})
+        nodes = query(panel("cluster", "Node status"), **STEP)
+        self.expect({series("up"): "1x7 stale"}, {nodes: None})
 
     def test_disk_status(self):
         running = {series("up"): "1x10", series("hypercache_build_info"): "1x10"}
@@ -156,6 +191,50 @@ class Tiles(unittest.TestCase):
         table = panel("cache-effectiveness", "Hit ratio by distance threshold")
         results = {query(table, "≤ 0.1"): 0.25, query(table, "≤ 0.2"): 0.5, query(table, "≤ 0.1", store="t"): None}
         self.expect(inputs, results)
+
+
+class Texts(unittest.TestCase):
+    """Covers the panels for which a test cluster has no data, too."""
+
+    def panels(self, *kinds):
+        found = [one for _, one in prometheus_panels() if one["type"] in kinds]
+        self.assertTrue(found)
+        return found
+
+    def test_an_empty_panel_claims_nothing_about_the_nodes(self):
+        for one in self.panels("timeseries", "table", "heatmap", "stat"):
+            with self.subTest(one["title"]):
+                self.assertEqual(faults(one, text_of(one, [[] for _ in one["targets"]], 0, 10)), [])
+
+    def test_a_series_that_has_ended_reads_as_a_dash(self):
+        for one in self.panels("timeseries"):
+            with self.subTest(one["title"]):
+                legends = [re.findall(r"{{(\w+)}}", target["legendFormat"]) for target in one["targets"]]
+                results = [[{"metric": {label: label for label in labels}, "values": [[5, "1"]]}] for labels in legends]
+                items = text_of(one, results, 0, 10).items
+                self.assertEqual([(item.texts[0], item.gaps) for item in items], [("-", ["-"])] * len(results))
+
+    def test_an_empty_cell_reads_as_a_dash(self):
+        for one in self.panels("table"):
+            with self.subTest(one["title"]):
+                rows = [{"metric": labels, "value": [0, "1"]} for labels in ({"store": "s"}, {})]
+                text = text_of(one, [rows for _ in one["targets"]], 0, 0)
+                self.assertEqual((text.by_name()["store"], faults(one, text)), (["s", "-"], []))
+
+    def test_timelines_name_their_states(self):
+        for board, title, states in [
+            ("system-overview", "Findings over time", {-1: "None reported", 1: "warning", 2: "critical"}),
+            ("system-overview", "Alerts over time", {-1: "None reported", 1: "warning", 2: "page"}),
+            ("cluster", "Node status", {-1: "No data", 0: "down", 1: "up"}),
+            ("cluster", "Cluster health", {-1: "No cluster data", 0: "unhealthy", 1: "healthy"}),
+            ("cluster", "Raft leader", {-1: "No cluster data", 0: "follower", 1: "leader"}),
+            ("capacity-planning", "Memory pressure level", {0: "normal", 1: "elevated", 2: "high", 3: "critical"}),
+        ]:
+            with self.subTest(title):
+                values = [[time, str(value)] for time, value in enumerate(states)]
+                (bar,) = text_of(panel(board, title), [[{"metric": {}, "values": values}]], 0, 10).items
+                self.assertEqual(bar.texts, list(states.values()))
+                self.assertEqual(len(set(bar.colours)), len(states))
 
 
 if __name__ == "__main__":

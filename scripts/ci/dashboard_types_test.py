@@ -2,18 +2,19 @@
 """Holds the dashboards to the types that Grafana publishes for them, in the version that the compose file runs.
 
 Fields and options that there are not, and values that a field cannot have, are errors of the TypeScript compiler. Needs node and npm.
+The compiler also checks the type annotations of panel_text.js.
 """
 
-import fcntl
 import json
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-FOLDER = ROOT / "target/dashboard-types"
-COMPILER = "5.9.3"
+from dashboard_text import ROOT, SOURCE, install
+
 PANELS = {
     "heatmap": "heatmap", "logs": "logs", "nodeGraph": "nodegraph", "stat": "stat", "state-timeline": "statetimeline",
     "table": "table", "timeseries": "timeseries",
@@ -60,36 +61,22 @@ def source(board):
     return "\n".join(lines) + "\n"
 
 
-def install(packages):
-    """Contacts the registry only when the versions have changed or the last installation did not finish."""
-    stamp, wanted = FOLDER / "node_modules/installed.txt", " ".join(packages)
-    if stamp.exists() and stamp.read_text() == wanted:
-        return
-    stamp.unlink(missing_ok=True)
-    (FOLDER / "package.json").write_text(json.dumps({"private": True}))
-    options = ["--loglevel=error", "--no-audit", "--no-fund", "--omit=optional", "--prefer-offline"]
-    if subprocess.run(["npm", "install", *options, *packages], cwd=FOLDER, check=False).returncode:
-        sys.exit(f"error: npm failed to install {wanted}")
-    stamp.write_text(wanted)
-
-
 def main():
-    FOLDER.mkdir(parents=True, exist_ok=True)
-    # Concurrent runs share this directory.
-    with open(FOLDER / "lock", "w", encoding="utf-8") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        return check()
-
-
-def check():
     version = re.search(r"grafana/grafana:([\d.]+)", (ROOT / "docker-compose.logging.yml").read_text(encoding="utf-8"))[1]
-    install([f"@grafana/schema@{version}", f"typescript@{COMPILER}"])
-    for path in FOLDER.glob("*.ts"):
-        path.unlink()
-    for path in sorted((ROOT / "grafana/dashboards").glob("*.json")):
-        (FOLDER / f"{path.stem}.ts").write_text(source(json.loads(path.read_text(encoding="utf-8"))), encoding="utf-8")
-    options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "esnext", "--moduleResolution", "node"]
-    return subprocess.run([FOLDER / "node_modules/.bin/tsc", *options, *sorted(path.name for path in FOLDER.glob("*.ts"))], cwd=FOLDER, check=False).returncode
+    packages = json.loads((SOURCE / "package.json").read_text(encoding="utf-8"))["dependencies"]
+    if {packages["@grafana/data"], packages["@grafana/schema"]} != {version}:
+        sys.exit(f"error: the compose file runs Grafana {version}; update the packages in scripts/ci/grafana to that version")
+    installed = install()
+    # The compiler looks for packages in the parent directories of a file.
+    with tempfile.TemporaryDirectory(dir=installed) as name:
+        folder = pathlib.Path(name)
+        shutil.copy(SOURCE / "panel_text.js", folder)
+        for path in sorted((ROOT / "grafana/dashboards").glob("*.json")):
+            (folder / f"{path.stem}.ts").write_text(source(json.loads(path.read_text(encoding="utf-8"))), encoding="utf-8")
+        options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "esnext", "--moduleResolution", "node"]
+        options += ["--allowJs", "--checkJs", "--target", "es2022", "--types", "node"]
+        files = sorted(path.name for path in folder.iterdir())
+        return subprocess.run([installed / "node_modules/.bin/tsc", *options, *files], cwd=folder, check=False).returncode
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@ step "paths and portability of the scripts"
 if have python3 "paths of the scripts"; then
   python3 scripts/ci/layout_test.py
   python3 scripts/ci/hosts_test.py
+  python3 scripts/ci/advice_test.py
 fi
 
 step "dependencies: licences, bans and sources"
@@ -53,8 +54,8 @@ if have promtool "Prometheus rules"; then
   promtool check rules prometheus/rules/*.yml
   promtool test rules prometheus/tests/*.yml
 fi
-if have promtool "dashboard tiles" && have python3 "dashboard tiles"; then
-  python3 scripts/ci/dashboard_tiles_test.py
+if have promtool "dashboard texts" && have python3 "dashboard texts" && have npm "dashboard texts"; then
+  within 10m python3 scripts/ci/dashboard_tiles_test.py
 fi
 if have helm "Helm chart" && have promtool "Helm chart" && have python3 "Helm chart"; then
   scripts/ci/helm-test.sh
@@ -67,6 +68,7 @@ if docker compose version >/dev/null 2>&1; then
   docker compose --file docker-compose.logging.yml config --quiet
   docker compose --profile load config --quiet
   python3 scripts/ci/compose_test.py
+  python3 scripts/ci/start_system_test.py
   python3 scripts/ci/storage_test.py
 else
   skip "compose files" "docker compose is not installed"
