@@ -97,9 +97,9 @@ class StartSystem(unittest.TestCase):
     def test_a_service_may_keep_its_own_port(self):
         self.sockets["NODE1_RESP_PORT"].listen()
         port = self.ports["NODE1_RESP_PORT"]
-        self.starts(RUNNING=f"node-2 0 1 \nnode-1 0 {port} ")
-        self.refuses("docker compose stop node-2", RUNNING=f"node-2 0 {port} ")
-        self.refuses("is in use", RUNNING=f"node-1 1{port} ")
+        self.starts(RUNNING=f"node-2 0 1\nnode-1 0 {port}")
+        self.refuses("docker compose stop node-2", RUNNING=f"node-2 0 {port}")
+        self.refuses("is in use", RUNNING=f"node-1 1{port}")
 
     def test_unusable_ports(self):
         self.refuses("NODE1_RESP_PORT and NODE2_RESP_PORT are both", f"NODE1_RESP_PORT={self.ports['NODE2_RESP_PORT']}")

@@ -51,13 +51,13 @@ port_variable() { # service, container port
 
 check_ports() { # output of host_ports, services to start ...
   local service target port variable other owner running status=0 remedy
-  running=$(docker compose ps --format '{{.Service}}{{range .Publishers}} {{.PublishedPort}}{{end}} ')
+  running=$(docker compose ps --format '{{.Service}}{{range .Publishers}} {{.PublishedPort}}{{end}}')
   while read -r service target port; do
     [[ " ${*:2} " == *" $service "* ]] || continue
     variable=$(port_variable "$service" "$target")
     remedy="Set $variable to a free port in .env; see .env.example."
     other=$(awk -v port="$port" -v own="$service $target $port" '$3 == port && $0 != own { print $1, $2; exit }' <<<"$1")
-    owner=$(awk -v port=" $port " 'index($0, port) { print $1; exit }' <<<"$running")
+    owner=$(awk -v port=" $port " 'index($0 " ", port) { print $1; exit }' <<<"$running")
     if ! [[ $port =~ ^[1-9][0-9]{0,4}$ ]] || [ "$port" -gt 65535 ]; then
       complain "$port is not a port from 1 to 65535." "$remedy" || status=1
     elif [ -n "$other" ]; then
