@@ -34,7 +34,7 @@ Each suite runs once. A suite whose runtime is missing is reported as skipped. I
 fails instead.
 
 Requires cargo and openssl. The suites require python3 (with venv), Node.js 20 or later with npm,
-Go 1.26 or later, JDK 17 or later with mvn, Ruby with Sidekiq 6.4, redis-cli, redis-benchmark,
+Go 1.26 or later, JDK 17 or later with mvn, Ruby with Sidekiq 6.4 or 6.5, redis-cli, redis-benchmark,
 redis-server, curl and chromium.
 
 Environment:
@@ -56,65 +56,6 @@ done
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
 own_folder compat
-
-# Where a node of the cluster listens, once it has told.
-bound() { # node, protocol
-  python3 - "$folder/$1/logs/node.ndjson" "$2" <<'READ'
-import json, sys, time
-
-deadline = time.monotonic() + 30
-while time.monotonic() < deadline:
-    try:
-        events = [json.loads(line) for line in open(sys.argv[1]).read().splitlines()]
-    except (OSError, ValueError):
-        events = []
-    for event in events:
-        if event.get("event.action") == "listener-bound" and event["network.protocol"] == sys.argv[2]:
-            sys.exit(print(f"{event['server.address']}:{event['server.port']}"))
-    time.sleep(0.02)
-sys.exit(f"{sys.argv[1]} has no listener-bound event")
-READ
-}
-
-# Starts three nodes that find each other; where they listen is in variables for the tests then.
-start_cluster() { # prefix of the nodes' names, configuration file
-  local prefix=$1 config=$2 name seed='' doors=(--cluster-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 --rpc-addr 127.0.0.1:0)
-  local told pids=() nodes=() pages=()
-  for name in "$prefix"-{1,2,3}; do
-    "$node" --config "$config" --node-id "$name" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
-      --cluster-enabled true --cluster-seeds "$seed" "${doors[@]}" --data-dir "$folder/$name/data" \
-      --log-dir "$folder/$name/logs" >"$folder/$name.stdout" 2>"$folder/$name.stderr" &
-    pids+=($!)
-    processes+=($!)
-    [ -n "$seed" ] || seed=$(bound "$name" gossip)
-  done
-  for name in 1 2 3; do
-    told=$folder/$prefix-$name.stderr
-    await_node "$node" "${pids[name - 1]}" "$told" "$prefix-$name"
-    nodes+=("$resp")
-    pages+=("$http")
-  done
-  COMPAT_CLUSTER=$(bound "$prefix-1" cluster)
-  COMPAT_NODES=$(IFS=,; echo "${nodes[*]}")
-  COMPAT_NODES_HTTP=$(IFS=,; echo "${pages[*]}")
-  export COMPAT_CLUSTER COMPAT_NODES COMPAT_NODES_HTTP
-}
-
-# Waits until the last cluster that was started has all partitions in place, and prints the leader of the first partition.
-await_settled_cluster() {
-  PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
-import os, time
-from cluster_state import Door, wait_until_whole
-
-doors = [Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")]
-deadline = time.monotonic() + 60
-wait_until_whole(doors, 60)
-while (state := doors[0].ask("/api/cluster", timeout=30))["misplaced"]:
-    assert time.monotonic() < deadline, "the leader is still moving"
-    time.sleep(0.05)
-print(state["partitions"][0]["leader"])
-READ
-}
 
 # Starts a cluster with the layout of docker-compose.yml, for the calling suite only. Sets `leader_pid` to the process that leads
 # the numbered databases, and `follower` to the client address of another node.

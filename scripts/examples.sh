@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the examples against a node.
+# Runs the examples against a standalone node, and through a non-leader of a cluster.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -9,12 +9,13 @@ Usage: examples.sh [--help] [LANGUAGE ...]
 
 Languages: python, node, rust, go, java, shell (default: all).
 
-Builds the server, starts a node on free ports and runs every example. The output must match
-examples/expected, and the commands of the tracing example must appear in its caller's trace.
+Builds the server and runs every example against a standalone node, and then through a non-leader of
+a cluster. The output must match examples/expected, and the commands of the tracing example must
+appear in its caller's trace.
 Libraries are cached in target/compat. A language whose runtime is missing is reported as skipped;
 in CI (CI=true) that is a failure.
 
-Requires cargo and curl. The languages require python3 (with venv), Node.js 20+ with npm, Go 1.26+,
+Requires cargo, curl and python3. The languages require Python's venv, Node.js 20+ with npm, Go 1.26+,
 JDK 17+ with mvn, and redis-cli.
 HELP
 }
@@ -102,7 +103,7 @@ in_trace() { # trace, how many INCR it has
   while [ "$found" != "$2" ]; do
     [ "$SECONDS" -lt "$deadline" ] || { echo "the trace has ${found:-0} INCR commands, expected $2"; return 1; }
     sleep 0.05
-    found=$(cat "$folder"/open/logs/*.ndjson | grep -F "\"$1\"" | grep -c '"db.operation.name":"INCR' || true)
+    found=$(cat "$folder/$entry"/logs/*.ndjson | grep -F "\"$1\"" | grep -c '"db.operation.name":"INCR' || true)
   done
 }
 
@@ -126,7 +127,8 @@ run_shell() {
   trace=$(printf shell | sha256sum | cut -c 1-32)
   TRACEPARENT=00-$trace-00f067aa0ba902b7-01 shell_example tracing
   in_trace "$trace" 2
-  "$examples/resp-demo/play.sh" >"$folder/resp-demo"
+  # redis-cli prints the duration of a slow command.
+  "$examples/resp-demo/play.sh" | grep -v '^([0-9.]*s)$' >"$folder/resp-demo"
   diff "$examples/resp-demo/tour.txt" "$folder/resp-demo" || { echo "the replies differ from tour.txt"; return 1; }
 }
 
@@ -140,6 +142,15 @@ absent() { # language: what it lacks
 }
 
 printf 'telemetry: {log: {command_log: all}}\n' >"$folder/node.yaml"
-start_node open
+entry=open
+start_node $entry
 export REDIS_URL=redis://$resp HTTP_URL=http://$http
 run_suites examples "${wanted[@]}"
+
+{ cat "$folder/node.yaml"; echo 'cluster: {sharded: false, replication_factor: 3}'; } >"$folder/cluster.yaml"
+start_cluster member "$folder/cluster.yaml"
+leader=$(await_settled_cluster)
+number=$((${leader#member-} % 3 + 1))
+entry=member-$number closing=()
+REDIS_URL=redis://$(cut -d , -f $number <<<"$COMPAT_NODES") HTTP_URL=http://$(cut -d , -f $number <<<"$COMPAT_NODES_HTTP")
+run_suites "examples through a non-leader" "${wanted[@]}"
