@@ -35,6 +35,8 @@ if [ -z "$binary" ]; then
   binary=${CARGO_TARGET_DIR:-target}/dist/hypercache
 fi
 
+# The package's directories and files get these modes.
+umask 022
 source scripts/lib/own-processes.sh
 own_folder package
 root=$folder/root

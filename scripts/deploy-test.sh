@@ -10,7 +10,8 @@ Usage: deploy-test.sh [--help]
 Validates the Kubernetes manifests and the rendered Helm chart against their schemas, checks the
 chart's configuration file, and starts nodes as the manifests specify.
 Then builds the Debian package and installs, checks and purges it in a private overlay of this
-machine's file system. Uses a debug build unless $BINARY names a binary.
+machine's file system, and follows docs/multi-host.md on three such overlays.
+Uses a debug build unless $BINARY names a binary.
 
 Requires root, cargo, python3 (with venv), helm, openssl, ip, unshare, dpkg-deb and systemd-analyze.
 HELP
@@ -69,3 +70,4 @@ unshare --mount sh -euc '
   [ ! -e /etc/hypercache ]
 '
 echo "the Debian package installs and purges cleanly"
+unshare --net --pid --mount --fork --kill-child --mount-proc python3 scripts/ci/multi_host_test.py "$package" "$folder/root"

@@ -11,6 +11,8 @@ how it is run:
   <!-- test: stopped -->            first stop the server
   <!-- test: left out, REASON -->   do not run the block, and print the reason
 
+A command for redis-cli in running text, such as `redis-cli -p 8080 CONFIG SET timeout 300`, is run like a block.
+
 The pages run in their own network and PID namespaces, so their ports are free and no process
 outlives them. The existing debug build stands in for the release build.
 """
@@ -35,6 +37,7 @@ from local_cluster import apart
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in sorted((ROOT / "docs").glob("*.md")) if "```sh" in page.read_text())]
 MARK = re.compile(r"<!-- test: (.*) -->")
+INLINE = re.compile(r"`(redis-cli (?:-\w \d+ )*[A-Z]+\b[^`]*)`")
 LIMIT = 120
 # In a terminal redis-cli shows types, and here errors end it; the same for curl.
 STAND_INS = {
@@ -75,6 +78,9 @@ def blocks(page):
             # Marks stand right before their block.
             said = MARK.fullmatch(line)
             marks = [*marks, said[1]] if said else []
+            for command in INLINE.findall(line):
+                found.append(Block("sh", [], number))
+                found[-1].lines.append(command)
     return found
 
 
