@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: rust-tests.sh [GROUP ...] [--help]
+Usage: rust-tests.sh [--no-run] [GROUP ...] [--help]
 
 Runs groups of Rust tests. A failed test is not retried. A test belongs to the first group that
 names a module in its path, or lists it:
@@ -23,7 +23,7 @@ The group "catalogue" checks that the nodes of all these groups have emitted the
 operations of the telemetry catalogue.
 
 Without arguments, every group runs. One whose programs are missing is reported as skipped, and
-fails in CI (CI=true).
+fails in CI (CI=true). --no-run only builds the tests.
 
 Environment:
   BINARY                  the server that the tests start (default: a debug build)
@@ -39,8 +39,10 @@ Environment:
 HELP
 }
 
+build_only=false
 for argument in "$@"; do
   case $argument in
+    --no-run) build_only=true ;;
     full-size | privileged | differential | tools | slow | slow-unit | cluster | basic | catalogue) ;;
     --help | -h) usage; exit 0 ;;
     *) echo "rust-tests.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
@@ -88,6 +90,7 @@ done <scripts/ci/slow-tests.txt
 
 cargo test --workspace --locked --no-run --tests
 echo "built in $SECONDS s"
+if $build_only; then exit 0; fi
 for group in "$@"; do
   case $group in
     full-size) run_tests --tests -- full_size:: ;;

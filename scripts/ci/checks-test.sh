@@ -16,7 +16,7 @@ unset CHECKS_LOG CI CI_SKIP_SMOKE SUITE_JOBS
 source scripts/lib/own-processes.sh
 own_folder checks-test
 cp --parents --recursive Cargo.toml ruff.toml mypy.ini scripts/{lint,lint.sh,test.sh,rust-tests.sh,lib/toolchain.sh} \
-  scripts/ci/{checks,install-libraries,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
+  scripts/ci/{checks,install-libraries,repeat-tests,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
 cd "$folder"
 git init --quiet
 
@@ -91,3 +91,23 @@ expect "each missing prerequisite is named" 1 '*Rust is not installed*rustup*C c
 printf '#!/bin/sh\necho "test result: ok. 0 passed"\n' >bin/cargo
 chmod +x bin/cargo
 expect "a group without tests fails" 1 '*no test ran*' env PATH="$PWD/bin" scripts/rust-tests.sh slow
+
+# Stands in for rust-tests.sh: a test fails in the second round, and a test binary crashes in the fourth.
+cat >scripts/rust-tests.sh <<'TESTS'
+#!/bin/sh
+echo "$*" >>calls
+case $(wc -l <calls) in
+  3) printf 'failures:\n---- a::b stdout ----\n    cause\nfailures:\n    a::b\n    c\ntest result: FAILED\n'; exit 1 ;;
+  5) exit 1 ;;
+esac
+TESTS
+expect "a repeated run lists each round's failures" 1 \
+  $'*\n\nround 2: a::b\nround 2: c\nround 4: failed without naming a test\nFAILED: 3 of 5 rounds passed*' \
+  env CARGO_TARGET_DIR=repeated scripts/test.sh --repeat 5
+expect "it builds once and retries nothing" 0 $'--no-run basic\nbasic\nbasic\nbasic\nbasic\nbasic' cat calls
+expect "it keeps the output of the failed rounds" 0 $'round-2.log\nround-4.log' ls repeated/repeat/*
+# The busy loops inherit the lock.
+expect "a repeated run passes if every round does" 0 '*PASSED: 2 of 2 rounds*' \
+  env CARGO_TARGET_DIR=repeated flock busy scripts/test.sh --repeat 2 --busy cluster
+expect "it leaves no busy loop" 0 '' flock --wait 60 busy true
+expect "it needs a number of rounds" 2 '*needs a number of rounds*' scripts/test.sh --repeat 0
