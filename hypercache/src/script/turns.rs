@@ -106,6 +106,9 @@ mod tests {
                     turns.take_soon().into_iter().for_each(|mut calls| *calls += 1);
                 }
             });
+            while turns.taken.load(Relaxed) < 2 {
+                std::thread::yield_now();
+            }
             let had_it = (0..10_000).any(|_| turns.wait_for_turn().is_some_and(|calls| *calls > 0));
             is_done.store(true, Relaxed);
             assert!(had_it);

@@ -60,12 +60,12 @@ fn subscribers_are_disconnected_when_their_channel_is_revoked() {
     assert_eq!(root.text("ACL SETUSER eve &d"), "OK");
     assert_eq!(root.text("ACL SETUSER eve allchannels"), "OK");
     assert_eq!(root.text("PUBLISH a m"), "1");
-    assert_eq!(root.text("ACL SETUSER eve resetchannels &b:* &c"), "OK");
     listeners[0].reply();
+    assert_eq!(root.text("ACL SETUSER eve resetchannels &b:* &c"), "OK");
     assert!(listeners[0].has_ended());
     assert_eq!(root.text("SPUBLISH c m"), "1");
-    assert_eq!(root.text("ACL SETUSER eve resetchannels &b*"), "OK");
     listeners[2].reply();
+    assert_eq!(root.text("ACL SETUSER eve resetchannels &b*"), "OK");
     assert!(listeners[1].has_ended() && listeners[2].has_ended());
 }
 

@@ -178,6 +178,7 @@ fn existing_clients_are_served_while_descriptors_are_exhausted() {
     let node = TestNode::start();
     let mut inside = node.client();
     assert_eq!(inside.text("PING"), "PONG");
+    wait_until("the log file is open", || node.log("node").exists());
     let few = Rlimit { current: Some(48), maximum: Some(48) };
     rustix::process::prlimit(Some(node.pid()), Resource::Nofile, few).unwrap();
     let outside: Vec<_> = (0..64).map(|_| node.client()).collect();

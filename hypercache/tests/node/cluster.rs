@@ -40,12 +40,13 @@ mod wait_aof;
 
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Outcome;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
 
 #[test]
 fn an_evicting_store_accepts_every_write_although_replicas_use_memory() {
-    let cluster = Cluster::builder().start();
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     let mut client = cluster[0].client();
     assert_eq!(
         client.text("STORE CREATE pages MAXMEMORY 512kb EVICTION lru REPLICAS 2 VALUECOMPRESSION no"),

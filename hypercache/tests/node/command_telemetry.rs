@@ -172,7 +172,9 @@ fn a_pipeline_span_is_the_parent_of_its_commands() {
     client.send([wire(&["SET", "a", "1"]), wire(&["GET", "a"])].concat());
     (0..2).for_each(|_| drop(client.reply()));
     let spans = wait_for("the spans have arrived", || {
-        Some(collector.spans()).filter(|spans| spans.iter().any(|span| span.name == "PIPELINE"))
+        let spans = collector.spans();
+        let has = |name: &str| spans.iter().any(|span| span.name == name);
+        ["PIPELINE", "SET", "GET"].into_iter().all(has).then_some(spans)
     });
     let pipeline = spans.iter().find(|span| span.name == "PIPELINE").unwrap();
     assert_eq!(attribute(pipeline, "db.operation.batch.size"), "2");

@@ -5,6 +5,8 @@ use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
 
+use crate::counting::Metrics;
+
 #[test]
 fn stores_are_isolated_and_have_their_own_settings() {
     let node = TestNode::configured(
@@ -74,13 +76,7 @@ fn keys_expire_without_being_accessed() {
     }
     client.run("SET stays v");
     wait_until("the expired keys are gone", || client.text("DBSIZE") == "1");
-    let metrics = node.metrics();
-    let expired: f64 = metrics
-        .lines()
-        .filter(|line| line.starts_with("hypercache_expired_keys_total"))
-        .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
-        .sum();
-    assert_eq!(expired, 100.0);
+    wait_until("the sweep has counted them", || Metrics::of(&node).sum("expired_keys_total", &[]) == 100.0);
 }
 
 #[test]

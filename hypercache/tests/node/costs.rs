@@ -143,6 +143,8 @@ pub fn check_findings(nodes: &[&TestNode]) {
     assert_eq!(wait_for("the big value is found", || finding("big-value"))["culprit"], r"report:\x1b[2J");
 
     let mut herd: Vec<_> = (0..40).map(|_| nodes[0].client()).collect();
+    // Connections are set up before the burst, whose misses must be close in time.
+    herd.iter_mut().for_each(|client| assert_eq!(client.text("PING"), "PONG"));
     assert_eq!(client.text("SET front:page old PX 1"), "OK");
     wait_until("the key has expired", || client.text("GET front:page") == "(nil)");
     herd.iter_mut().for_each(|client| client.send(wire(&["GET", "front:page"])));

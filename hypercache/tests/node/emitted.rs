@@ -4,6 +4,7 @@ use std::fs;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::temp_dir;
 use hypercache_test_support::wait_for;
@@ -108,7 +109,12 @@ mod cluster {
 
     #[test]
     fn cluster_routing_and_a_new_node_are_reported() {
-        let mut cluster = Cluster::builder().size(2).factor(2).flags(&["--log-level", "debug"]).start();
+        let mut cluster = Cluster::builder()
+            .size(2)
+            .factor(2)
+            .flags(&["--log-level", "debug"])
+            .yaml(STABLE_LEADERS)
+            .start();
         let keys: Vec<String> = (0..100).map(|number| format!("key:{number}")).collect();
 
         // A read is not split if the node's replicas serve it.

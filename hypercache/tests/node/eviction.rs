@@ -37,21 +37,25 @@ fn writes_succeed_at_the_limit_and_evictions_are_reported() {
     let (mut writer, mut listener, mut watcher) = (node.client(), node.client(), node.client());
     writer.run("CONFIG SET notify-keyspace-events Ee maxmemory 2mb maxmemory-policy allkeys-lru");
     listener.run("SUBSCRIBE __keyevent@0__:evicted");
-    write(&mut writer, 0..1, 100);
-    watcher.run("WATCH key:0");
-    watcher.run("MULTI");
-    watcher.run("SET mine 1");
-    write(&mut writer, 1..6000, 1000);
+    // Sampling decides which keys are evicted, so all that exist before the first eviction are watched.
+    write(&mut writer, 0..1000, 1000);
+    let watched: String = (0..1000).map(|key| format!(" key:{key}")).collect();
+    assert_eq!(watcher.query(&format!("WATCH{watched}; MULTI; SET mine 1")), "QUEUED");
+    assert_eq!(number(&mut writer, "evicted_keys"), 0);
+    write(&mut writer, 1000..6000, 1000);
     let dataset = number(&mut writer, "used_memory_dataset");
     assert!((1_800_000..=2_200_000).contains(&dataset), "{dataset}");
-    let (left, evicted) =
-        (writer.text("DBSIZE").parse::<u64>().unwrap(), number(&mut writer, "evicted_keys"));
-    assert_eq!(left + evicted, 6000, "every missing key was evicted");
+    // Background eviction may still be running.
+    let (left, evicted) = wait_for("every missing key counts as evicted", || {
+        let counts = (writer.text("DBSIZE").parse::<u64>().unwrap(), number(&mut writer, "evicted_keys"));
+        (counts.0 + counts.1 == 6000).then_some(counts)
+    });
     assert!(evicted > 3000 && left > 1200, "{left}");
     let message = text(&listener.reply());
     assert!(message.contains("evicted"), "{message}");
-    assert_eq!(writer.text("EXISTS key:0"), "0");
-    assert_eq!(watcher.text("EXEC"), "(nil)", "the key that was watched is gone");
+    let still_watched: u32 = writer.text(&format!("EXISTS{watched}")).parse().unwrap();
+    assert!(still_watched < 500, "{still_watched} of the oldest 1000 keys are left");
+    assert_eq!(watcher.text("EXEC"), "(nil)", "watched keys are gone");
     let metrics = wait_for("evictions are counted", || {
         Some(Metrics::of(&node)).filter(|it| it.sum("evicted_keys_total", &["default", "allkeys-lru"]) > 0.0)
     });

@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use hypercache_test_support::StopOnDrop;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
@@ -160,11 +161,11 @@ fn overload<A: FnMut() -> bool>(new_client: impl Fn() -> A + Sync, mut meanwhile
                 }
             });
         }
+        let _stop = StopOnDrop(&stop);
         wait_until("some requests are shed and some are served", || {
             meanwhile();
             refused.load(Relaxed) && done.load(Relaxed)
         });
-        stop.store(true, Relaxed);
     });
 }
 

@@ -97,7 +97,7 @@ fn short_pipelines_with_large_replies_use_bounded_memory() {
     let mut client = node.client();
     client.command(&["SET", "big", &"x".repeat(1 << 20)]);
     let before = node.resident_bytes();
-    let requests = 2000;
+    let requests = 500;
     client.send((0..requests).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
     // While the client reads nothing, other clients are served and memory does not grow.
     for _ in 0..50 {

@@ -65,12 +65,19 @@ fn changes(node: &TestNode) -> Vec<(String, String, String)> {
 fn fill(client: &mut Client) -> (Vec<String>, String) {
     let (mut levels, mut number) = (Vec::new(), 0);
     let value = "v".repeat(4000);
+    let limit: u64 = line(client, "process_memory_limit").parse().unwrap();
     loop {
-        let level = line(client, "memory_pressure");
+        // The level follows a periodic measurement. Writes that outran it could skip a level.
+        let level = wait_for("the level has followed the resident memory", || {
+            let percent = line(client, "used_memory_rss").parse::<u64>().unwrap() * 100 / limit;
+            let level = line(client, "memory_pressure");
+            let is_behind = level == "normal" && percent >= 78 || level == "elevated" && percent >= 88;
+            (!is_behind).then_some(level)
+        });
         if levels.last() != Some(&level) {
             levels.push(level);
         }
-        for _ in 0..8 {
+        for _ in 0..32 {
             number += 1;
             let reply = text(&client.command(&["SET", &format!("k{number}"), &value]));
             if reply != "OK" {

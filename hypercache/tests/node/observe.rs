@@ -101,10 +101,10 @@ fn a_client_over_its_output_limit_is_disconnected_and_counted() {
 fn a_soft_output_limit_applies_after_its_duration() {
     let node = TestNode::start();
     let (mut admin, mut lazy) = (node.client(), node.client());
-    assert_eq!(
-        text(&admin.command(&["CONFIG", "SET", "client-output-buffer-limit", "normal 0 1mb 1"])),
-        "OK"
-    );
+    let set_limit = |admin: &mut Client, limit: &str| {
+        assert_eq!(text(&admin.command(&["CONFIG", "SET", "client-output-buffer-limit", limit])), "OK");
+    };
+    set_limit(&mut admin, "normal 0 1mb 3600");
     admin.run("SETRANGE big 33554431 x");
     lazy.run("CLIENT SETNAME lazy");
     lazy.send(wire(&["GET", "big"]));
@@ -112,6 +112,7 @@ fn a_soft_output_limit_applies_after_its_duration() {
         line.contains("name=lazy") && number(line, "omem") > 1 << 20
     });
     assert!(line.contains(" events=rw ") && number(&line, "oll") == 1, "{line}");
+    set_limit(&mut admin, "normal 0 1mb 1");
     wait_until("the slow reader is disconnected", || !admin.text("CLIENT LIST").contains("name=lazy"));
     assert_eq!(info(&mut admin, "client_output_buffer_limit_disconnections"), "1");
 }
@@ -154,7 +155,12 @@ fn slow_commands_reach_the_slow_log_and_the_latency_monitor() {
     let mut client = node.client();
     client.run("CONFIG SET slowlog-log-slower-than 100000 latency-monitor-threshold 100");
     assert_eq!(client.text("DEBUG SLEEP 0.15"), "OK");
-    assert_eq!(client.text("SLOWLOG LEN"), "1");
+    // A busy machine can make any command slow, so the log may have further entries.
+    let log = node.get("/api/slowlog").json()["commands"].take();
+    let entries = log.as_array().unwrap();
+    assert_eq!(entries.iter().filter(|entry| entry["command"][0] == "DEBUG").count(), 1, "{log}");
+    assert!(entries.iter().all(|entry| entry["seconds"].as_f64() >= Some(0.1)), "{log}");
+    assert!(client.text("SLOWLOG LEN").parse::<usize>().unwrap() >= entries.len());
     let graph = client.text("LATENCY GRAPH command");
     let high =
         graph.strip_prefix("command - high ").and_then(|rest| rest.split(' ').next()?.parse::<u64>().ok());

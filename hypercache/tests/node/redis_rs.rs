@@ -2,8 +2,10 @@
 
 use std::collections::HashSet;
 
+use hypercache_test_support::TIMEOUT;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::wait_until;
+use redis::AsyncConnectionConfig;
 use redis::AsyncTypedCommands as _;
 use redis::Client;
 use redis::ConnectionInfo;
@@ -13,6 +15,7 @@ use redis::ProtocolVersion;
 use redis::RedisConnectionInfo;
 use redis::RedisError;
 use redis::TypedCommands as _;
+use redis::aio::MultiplexedConnection;
 use redis::cmd;
 use redis::pipe;
 
@@ -31,6 +34,14 @@ fn connection_info(node: &TestNode, settings: RedisConnectionInfo) -> Connection
 
 fn client_of(node: &TestNode, protocol: ProtocolVersion) -> Client {
     Client::open(connection_info(node, settings(protocol))).unwrap()
+}
+
+/// By default, the crate waits a second for the connection and half a second for a reply.
+async fn multiplexed(node: &TestNode, protocol: ProtocolVersion) -> MultiplexedConnection {
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(TIMEOUT))
+        .set_response_timeout(Some(TIMEOUT));
+    client_of(node, protocol).get_multiplexed_async_connection_with_config(&config).await.unwrap()
 }
 
 fn settings(protocol: ProtocolVersion) -> RedisConnectionInfo {
@@ -362,7 +373,7 @@ fn errors_match_those_of_redis() {
 async fn a_multiplexed_connection_is_shared_by_many_tasks() {
     let node = start();
     for (protocol, number) in PROTOCOLS {
-        let connection = client_of(&node, protocol).get_multiplexed_async_connection().await.unwrap();
+        let connection = multiplexed(&node, protocol).await;
         let tasks: Vec<_> = (0..50)
             .map(|task| {
                 let mut connection = connection.clone();
@@ -391,7 +402,7 @@ async fn a_multiplexed_connection_is_shared_by_many_tasks() {
 async fn asynchronous_pipelines_scans_and_errors() {
     let node = start();
     for (protocol, _) in PROTOCOLS {
-        let mut connection = client_of(&node, protocol).get_multiplexed_async_connection().await.unwrap();
+        let mut connection = multiplexed(&node, protocol).await;
         let mut pipeline = pipe();
         pipeline.set("n", 10).ignore().incr("n", 1).get("none");
         let replies: (i64, Option<String>) = pipeline.query_async(&mut connection).await.unwrap();

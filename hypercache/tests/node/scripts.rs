@@ -124,12 +124,12 @@ fn a_script_can_be_killed_with_one_io_thread() {
 fn a_new_client_can_shut_down_a_node_whose_only_io_thread_runs_a_script() {
     let node = with_one_thread();
     let mut client = node.client();
-    assert_eq!(client.text("CONFIG SET busy-reply-threshold 50"), "OK");
     let script = "local count = redis.call('INCR', KEYS[1]) while ARGV[1] do end return count";
     // A busy machine makes some of these runs slow.
     for count in 1..=1000 {
         assert_eq!(eval(&mut client, script, &["count"], &[]), count.to_string());
     }
+    assert_eq!(client.text("CONFIG SET busy-reply-threshold 50"), "OK");
     client.send(wire(&call(script, &["count"], &["for ever"])));
     let is_overdue = |line: &serde_json::Value| line["event.action"] == "script-overdue";
     wait_until("the script is overdue", || node.lines("node").iter().any(is_overdue));
@@ -169,8 +169,8 @@ fn other_keys_are_served_before_the_busy_threshold() {
         assert!(text(&client.reply()).starts_with("ERR Script killed by user"));
         served
     };
-    // A key blocks if it happens to share a shard with the locked key. Three in a row are unlikely to.
-    assert!(["free", "free:2", "free:3"].into_iter().any(&mut is_served));
+    // A key blocks if it happens to share a shard with the locked key. Not all of these do.
+    assert!((0..10).any(|number| is_served(&format!("free:{number}"))));
 }
 
 #[test]

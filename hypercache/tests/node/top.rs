@@ -33,10 +33,11 @@ fn one_page_shows_the_nodes_activity() {
         while !ended.load(Ordering::Relaxed) {
             stream.write_all(b"SET user:1 1\r\n").unwrap();
             stream.read_exact(&mut [0; 5]).unwrap();
+            thread::sleep(std::time::Duration::from_millis(1));
         }
     });
     let (code, page, reason) =
-        run(&["top", "--once", "--interval", "300ms", "--url", &format!("http://{}", node.http)]);
+        run(&["top", "--once", "--interval", "2s", "--url", &format!("http://{}", node.http)]);
     over.store(true, Ordering::Relaxed);
     client.join().unwrap();
     assert_eq!((code, reason.as_str()), (Some(0), ""));

@@ -109,9 +109,10 @@ fn a_blocked_client_gets_its_invalidation_after_its_reply() {
 #[test]
 fn expired_keys_are_invalidated() {
     let node = TestNode::start();
-    let (mut reader, mut writer) = (tracker(&node, ""), node.client());
-    writer.run("SET a 1 PX 2000");
-    assert_eq!(reader.text("GET a"), "1");
+    let mut reader = tracker(&node, "");
+    // Time stands still in a transaction, so the key is read before it expires.
+    ["MULTI", "SET a 1 PX 20", "GET a"].iter().for_each(|line| drop(reader.run(line)));
+    assert_eq!(shown(&reader.run("EXEC")), "OK 1");
     assert_eq!(next_push(&mut reader), "invalidate a");
     let mut all = tracker(&node, "BCAST NOLOOP");
     all.run("SET b 1 PX 20");
@@ -178,6 +179,7 @@ fn messages_can_be_redirected() {
     assert_eq!(next_push(&mut silent), "invalidate a");
     reader.run("GET a");
     silent.run("QUIT");
+    wait_until("the target is gone", || writer.text(&format!("CLIENT LIST ID {silent_id}")).is_empty());
     writer.run("SET a 3");
     assert_eq!(next_push(&mut reader), format!("tracking-redir-broken {silent_id}"));
     assert!(writer.text("CLIENT LIST").contains(" flags=tR "));

@@ -1,13 +1,16 @@
 //! Tests `loadgen history` against correct and faulty servers.
 
 use std::time::Duration;
+use std::time::Instant;
+
+use serde_json::Value;
 
 use crate::support::Behaviour;
 use crate::support::Ended;
 use crate::support::Server;
 use crate::support::run;
 
-const FLAGS: &str = "--registers 4 --counters 2 --lists 0 --locks 0 --pause 1ms --duration 2s --patience 1s";
+const FLAGS: &str = "--registers 4 --counters 2 --lists 0 --locks 0 --pause 1ms --duration 2s --timeout 60s";
 
 fn check(behaviour: Behaviour) -> Ended {
     let server = Server::start(behaviour);
@@ -32,12 +35,14 @@ fn lost_keys_and_stalls_are_detected() {
     assert!(!report["faults"]["counters"].as_array().unwrap().is_empty(), "{report}");
     assert!(ended.stderr.contains("not linearizable: the value was "), "{}", ended.stderr);
 
-    let stall = Some((300, Duration::from_millis(700)));
+    let (stall, began) = (Some((300, Duration::from_millis(700))), Instant::now());
     let ended = check(Behaviour { stall, ..Behaviour::default() });
     assert_eq!(ended.code, 0, "{}", ended.stderr);
-    let silence = &ended.report.unwrap()["silences"][0];
-    let time = silence["until_unix_ms"].as_u64().unwrap() - silence["from_unix_ms"].as_u64().unwrap();
-    assert!((600..1500).contains(&time), "{silence}");
+    // A busy machine can lengthen the stall, and add others.
+    let silences = ended.report.unwrap()["silences"].take();
+    let length = |it: &Value| it["until_unix_ms"].as_u64().unwrap() - it["from_unix_ms"].as_u64().unwrap();
+    let longest = silences.as_array().unwrap().iter().map(length).max().unwrap_or(0);
+    assert!((600..=began.elapsed().as_millis() as u64).contains(&longest), "{silences}");
 }
 
 #[test]

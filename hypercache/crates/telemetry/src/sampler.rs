@@ -10,7 +10,8 @@ mod budget;
 pub(super) use budget::Plan;
 
 use parking_lot::Mutex;
-use rand::RngExt;
+#[cfg(not(test))]
+use rand::random;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::Weak;
@@ -18,6 +19,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+#[cfg(test)]
+use tests::random;
 
 /// The classes that follow the ordinary commands in the list of classes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,7 +165,7 @@ fn geometric(probability: f64) -> u64 {
     if probability <= 0.0 {
         return u64::MAX;
     }
-    let uniform: f64 = 1.0 - rand::rng().random::<f64>();
+    let uniform = 1.0 - random::<f64>();
     let trials = (uniform.ln() / (-probability).ln_1p()).floor();
     if trials < 1e18 { trials as u64 + 1 } else { u64::MAX }
 }
@@ -267,7 +270,7 @@ impl Sampler {
         }
         countdown.draw(class);
         let wins = |probability: f64| {
-            probability >= peak || (probability > 0.0 && rand::rng().random::<f64>() < probability / peak)
+            probability >= peak || (probability > 0.0 && random::<f64>() < probability / peak)
         };
         Some(Sampled { span: wins(span).then_some(span), line: wins(line).then_some(line), first: false })
     }

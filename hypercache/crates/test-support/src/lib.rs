@@ -100,6 +100,8 @@ pub use crate::resp::Client;
 pub use crate::resp::text;
 pub use crate::resp::wire;
 pub use crate::sentinel::Sentinel;
+pub use crate::wait::StopOnDrop;
+pub use crate::wait::TIMEOUT;
 pub use crate::wait::assert_returns;
 pub use crate::wait::wait_for;
 pub use crate::wait::wait_until;

@@ -114,10 +114,7 @@ async fn a_client_rejects_an_untrusted_server_certificate() {
 #[tokio::test]
 async fn a_port_accepts_plaintext_unless_tls_is_required() {
     let authority = Authority::new();
-    let rules = config::Tls {
-        handshake_timeout: Duration::from_millis(50),
-        ..rules(&authority, authority.sign(&["localhost"]))
-    };
+    let rules = rules(&authority, authority.sign(&["localhost"]));
     for (require, input, wanted, expected_reply) in [
         (RequireTls::None, &b"PING\r\n"[..], "plain", &b""[..]),
         (RequireTls::Http, b"PING\r\n", "plain", b""),
@@ -127,7 +124,8 @@ async fn a_port_accepts_plaintext_unless_tls_is_required() {
         (RequireTls::None, b"\x16", "timeout", b""),
         (RequireTls::None, b"\x16nonsense", "protocol_error", b"\x15"),
     ] {
-        let state = State::load(config::Tls { require, ..rules.clone() }).unwrap();
+        let handshake_timeout = Duration::from_millis(if wanted == "timeout" { 50 } else { 60_000 });
+        let state = State::load(config::Tls { require, handshake_timeout, ..rules.clone() }).unwrap();
         let (mut client, server) = connected().await;
         client.write_all(input).await.unwrap();
         let opened = state.resp().unwrap().open(server, b"hint", pending()).await;

@@ -18,6 +18,9 @@ use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
 use hypercache_test_support::wire;
+use rand::RngExt as _;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 
 /// More than the pages of a backup and the socket buffers hold.
 const KEYS: usize = 3000;
@@ -61,7 +64,8 @@ fn unsharded() -> ClusterBuilder {
 /// write.
 fn fill(node: &TestNode, keys: usize) {
     let mut client = node.client();
-    let noise: Vec<u8> = (0..1_000_000).map(|_| rand::random()).collect();
+    let mut noise = vec![0_u8; 1_000_000];
+    StdRng::seed_from_u64(1).fill(&mut noise[..]);
     let set = |key: usize| {
         [b"SET".to_vec(), format!("key:{key}").into_bytes(), noise[key % 100 * 10_000..][..10_000].to_vec()]
     };

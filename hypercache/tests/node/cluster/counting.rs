@@ -79,9 +79,12 @@ fn a_command_is_counted_once_by_the_node_that_received_it() {
     assert!(lines_of(entry, "GET").iter().all(|line| line["hypercache.result"] == "hit"));
     assert_blocking_is_not_latency(entry);
 
-    // A node exports its spans when it stops.
-    cluster.stop_all();
     let is_failure = |span: &&Span| span.attributes.iter().any(|it| it.key == "db.response.status_code");
+    wait_until("the failures have spans", || {
+        collector.spans().iter().filter(is_failure).count() >= 2 * ROUNDS as usize
+    });
+    // A node exports its remaining spans when it stops.
+    cluster.stop_all();
     let spans = collector.spans();
     let failures: Vec<_> = spans.iter().filter(is_failure).map(|span| span.name.as_str()).collect();
     assert_eq!(failures, ["LPOP"; 2 * ROUNDS as usize]);

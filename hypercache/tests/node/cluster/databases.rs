@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_for;
@@ -17,12 +18,12 @@ use crate::databases::use_through_every_command;
 
 #[test]
 fn every_command_that_names_a_database_creates_it() {
-    use_through_every_command(&Cluster::builder().factor(2).start()[1]);
+    use_through_every_command(&Cluster::builder().factor(2).yaml(STABLE_LEADERS).start()[1]);
 }
 
 #[test]
 fn clients_of_all_nodes_use_new_databases_concurrently() {
-    let cluster = Cluster::builder().factor(2).persistence("aof_only").start();
+    let cluster = Cluster::builder().factor(2).persistence("aof_only").yaml(STABLE_LEADERS).start();
     std::thread::scope(|threads| {
         for (number, node) in cluster.running().cycle().take(9).enumerate() {
             let mut client = node.client();
@@ -47,7 +48,7 @@ fn clients_of_all_nodes_use_new_databases_concurrently() {
 
 #[test]
 fn config_set_outlasts_the_creation_of_a_database() {
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let node = &cluster[0];
     let before = setting(node, "0", "eviction");
     let mut client = node.client();
@@ -62,7 +63,7 @@ fn config_set_outlasts_the_creation_of_a_database() {
 
 #[test]
 fn a_swap_serves_blocked_clients() {
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let (mut blocked, mut client) = (cluster[0].client(), cluster[1].client());
     expect(&mut client, &[("SELECT 1", "OK"), ("RPUSH jobs first second", "2")]);
     blocked.send(wire(&["BLMOVE", "jobs", "jobs", "LEFT", "RIGHT", "0"]));

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::StopOnDrop;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::member_state;
 use hypercache_test_support::text;
@@ -19,6 +21,11 @@ use serde_json::Value;
 
 fn start(factor: usize) -> Cluster {
     Cluster::builder().factor(factor).persistence("aof+snapshot").start()
+}
+
+/// A cluster whose leaders change only when the test asks for it.
+fn start_stable() -> Cluster {
+    Cluster::builder().factor(2).persistence("aof+snapshot").yaml(STABLE_LEADERS).start()
 }
 
 /// Makes a node hand over its partitions, or take them back.
@@ -145,7 +152,7 @@ fn blocked_clients_of_a_frozen_node_consume_nothing_until_it_resumes() {
 
 #[test]
 fn blocked_clients_and_watchers_follow_a_leadership_transfer() {
-    let cluster = start(2);
+    let cluster = start_stable();
     let tag = cluster.tag_led_by(0);
     let prefixes = [format!("{tag}local"), format!("{tag}forwarded")];
     let mut clients = [0, 1].map(|index| block(&cluster[index], &prefixes[index]));
@@ -196,20 +203,11 @@ fn increment(address: SocketAddr, name: usize, stop: &AtomicBool) {
     }
 }
 
-/// Sets the flag when dropped, so that a failed assertion does not leave threads running.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
-}
-
 #[test]
 fn scripts_and_transactions_run_exactly_once_while_leaders_change() {
-    let (mut cluster, stop) = (start(2), AtomicBool::new(false));
+    let (mut cluster, stop) = (start_stable(), AtomicBool::new(false));
     std::thread::scope(|scope| {
-        let stop = Stop(&stop);
+        let stop = StopOnDrop(&stop);
         for name in 0..4 {
             let (address, stop) = (cluster[name % 2].resp, stop.0);
             scope.spawn(move || increment(address, name, stop));

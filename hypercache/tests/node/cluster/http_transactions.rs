@@ -1,11 +1,12 @@
 //! `POST /api/transaction` works through any node.
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use serde_json::json;
 
 #[test]
 fn any_node_checks_the_conditions_and_runs_the_commands() {
-    let cluster = Cluster::builder().start();
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     cluster[0].client().run("SET counter 0");
     for (value, node) in cluster.running().enumerate() {
         let body = json!({

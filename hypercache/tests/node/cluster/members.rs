@@ -1,6 +1,7 @@
 //! Draining, rejoining and removing nodes.
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::member_state;
 use hypercache_test_support::wait_for;
@@ -23,7 +24,7 @@ fn partition_count(status: &Value, node: &str) -> usize {
 
 #[test]
 fn a_node_drains_rejoins_and_leaves_without_losing_keys() {
-    let mut cluster = Cluster::builder().start();
+    let mut cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     let mut client = cluster[0].client();
     for key in 0..200 {
         assert_eq!(client.text(&format!("SET key:{key} {key}")), "OK");

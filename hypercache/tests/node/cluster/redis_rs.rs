@@ -1,13 +1,14 @@
 //! The cluster client of the `redis` crate.
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use redis::TypedCommands as _;
 use redis::cluster::ClusterClient;
 use redis::cluster::cluster_pipe;
 
 #[test]
 fn the_redis_crate_routes_commands_to_their_owners() {
-    let cluster = Cluster::builder().start();
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     let status = cluster[0].status();
     let address = status["nodes"][0]["addresses"]["cluster"].as_str().unwrap();
     let client = ClusterClient::new(vec![format!("redis://{address}")]).unwrap();

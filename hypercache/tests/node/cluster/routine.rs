@@ -8,6 +8,7 @@ use std::time::Duration;
 use hypercache_test_support::Cluster;
 use hypercache_test_support::ClusterBuilder;
 use hypercache_test_support::Disk;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
@@ -151,7 +152,7 @@ fn a_snapshot_waits_for_a_slow_backup_while_writes_go_on() {
 
 #[test]
 fn leave_returns_when_the_other_nodes_have_all_replicas() {
-    let cluster = unsharded("disabled").size(4).start();
+    let cluster = unsharded("disabled").size(4).yaml(STABLE_LEADERS).start();
     fill(&cluster[0], 20_000);
     let leaving = cluster[0].status()["partitions"][0]["replicas"][1].take();
     cluster[0].cli(&["cluster", "leave", leaving.as_str().unwrap()]).success();

@@ -9,7 +9,7 @@ use crate::databases::expect;
 
 #[test]
 fn msetex_is_split_unless_it_has_a_condition() {
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let mut client = cluster[0].client();
     let pairs: Vec<String> = (0..30).map(|key| format!("key:{key} {key}")).collect();
     let command = format!("MSETEX 31 {} NX XX", pairs.join(" "));

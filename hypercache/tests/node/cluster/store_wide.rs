@@ -3,6 +3,7 @@
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
@@ -54,7 +55,7 @@ fn partitions_led_by(node: &TestNode, name: &str) -> usize {
 
 #[test]
 fn store_wide_commands_reach_every_key_while_leaders_change() {
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let node = &cluster[0];
     let mut client = node.client();
     std::thread::scope(|threads| {

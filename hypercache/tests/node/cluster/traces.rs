@@ -1,6 +1,7 @@
 //! A client's trace across several nodes.
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::wait_for;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 
@@ -9,7 +10,11 @@ use crate::telemetry_support::Collector;
 #[test]
 fn replicating_a_write_is_part_of_the_clients_trace() {
     let collector = Collector::start();
-    let cluster = Cluster::builder().factor(2).flags(&["--otlp-endpoint", &collector.endpoint()]).start();
+    let cluster = Cluster::builder()
+        .factor(2)
+        .flags(&["--otlp-endpoint", &collector.endpoint()])
+        .yaml(STABLE_LEADERS)
+        .start();
     let mut client = cluster[0].client();
     let (sent, applied) = wait_for("the trace has replication spans", || {
         // A write is not replicated until a replica is in sync.

@@ -4,6 +4,7 @@ mod against_redis;
 mod data;
 mod failures;
 mod large;
+#[cfg(target_os = "linux")]
 mod merge;
 mod offline;
 mod redis_8;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Outcome;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::hypercache;
 use hypercache_test_support::temp_dir;
@@ -83,7 +85,7 @@ fn assert_restored(node: &TestNode, expected: &data::Image, factor: &str) {
 #[test]
 fn a_cluster_is_restored_into_a_larger_cluster_and_into_a_standalone_node() {
     let work = temp_dir();
-    let source = Cluster::builder().factor(2).persistence("aof+snapshot").start();
+    let source = Cluster::builder().factor(2).persistence("aof+snapshot").yaml(STABLE_LEADERS).start();
     data::fill(&mut source[0].client());
     let expected = image(&mut source[1].client(), &DATABASES);
     let output = succeeds(work.path(), &format!("backup all.hcb {}", url(&source[2])));
@@ -102,7 +104,8 @@ fn a_cluster_is_restored_into_a_larger_cluster_and_into_a_standalone_node() {
         standalone.lines("audit").into_iter().find(|line| line["event.action"] == "restore-started")
     });
 
-    let target = Cluster::builder().size(4).factor(3).yaml("cluster: {partitions: 4}").start();
+    let target =
+        Cluster::builder().size(4).factor(3).yaml("cluster: {partitions: 4, election_timeout: 5s}").start();
     succeeds(work.path(), &format!("restore all.hcb {}", url(&target[3])));
     assert_restored(&target[0], &expected, "3");
 }

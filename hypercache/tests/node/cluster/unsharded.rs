@@ -8,6 +8,7 @@ mod one_server;
 use std::collections::BTreeSet;
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::wait_for;
 use hypercache_test_support::wait_until;
@@ -50,7 +51,7 @@ fn assert_filled(node: &TestNode, store: &str, value: &str) {
 
 #[test]
 fn each_named_store_has_one_leader_and_the_leaders_are_spread() {
-    let cluster = Cluster::builder().factor(3).sharded(false).start();
+    let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
     let node = &cluster[0];
     expect(
         &mut node.client(),

@@ -3,6 +3,7 @@
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_for;
 use hypercache_test_support::wait_until;
@@ -12,7 +13,8 @@ const KEYS: usize = 24;
 
 /// Four nodes that have not started, each with its own `users.acl`.
 fn prepare(persistence: &str) -> Cluster {
-    let options = Cluster::builder().size(4).founders(3).factor(2).persistence(persistence);
+    let options =
+        Cluster::builder().size(4).founders(3).factor(2).persistence(persistence).yaml(STABLE_LEADERS);
     let cluster = options.flags(&["--users-file", "users.acl"]).build();
     (0..4).for_each(|index| write(&cluster, index, "users.acl", ""));
     cluster
@@ -26,6 +28,14 @@ fn form(cluster: &mut Cluster, password: &str) {
 
 fn formed() -> Cluster {
     let mut cluster = prepare("disabled");
+    form(&mut cluster, "any");
+    cluster
+}
+
+/// With the default election timeout, so that a command outlasts the election that follows a crash.
+fn formed_for_crashes() -> Cluster {
+    let mut cluster = prepare("disabled");
+    cluster.configure(|options| options.yaml("{}"));
     form(&mut cluster, "any");
     cluster
 }
@@ -153,7 +163,7 @@ fn concurrent_changes_on_different_nodes_are_all_applied() {
 
 #[test]
 fn a_password_holds_on_nodes_that_were_down_or_join_and_after_a_full_restart() {
-    let mut cluster = formed();
+    let mut cluster = formed_for_crashes();
     assert_eq!(cluster[0].client().text("CONFIG SET requirepass first-password"), "OK");
     for index in 0..3 {
         assert!(cluster[index].client().text("GET key").starts_with("NOAUTH"));
@@ -197,7 +207,7 @@ fn a_password_holds_on_nodes_that_were_down_or_join_and_after_a_full_restart() {
 
 #[test]
 fn libraries_hold_on_nodes_that_were_down_or_join_and_after_a_full_restart() {
-    let mut cluster = formed();
+    let mut cluster = formed_for_crashes();
     let mut client = cluster[0].client();
     assert_eq!(load(&mut client, &library("greet", "old")), "greet");
     assert_calls(&cluster, 1, "greet", "old");

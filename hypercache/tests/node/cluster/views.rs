@@ -2,6 +2,7 @@
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_for;
@@ -47,13 +48,13 @@ fn check(client: &mut Client, cases: &[(&str, &str, bool)]) {
 
 #[test]
 fn a_flush_and_its_mute_cover_the_cluster() {
-    let cluster = Cluster::builder().start();
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     crate::causes::check_flush_and_mute(&cluster.running().collect::<Vec<_>>());
 }
 
 #[test]
 fn costs_and_findings_cover_the_cluster() {
-    let mut cluster = Cluster::builder().flags(&["--log-keys", "prefix"]).start();
+    let mut cluster = Cluster::builder().flags(&["--log-keys", "prefix"]).yaml(STABLE_LEADERS).start();
     let nodes: Vec<_> = cluster.running().collect();
     costs::check_prefixes(&nodes);
     costs::check_clients(&nodes);
@@ -83,7 +84,7 @@ fn costs_and_findings_cover_the_cluster() {
 
 #[test]
 fn a_key_on_another_node_shows_in_every_view() {
-    let cluster = Cluster::builder().start();
+    let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     let (key, mut client) = (key_led_by(&cluster[1]), cluster[0].client());
     assert_eq!(text(&client.command(&["SET", &key, &"x".repeat(2000)])), "OK");
     client.send([wire(&["GET", &key]).repeat(2000), wire(&["HOTKEYS", "TOP"]), wire(&["PING"])].concat());
@@ -226,7 +227,7 @@ fn the_slow_log_covers_all_nodes_and_a_missing_node_is_named() {
 
 #[test]
 fn replicas_inflate_neither_hot_keys_nor_bytes_per_key() {
-    let cluster = Cluster::builder().flags(&["--replication-factor", "2"]).start();
+    let cluster = Cluster::builder().flags(&["--replication-factor", "2"]).yaml(STABLE_LEADERS).start();
     check_noise_floor(&cluster[0], &format!("{}large", cluster.tag_led_by(0)));
     assert_eq!(get(&cluster[2], "/api/hotkeys?by=size")["keys"].as_array().unwrap().len(), 1);
     let store = wait_for("every key has a replica", || {

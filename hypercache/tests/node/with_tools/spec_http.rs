@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::tool;
 use hypercache_test_support::wait_until;
@@ -118,7 +119,7 @@ fn a_standalone_node_with_persistence_runs_every_line() {
 
 #[test]
 fn every_node_of_a_cluster_runs_every_line() {
-    let cluster = Cluster::builder().persistence("aof+snapshot").start();
+    let cluster = Cluster::builder().persistence("aof+snapshot").yaml(STABLE_LEADERS).start();
     cluster.running().for_each(wait_until_healthy);
     for index in 0..3 {
         check_data_and_status(&cluster[index], &cluster[(index + 1) % 3]);

@@ -17,27 +17,30 @@ use crate::network::Network;
 
 /// A handler that echoes, delays or refuses, depending on the body.
 struct Echo {
-    given_up: Arc<AtomicU32>,
+    calls: Arc<AtomicU32>,
+    stuck: Arc<AtomicU32>,
 }
 
+/// Counts a request until it is cancelled.
 struct Guard(Arc<AtomicU32>);
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        self.0.fetch_add(1, Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
 impl Respond for Echo {
     fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
-        let guard = Guard(Arc::clone(&self.given_up));
+        self.calls.fetch_add(1, Relaxed);
+        let stuck = Arc::clone(&self.stuck);
         Box::pin(async move {
             match &request.body[..] {
                 b"refuse" => Err(format!("node {from} asks too much")),
                 b"never" => {
-                    std::future::pending::<()>().await;
-                    drop(guard);
-                    Ok(Bytes::new())
+                    stuck.fetch_add(1, Relaxed);
+                    let _guard = Guard(stuck);
+                    std::future::pending().await
                 }
                 b"late" => {
                     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -52,7 +55,22 @@ impl Respond for Echo {
 struct Node {
     wire: Wire,
     endpoint: Endpoint,
-    given_up: Arc<AtomicU32>,
+    calls: Arc<AtomicU32>,
+    /// The requests `never` that have started and are not cancelled.
+    stuck: Arc<AtomicU32>,
+}
+
+impl Node {
+    async fn until_stuck(&self, count: u32) {
+        let polling = async {
+            while self.stuck.load(Relaxed) != count {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+        };
+        timeout(SOON, polling)
+            .await
+            .unwrap_or_else(|_| panic!("{:?} requests instead of {count}", self.stuck));
+    }
 }
 
 fn node(number: u32, secret: &str) -> Node {
@@ -70,9 +88,9 @@ fn node(number: u32, secret: &str) -> Node {
     let endpoint = Endpoint { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
     let network = Network::new(listener, datagrams).unwrap();
     let wire = Wire::start(speaker, network.connector, network.listener);
-    let given_up = Arc::<AtomicU32>::default();
-    wire.answer(Kind::Forward, Arc::new(Echo { given_up: Arc::clone(&given_up) }));
-    Node { wire, endpoint, given_up }
+    let (calls, stuck) = (Arc::<AtomicU32>::default(), Arc::<AtomicU32>::default());
+    wire.answer(Kind::Forward, Arc::new(Echo { calls: Arc::clone(&calls), stuck: Arc::clone(&stuck) }));
+    Node { wire, endpoint, calls, stuck }
 }
 
 fn request(body: &[u8], deadline: Duration) -> Request {
@@ -107,18 +125,15 @@ async fn concurrent_requests_each_get_their_response() {
 async fn timed_out_and_dropped_requests_are_cancelled() {
     let (one, two) = (node(1, "s"), node(2, "s"));
     one.wire.learn(TWO, two.endpoint.clone());
-    let overdue = one.wire.call(TWO, request(b"never", Duration::from_millis(100))).await;
+    let waiting = one.wire.call(TWO, request(b"never", Duration::from_secs(3600)));
+    two.until_stuck(1).await;
+    let overdue = one.wire.call(TWO, request(b"never", Duration::from_secs(1))).await;
     assert_eq!(overdue, Err(CallError::Lost(TWO)));
-    let mut waiting = one.wire.call(TWO, request(b"never", SOON));
-    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    // Requests arrive in order, so the overdue one has arrived before this one.
+    assert!(one.wire.call(TWO, request(b"late", SOON)).await.is_ok());
+    two.until_stuck(1).await;
     drop(waiting);
-    for _ in 0..1000 {
-        if two.given_up.load(Relaxed) == 2 {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("{} requests were cancelled", two.given_up.load(Relaxed));
+    two.until_stuck(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,7 +142,7 @@ async fn abandoning_a_node_fails_its_pending_requests() {
     one.wire.learn(TWO, two.endpoint.clone());
     assert!(one.wire.call(TWO, request(b"there", SOON)).await.is_ok());
     let mut waiting = one.wire.call(TWO, request(b"never", Duration::from_secs(3600)));
-    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    two.until_stuck(1).await;
     one.wire.abandon(NodeId(3));
     assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
     one.wire.abandon(TWO);
@@ -136,8 +151,9 @@ async fn abandoning_a_node_fails_its_pending_requests() {
         assert_eq!(one.wire.call(TWO, request(b"back", SOON)).await, Ok(Bytes::from_static(b"back")));
         one.wire.abandon(TWO);
     }
-    let (asked, _) = (one.wire.call(TWO, request(b"late", SOON)), one.wire.abandon(TWO));
-    assert!(asked.await.is_err(), "an earlier request fails");
+    let (asked, _) =
+        (one.wire.call(TWO, request(b"never", Duration::from_secs(3600))), one.wire.abandon(TWO));
+    assert!(timeout(SOON, asked).await.unwrap().is_err(), "an earlier request fails");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -158,8 +174,8 @@ async fn unreachable_is_distinguished_from_lost() {
     while one.wire.call(TWO, request(b"a", SOON)).await.is_err() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let mut waiting = one.wire.call(TWO, request(b"never", SOON));
-    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    let waiting = one.wire.call(TWO, request(b"never", SOON));
+    two.until_stuck(1).await;
     proxy.abort();
     assert_eq!(waiting.await, Err(CallError::Lost(TWO)), "the outcome is unknown");
     one.wire.learn(TWO, two.endpoint.clone());
@@ -174,17 +190,19 @@ async fn unreachable_is_distinguished_from_lost() {
 async fn a_stopping_node_reports_the_requests_that_it_did_not_start() {
     let (one, two) = (node(1, "s"), node(2, "s"));
     one.wire.learn(TWO, two.endpoint.clone());
-    let mut begun = one.wire.call(TWO, request(b"never", SOON));
-    assert!(timeout(Duration::from_millis(50), &mut begun).await.is_err());
+    let begun = one.wire.call(TWO, request(b"never", SOON));
+    two.until_stuck(1).await;
+    let (has_responses, mut responses) = tokio::sync::watch::channel(());
     let asking = tokio::spawn(async move {
         let mut outcomes = Vec::new();
         // Send until the node has stopped, and collect the requests in flight then.
         while !matches!(outcomes.last(), Some(Err(_))) {
             outcomes.extend(join_all((0..200).map(|_| one.wire.call(TWO, request(b"a", SOON)))).await);
+            has_responses.send_replace(());
         }
         outcomes
     });
-    tokio::time::sleep(Duration::from_millis(20)).await;
+    responses.changed().await.unwrap();
     two.wire.shut_down(SOON).await;
     assert_eq!(begun.await, Err(CallError::Lost(TWO)), "the request started and has no response");
     let outcomes = asking.await.unwrap();
@@ -272,5 +290,5 @@ async fn a_node_with_another_secret_gets_no_answer() {
     assert_eq!(one.wire.call(TWO, request(b"a", SOON)).await, Err(CallError::Unreachable(TWO)));
     let answer = two.wire.call(NodeId(1), request(b"a", SOON)).await;
     assert_eq!(answer, Err(CallError::Unreachable(NodeId(1))));
-    assert_eq!(one.given_up.load(Relaxed) + two.given_up.load(Relaxed), 0, "no handler was called");
+    assert_eq!(one.calls.load(Relaxed) + two.calls.load(Relaxed), 0, "no handler was called");
 }

@@ -318,10 +318,12 @@ fn many_writers_stay_under_the_limit_and_leave_the_store_full() {
                 if full {
                     lowest.fetch_min(now, Relaxed);
                 }
+                std::thread::yield_now();
             }
         });
-        writers.into_iter().for_each(|writer| writer.join().unwrap());
+        let outcomes: Vec<_> = writers.into_iter().map(|writer| writer.join()).collect();
         done.store(true, Relaxed);
+        outcomes.into_iter().for_each(Result::unwrap);
     });
     let (highest, lowest) = (highest.load(Relaxed), lowest.load(Relaxed));
     // A writer that is preempted between evicting and writing can overshoot the limit.

@@ -66,12 +66,16 @@ fn a_full_disk_loses_counted_lines_and_recovers_by_itself() {
     let path = dir.path().join("node.ndjson");
     std::os::unix::fs::symlink("/dev/full", &path).unwrap();
     let mut file = stream_file(dir.path(), 1 << 20, 3);
+    let began = Instant::now();
     let full = file.write(b"{\"n\":1}\n{\"n\":2}\n");
     assert_eq!(full.lost, 2);
     assert_eq!(full.error.unwrap().kind(), io::ErrorKind::StorageFull);
     let pause = file.write(b"{\"n\":3}\n");
     assert_eq!(pause.lost, 1);
-    assert!(pause.error.is_none(), "no write is attempted during the pause");
+    assert!(
+        pause.error.is_none() || began.elapsed() >= RETRY_AFTER,
+        "no write is attempted during the pause"
+    );
     std::fs::remove_file(&path).unwrap();
     std::thread::sleep(RETRY_AFTER + Duration::from_millis(50));
     assert_eq!(file.write(b"{\"n\":4}\n").lost, 0);

@@ -1,7 +1,23 @@
 use hypercache_config::CommandLog;
 use hypercache_config::TracingMode;
+use rand::RngExt as _;
+use rand::SeedableRng as _;
+use rand::distr::Distribution;
+use rand::distr::StandardUniform;
+use rand::rngs::StdRng;
 
 use super::*;
+
+/// Replaces `rand::random`, so that the statistical tests draw the same samples in every run.
+pub(super) fn random<T>() -> T
+where
+    StandardUniform: Distribution<T>,
+{
+    thread_local! {
+        static RANDOM: RefCell<StdRng> = RefCell::new(StdRng::seed_from_u64(1));
+    }
+    RANDOM.with_borrow_mut(StdRng::random)
+}
 
 fn sampler(commands: usize, spans: u32, lines: u32) -> Arc<Sampler> {
     Sampler::new(commands, Plan::new(TracingMode::Adaptive, spans, 1.0, CommandLog::Adaptive, lines))

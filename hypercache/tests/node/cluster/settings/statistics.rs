@@ -13,7 +13,8 @@ use hypercache_test_support::wire;
 
 use crate::databases::expect;
 
-const CONFIG: &str = "cluster: {replication_factor: 2}\nstores: [{name: jobs, sharded: false}]";
+const CONFIG: &str =
+    "cluster: {replication_factor: 2, election_timeout: 5s}\nstores: [{name: jobs, sharded: false}]";
 
 fn items(frame: &Frame) -> &[Frame] {
     let Frame::Array(items) = frame else { panic!("{frame:?}") };

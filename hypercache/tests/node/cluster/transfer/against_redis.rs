@@ -3,6 +3,7 @@
 use hypercache_test_support::Cluster;
 use hypercache_test_support::REDIS_7;
 use hypercache_test_support::Redis;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::temp_dir;
 
 use super::*;
@@ -22,7 +23,7 @@ fn rdb_and_aof_files_go_into_a_cluster_and_back() {
     data::pipeline(&mut client, &[vec!["FUNCTION", "LOAD", data::LIBRARY], vec!["SAVE"]]);
     let expected = image(&mut client, &USED);
 
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     for file in ["dump.rdb", "appendonlydir --replace"] {
         succeeds(work.path(), &format!("import {file} {}", url(&cluster[0])));
         assert_same(&image(&mut cluster[1].client(), &USED), &expected);

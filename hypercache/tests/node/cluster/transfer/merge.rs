@@ -10,13 +10,17 @@ const RACED_KEYS: usize = 3000;
 
 /// Runs a test through a node that does not lead all keys.
 fn on_cluster(is_sharded: bool, test: fn(&TestNode)) {
-    let cluster = Cluster::builder().factor(2).sharded(is_sharded).start();
+    let cluster = Cluster::builder().factor(2).sharded(is_sharded).yaml(STABLE_LEADERS).start();
     test(&cluster[(cluster.leader_of("default", 0) + 1) % cluster.size()]);
 }
 
 /// A directory with `all.hcb`.
 fn archive(fill: impl FnOnce(&TestNode)) -> Arc<TempDir> {
-    let (work, source) = (temp_dir(), TestNode::start());
+    archive_of(TestNode::start(), fill)
+}
+
+fn archive_of(source: TestNode, fill: impl FnOnce(&TestNode)) -> Arc<TempDir> {
+    let work = temp_dir();
     fill(&source);
     succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
     work
@@ -29,13 +33,15 @@ fn merge(work: &TempDir, target: &TestNode, flags: &str, expected: &str) {
 }
 
 fn selects_keeps_and_overwrites(target: &TestNode) {
-    let work = archive(|source| {
+    // The archive is an hour old, so `brief` has expired.
+    let clock = crate::clock::Clock::new();
+    clock.set(-3600);
+    let work = archive_of(TestNode::start_with(|command| clock.attach(command)), |source| {
         let mut client = source.client();
         client.command(&["FUNCTION", "LOAD", data::LIBRARY]);
-        data::run(&mut client, &["MSET user:1 file user:2 file other file", "SET brief 1 PX 1500"]);
-        data::run(&mut client, &["STORE CREATE pages", "SELECT pages", "SET user:3 file EX 9000"]);
+        data::run(&mut client, &["MSET user:1 file user:2 file other file", "SET brief 1 EX 1800"]);
+        data::run(&mut client, &["STORE CREATE pages", "SELECT pages", "SET user:3 file EX 12600"]);
     });
-    std::thread::sleep(std::time::Duration::from_millis(1500));
     let mut client = target.client();
     data::run(&mut client, &["SET user:1 live", "SET own live"]);
     client.command(&["FUNCTION", "LOAD", &data::LIBRARY.replace("42", "43")]);
@@ -131,7 +137,7 @@ fn large_values_of_every_type_arrive_whole() {
         data::run(&mut client, &["STORE CREATE carts EVICTION session TTL 1h", "SELECT carts"]);
         data::run(&mut client, &["SETRANGE u1:cart 3000000 x", "EXPIRE u1:cart 500"]);
     });
-    let cluster = Cluster::builder().factor(1).start();
+    let cluster = Cluster::builder().factor(1).yaml(STABLE_LEADERS).start();
     merge(&work, &cluster[0], "", "11 added");
     assert_eq!(large::content(&cluster[1]), expected);
     let mut client = cluster[2].client();
@@ -188,7 +194,7 @@ fn the_keys_of_a_stopped_node_are_added_to_a_running_cluster() {
     data::run(&mut node.client(), &["MSET both node only node", "HSETEX h EX 9000 FIELDS 1 f v"]);
     node.signal(Signal::TERM);
     assert!(node.wait_for_exit().success());
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let mut client = cluster[0].client();
     data::run(&mut client, &["SET both cluster"]);
     succeeds(work.path(), &format!("export node.rdb --server redis-8.8 {flags}"));

@@ -30,11 +30,12 @@ fn periodic(log: &Log, interval: Duration, batch_size: usize) -> Handling {
 async fn one_fsync_serves_many_waiters() {
     let disk = FaultyDisk::default();
     let log = Arc::new(start(&disk));
+    // Only a waiter causes an fsync, and the tasks start after the last append.
+    let handling = periodic(&log, Duration::from_secs(3600), 1_000_000);
     let waiting: Vec<_> = (0..50)
         .map(|_| {
-            let log = Arc::clone(&log);
+            let (log, sequence) = (Arc::clone(&log), log.append(b"x", handling));
             tokio::spawn(async move {
-                let sequence = log.append(b"x", ALWAYS);
                 log.until_synced(sequence).await.unwrap();
                 assert!(log.synced() >= sequence);
             })
@@ -50,9 +51,9 @@ async fn one_fsync_serves_many_waiters() {
 #[test]
 fn records_are_synced_after_the_interval() {
     let log = start(&FaultyDisk::default());
-    let handling = periodic(&log, Duration::from_millis(30), 1_000_000);
-    log.append(b"x", handling);
-    assert!(log.unsynced_since().is_some());
+    let (interval, began) = (Duration::from_millis(30), std::time::Instant::now());
+    log.append(b"x", periodic(&log, interval, 1_000_000));
+    assert!(log.unsynced_since().is_some() || began.elapsed() >= interval);
     wait(|| log.synced() == 1);
     wait(|| log.unsynced_since().is_none());
 }

@@ -2,6 +2,7 @@
 
 use hypercache_test_support::Client;
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 
 use super::check;
@@ -65,7 +66,7 @@ pub fn in_every_mode(cluster: &Cluster) {
 
 #[test]
 fn keys_of_a_sharded_store_are_tracked_through_one_node() {
-    let cluster = Cluster::builder().factor(2).start();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let (mut client, mut writer) = (connect(&cluster[0], "ON"), cluster[1].client());
     let keys: Vec<String> = (0..30).map(|number| format!("key:{number}")).collect();
     client.run(&format!("MGET {}", keys.join(" ")));
