@@ -5,32 +5,39 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: telemetry-test.sh [--demo [--rate N] [--repeat N]] [--help]
+Usage: telemetry-test.sh [--dashboards [--verbose] | --demo [--rate N] [--repeat N]] [--help]
 
 Sends known workloads to a standalone node and to a cluster, with a real Prometheus and an OTLP
 receiver. Compares the client's counts and latencies with the dashboards' queries, the SLO rules,
-the command log and the spans, also while a disk or a replica stalls. Takes about 90 seconds.
+the command log and the spans, also while a disk or a replica stalls. Then checks the text
+of the dashboards for an empty cluster, a healthy one and one with a stopped node. Takes about two
+and a half minutes.
 
-  --demo   instead, run the default dashboard load against three nodes. Fails if an SLO is missed,
-           or if an alert fires that no deliberate incident explains. Takes about four minutes,
-           and needs an otherwise idle machine.
+  --dashboards   check only the text of the dashboards. --verbose prints that of every panel.
+  --demo         instead, run the default dashboard load against three nodes. Fails if an SLO is
+                 missed, or if an alert fires that no deliberate incident explains. Takes about
+                 four minutes, and needs an otherwise idle machine.
 
 Environment:
   BINARY    path of the hypercache binary (default: a debug build, or a release build with --demo)
   LOADGEN   path of the loadgen binary (default: likewise)
+  SCRAPE_INTERVAL
+            seconds between the scrapes of the dashboard check (default: 1); raise it on a slow machine
 
-Requires prometheus, cc and Python 3.11 (with venv), and cargo unless both variables are set.
+Requires prometheus, cc, Python 3.11 (with venv), Node.js 20.19 with npm, and cargo unless both
+variables are set.
 HELP
 }
 
-demo=false
+demo=false dashboards=false
 case ${1:-} in
   "") ;;
+  --dashboards) dashboards=true; shift ;;
   --demo) demo=true; shift ;;
   --help | -h) usage; exit 0 ;;
   *) echo "telemetry-test.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
 esac
-for tool in prometheus python3 cc; do
+for tool in prometheus python3 cc node npm; do
   command -v "$tool" >/dev/null 2>&1 || { echo "error: $tool is not installed" >&2; exit 1; }
 done
 if $demo && { [ -z "${BINARY:-}" ] || [ -z "${LOADGEN:-}" ]; }; then
@@ -47,8 +54,12 @@ python=$target/telemetry-test/bin/python
 if $demo; then
   exec "$python" scripts/ci/demo_check.py --node "$node" --loadgen "$loadgen" "$@"
 fi
+if $dashboards; then
+  exec "$python" scripts/ci/dashboard_states.py --node "$node" "$@"
+fi
 status=0
 "$python" scripts/ci/reconcile.py standalone --node "$node" &
 "$python" scripts/ci/reconcile.py cluster --node "$node" || status=1
 wait $! || status=1
+"$python" scripts/ci/dashboard_states.py --node "$node" || status=1
 exit $status

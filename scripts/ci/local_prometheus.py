@@ -8,7 +8,7 @@ import sys
 import time
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -49,6 +49,18 @@ class Prometheus:
                     return found
             time.sleep(0.1)
         raise SystemExit(f"FAIL  Prometheus returned no result within {TIMEOUT} s: {query}")
+
+    def time_when(self, queries: list[str], lag: int, meanwhile: Callable[[], object] = lambda: None) -> int:
+        """Waits for a time at which all queries have a result. It is `lag` seconds old, so its scrapes have ended."""
+        deadline, empty = time.monotonic() + 2 * TIMEOUT, queries
+        while time.monotonic() < deadline:
+            meanwhile()
+            at = int(time.time()) - lag
+            with contextlib.suppress(OSError):
+                if not (empty := [query for query in queries if not self.vector(query, at)]):
+                    return at
+            time.sleep(0.5)
+        raise SystemExit(f"FAIL  Prometheus returned no result within {2 * TIMEOUT} s: {'; '.join(empty)}")
 
     def next_scrapes(self) -> dict[str, float]:
         """Waits for a new scrape of each node in `nodes`, and returns their timestamps."""

@@ -127,8 +127,8 @@ each_suite() {
   $1 catalogue 2 alone 10m '' \
     'The nodes of the Rust tests emit every event, metric and operation' \
     'scripts/rust-tests.sh catalogue'
-  $1 telemetry 2 alone 15m 'release python3 venv prometheus' \
-    "Metrics, logs and spans against a client's own measurements" \
+  $1 telemetry 2 alone 15m 'release python3 venv node npm prometheus' \
+    "Metrics, logs and spans against a client's own measurements; the text of the dashboards" \
     'scripts/telemetry-test.sh'
   # shellcheck disable=SC2016 # the suite's shell expands it
   $1 compose 2 alone 20m 'image compose python3 redis-cli curl openssl' \
@@ -166,7 +166,7 @@ each_suite() {
   $1 kubernetes 3 alone 30m 'image root git micromamba apt-get ip' \
     'Restarts, evictions, scaling, upgrades and the Helm chart in a real Kubernetes' \
     '.ci/kubernetes.sh'
-  $1 demo 3 alone 15m 'release python3 venv prometheus' \
+  $1 demo 3 alone 15m 'release python3 venv node npm prometheus' \
     'The dashboard load meets both SLOs' \
     'scripts/telemetry-test.sh --demo'
   $1 soak 3 alone 30m 'release python3' \

@@ -22,7 +22,7 @@ const grafana = require('@grafana/data');
  * @typedef {import('@grafana/data').DataFrame} Frame
  * @typedef {import('@grafana/data').Field} Field
  * @typedef {{metric: Record<string, string>, values?: [number, string][], value?: [number, string]}} Series
- * @typedef {{refId: string, expr: string, legendFormat: string, format?: string}} Target
+ * @typedef {{refId: string, legendFormat: string, format?: string}} Target
  * @typedef {object} Panel
  * @property {string} type
  * @property {Target[]} targets
@@ -75,9 +75,8 @@ function samples(series) {
 /** @type {(target: Target, series: Series, step: number) => Frame} */
 function seriesFrame(target, series, step) {
   const labels = series.metric;
-  const automatic = Object.keys(labels).length ? '' : target.expr;
   const legend = target.legendFormat.replace(/{{(\w+)}}/g, (_, label) => labels[label] ?? '');
-  const config = { displayNameFromDS: (legend === '__auto' ? automatic : legend) || undefined };
+  const config = { displayNameFromDS: legend === '__auto' ? undefined : legend };
   const points = samples(series);
   return grafana.createDataFrame({
     refId: target.refId,
