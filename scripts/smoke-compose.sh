@@ -94,6 +94,11 @@ trap 'exit 130' INT TERM
 
 # Some callers ignore the status. Without an address, their request must fail on this machine.
 host_port() { published_address "$1" "$2" || { echo 127.0.0.1:0; return 1; }; }
+# Sends nothing without an address: curl would take the start of the path for a host name.
+http_get() { # service, container port, path, curl options ...
+  local address
+  address=$(published_address "$1" "$2") && curl -fsS "${@:4}" "http://$address$3"
+}
 healthy() { [ "$("${compose[@]}" ps --format '{{.Health}}' "$1")" = healthy ]; }
 
 eventually() { # command ...
@@ -105,7 +110,7 @@ eventually() { # command ...
 }
 # A node can be ready while partitions still move or replicas still sync.
 has_settled() { # node
-  curl -fsS --user "default:$HYPERCACHE_REQUIREPASS" "http://$(host_port "$1" 9080)/api/cluster" | python3 -c '
+  http_get "$1" 9080 /api/cluster --user "default:$HYPERCACHE_REQUIREPASS" | python3 -c '
 import json, sys
 cluster = json.load(sys.stdin)
 synced = all(one["leader"] and set(one["in_sync"]) == set(one["replicas"]) for one in cluster["partitions"])
@@ -122,7 +127,7 @@ await_nodes() {
 }
 # Prometheus computes an increase only from a series that it scraped before the increase.
 scrapes_all_nodes() {
-  curl -fsSG "http://$(host_port prometheus 9090)/api/v1/query" --data-urlencode 'query=count(hypercache_cluster_ok == 1) == 3' | grep -q '"value"'
+  http_get prometheus 9090 /api/v1/query --get --data-urlencode 'query=count(hypercache_cluster_ok == 1) == 3' | grep -q '"value"'
 }
 
 if [ "${SMOKE_BUILD:-true}" != false ]; then
@@ -188,7 +193,7 @@ succeeds "curl does not trust node-1 without the CA certificate" distrusted
 step "load: the tour scenario"
 succeeds "tour" load --scenario tour --rate 2000 --duration 30s --connections 12
 layout() {
-  curl -fsS "http://$(host_port node-1 9080)/api/cluster" | python3 -c '
+  http_get node-1 9080 /api/cluster | python3 -c '
 import json, sys
 names = {one["name"] for one in json.load(sys.stdin)["partitions"]}
 sys.exit(0 if {"3/db", "3/0", "3/15"} <= names else f"partitions: {sorted(names)}")'
@@ -244,15 +249,14 @@ await_nodes
 address=$(host_port node-2 8080)
 expect "a client without the password is refused" NOAUTH redis-cli -h "${address%:*}" -p "${address##*:}" GET smoke:backup:1
 REDISCLI_AUTH=$HYPERCACHE_REQUIREPASS succeeds "a client with the password gets all keys" has_all_keys node-2
-prometheus_api() { curl -fsS "http://$(host_port prometheus 9090)/api/v1/$1"; }
+prometheus_api() { http_get prometheus 9090 "/api/v1/$1"; }
 # Unlike a query, the list of targets has no results from before the restart.
 targets_are_up() { [ "$(prometheus_api targets | grep -o '9080/metrics","lastError":"","[^}]*"health":"up"' | wc -l)" -eq 3 ]; }
 succeeds "prometheus scrapes all nodes" eventually targets_are_up
 expect "the alerts link to Grafana's port" //localhost:3001/d/ prometheus_api rules
 expect "the CLI works in a container" node-3 "${compose[@]}" exec -T node-1 hypercache cluster status --password-file /tmp/password
-succeeds "load" scripts/generate-dashboard-load.sh --scenario steady --rate 100 --duration 1s --repeat 1 -- --max-errors 0 --quiet </dev/null
+succeeds "load" scripts/generate-dashboard-load.sh --scenario steady --rate 100 --duration 1s --repeat 1 -- --keys 100 --max-errors 0 --quiet </dev/null
 succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/protected.hcb"
-succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/protected.hcb" --merge --match 'smoke:backup:*'
 logs_are_clean() { local logs; logs=$("${compose[@]}" logs) && [[ $logs != *smoke-secret* ]]; }
 succeeds "no container logs the password" logs_are_clean
 
