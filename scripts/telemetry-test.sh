@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: telemetry-test.sh [--dashboards [--verbose] | --demo [--rate N] [--repeat N]] [--help]
+Usage: telemetry-test.sh [--dashboards [--verbose] | --demo [--rate N] [--repeat N] [--standalone]] [--help]
 
 Sends known workloads to a standalone node and to a cluster, with a real Prometheus and an OTLP
 receiver. Compares the client's counts and latencies with the dashboards' queries, the SLO rules,
@@ -15,8 +15,8 @@ and a half minutes.
 
   --dashboards   check only the text of the dashboards. --verbose prints that of every panel.
   --demo         instead, run the default dashboard load against three nodes. Fails if an SLO is
-                 missed, or if an alert fires that no deliberate incident explains. Takes about
-                 four minutes, and needs an otherwise idle machine.
+                 missed, if a deliberate incident is not found, or on any other finding or alert.
+                 Takes 20 minutes, and needs an otherwise idle machine.
 
 Environment:
   BINARY    path of the hypercache binary (default: a debug build, or a release build with --demo)

@@ -81,6 +81,8 @@ pub struct Phase {
     pub preload_pipeline: usize,
     /// The problem that the phase causes deliberately.
     pub incident: Option<&'static str>,
+    /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
+    pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
     /// Whether to request a snapshot before the phase.
     pub snapshot: bool,
@@ -161,6 +163,10 @@ pub fn build_plan(
              endless run)"
         );
         refuse(&phase_flags(&args), &reason)?;
+        let whole: Duration = drafts.iter().map(|draft| draft.duration).sum();
+        if matches!(args.duration, Some(Length::For(time)) if time < whole) {
+            drafts.retain(|draft| !draft.is_pause);
+        }
         if args.http_target.is_empty() {
             drafts.retain(|draft| draft.transport == Transport::Resp);
             notes.push("skipping the HTTP phase; pass --http-target HOST:PORT to run it".to_owned());
@@ -330,6 +336,7 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         preload: args.preload.unwrap_or(draft.preload),
         preload_pipeline: draft.preload_pipeline,
         incident: draft.incident,
+        leftovers: draft.leftovers,
         store: draft.store,
         snapshot: draft.snapshot,
         traced: args.traced.unwrap_or(draft.traced),
@@ -499,6 +506,10 @@ mod tests {
             })
             .sum();
         assert!(total.abs_diff(Duration::from_secs(10)) < Duration::from_millis(1));
+        let pauses = |plan: &Plan| plan.phases.iter().any(|phase| phase.name.starts_with("recovery"));
+        assert!(
+            pauses(&without) && !pauses(&with) && pauses(&plan("--scenario tour --duration 1h").unwrap())
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Prepares the servers for a phase: creates its store and requests a snapshot.
+//! Prepares the servers for a phase: creates its store, requests a snapshot, and deletes leftover keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,12 @@ use tokio::time::timeout;
 use crate::client::LinkError;
 use crate::client::RespConnection;
 use crate::incident;
+use crate::link::Link;
 use crate::plan::ClientOptions;
 use crate::plan::Phase;
 use crate::plan::Plan;
 use crate::plan::Transport;
+use crate::preload::independent_targets;
 
 /// The connect timeout for a server that was reachable earlier.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -72,6 +74,27 @@ pub async fn options(
     }
     let store = own.map(|own| own.name.to_owned()).or_else(|| usual.store.clone());
     Ok(ClientOptions { store, ..usual.clone() })
+}
+
+/// Deletes the keys that `phase` must not leave behind. It does nothing where the phase's store cannot be selected, or
+/// a server is unreachable or refuses: the phase itself reports that.
+pub async fn delete_leftovers(plan: &Plan, phase: &Phase) {
+    let Some(prefix) = phase.leftovers else { return };
+    let store = plan.options.store.clone().or_else(|| phase.store.map(|own| own.name.to_owned()));
+    let options = ClientOptions { store, ..plan.options.clone() };
+    let keys = &phase.workload.keys;
+    for target in independent_targets(phase, &options) {
+        let deadline = Instant::now() + plan.timeout;
+        let Ok(mut link) = Link::open(phase.transport, target, &options, deadline).await else { continue };
+        // One at a time, because a cluster client cannot delete the keys of several slots.
+        for number in 0..keys.count {
+            let mut key = Vec::new();
+            keys.pattern.write(prefix.as_bytes(), number, &mut key);
+            if link.require("DEL", &[b"DEL", &key], Instant::now() + plan.timeout).await.is_err() {
+                break;
+            }
+        }
+    }
 }
 
 /// Connects, retrying until `until`.

@@ -27,6 +27,7 @@ use crate::timeline;
 use crate::timeline::Point;
 use crate::timeline::Timeline;
 use crate::trace::Tracer;
+use crate::values::Ttl;
 use crate::worker;
 use crate::worker::Event;
 use crate::worker::Job;
@@ -83,6 +84,10 @@ pub async fn run(
             if *interrupted.borrow() {
                 return Outcome { results, error: None };
             }
+            *stats.incident.lock() = phase.incident.map(|description| (phase.name.clone(), description));
+            if let Some(description) = phase.incident {
+                progress.note(&format!("{}: {description}", phase.name));
+            }
             // Each repetition generates different requests, or the cache would see the same ones again.
             let seed = plan.seed.wrapping_add(u64::from(round).wrapping_mul(0x2545_f491_4f6c_dd1d));
             let mut phase =
@@ -97,7 +102,11 @@ pub async fn run(
                     let times = (plan.timeout, plan.give_up, Instant::now() + plan.wait);
                     let counts = (Arc::clone(stats), tracer.clone());
                     let job = Arc::new(Job::new(phase, options, times, seed, counts));
-                    run_phase(&job, plan.threads, stats, progress, interrupted).await
+                    let ended = run_phase(&job, plan.threads, stats, progress, interrupted).await;
+                    if ended.error.is_none() {
+                        clean_up(plan, &job.phase, results.is_empty()).await;
+                    }
+                    ended
                 }
                 Err(_) if *interrupted.borrow() => Ended::default(),
                 Err(error) => {
@@ -127,6 +136,18 @@ pub async fn run(
     Outcome { results, error: None }
 }
 
+/// Deletes the leftovers of a phase, unless they expire. The first phase has shown that the servers are ready, so those
+/// of an earlier run are deleted after it.
+async fn clean_up(plan: &Plan, ended: &Phase, is_first: bool) {
+    if is_first {
+        for phase in &plan.phases {
+            prepare::delete_leftovers(plan, phase).await;
+        }
+    } else if ended.workload.ttl == Ttl::None {
+        prepare::delete_leftovers(plan, ended).await;
+    }
+}
+
 #[derive(Debug, Default)]
 struct Ended {
     /// The measured time. Zero if the phase never started.
@@ -143,7 +164,6 @@ async fn run_phase(
     interrupted: &watch::Receiver<bool>,
 ) -> Ended {
     let phase = &job.phase;
-    *stats.incident.lock() = phase.incident.map(|description| (phase.name.clone(), description));
     let (signal, signal_receiver) = watch::channel(Signal::Prepare);
     let (event_sender, mut events) = mpsc::unbounded_channel();
     let threads = threads.min(phase.connections);
@@ -187,7 +207,6 @@ async fn run_phase(
     }
     signal.send_replace(Signal::Stop);
     drop(subscribers);
-    *stats.incident.lock() = None;
     // The threads are exiting. Joining them must not block the metrics endpoint.
     let joined =
         tokio::task::spawn_blocking(move || handles.into_iter().try_for_each(|handle| handle.join()));

@@ -1,5 +1,7 @@
 //! The built-in scenarios. Flags override their settings.
 
+mod tour;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,10 +23,6 @@ pub const RATE_DEFAULT: u64 = 1_000;
 const REPLAY_CONNECTIONS_MAX: usize = 50;
 
 const PRELOAD_PIPELINE: usize = 256;
-
-/// Pipeline depth of the tour's preloads. Each command waits for its whole pipeline to be replicated, so deep
-/// pipelines would miss the latency SLO.
-const TOUR_PRELOAD_PIPELINE: usize = 8;
 
 /// Each scenario's name and description.
 pub const ALL: &[(&str, &str)] = &[
@@ -49,8 +47,8 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     (
         "tour",
-        "a sequence of phases that exercises the dashboards, some in their own stores: misses, evictions, \
-         sessions, expiry, errors, rejected writes, a sharded store, queues, scripts, pub/sub, search, HTTP",
+        "ten minutes of varied traffic that exercises the dashboards, with six deliberate incidents for DIAGNOSE \
+         to find",
     ),
 ];
 
@@ -89,6 +87,10 @@ pub struct Draft {
     pub preload_pipeline: usize,
     /// The problem that the phase causes deliberately, for dashboard annotations.
     pub incident: Option<&'static str>,
+    /// Whether the phase only lets time pass. A shortened tour leaves it out.
+    pub is_pause: bool,
+    /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
+    pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
     /// An error code that the phase causes deliberately.
     pub expected_error: Option<&'static str>,
@@ -124,6 +126,8 @@ impl Draft {
             preload: true,
             preload_pipeline: PRELOAD_PIPELINE,
             incident: None,
+            is_pause: false,
+            leftovers: None,
             store: None,
             expected_error: None,
             snapshot: false,
@@ -191,22 +195,6 @@ impl Draft {
         self.preload = false;
         self
     }
-
-    fn incident(mut self, description: &'static str) -> Self {
-        self.incident = Some(description);
-        self
-    }
-
-    /// Makes this a phase of the tour, with a duration and a multiple of the tour's rate.
-    fn tour_phase(mut self, name: &'static str, seconds: u64, share: f64) -> Self {
-        self.traced = 0.01;
-        self.preload_pipeline = TOUR_PRELOAD_PIPELINE;
-        self.name = name;
-        self.duration = Duration::from_secs(seconds);
-        self.rate_share = share;
-        self.phase_share = share;
-        self
-    }
 }
 
 fn constant<T: std::str::FromStr<Err = String>>(text: &str) -> T {
@@ -232,7 +220,7 @@ pub fn drafts(name: &str) -> Option<Vec<Draft>> {
         "failover" => failover(),
         "write-heavy" => write_heavy(),
         "errors" => errors(),
-        "tour" => return Some(tour()),
+        "tour" => return Some(tour::phases()),
         _ => return None,
     };
     Some(vec![one])
@@ -331,73 +319,8 @@ fn errors() -> Draft {
     Draft::new("errors", &format!("get=60,set=20,{fail}")).over_http("get=80,set=20")
 }
 
-/// Settings of a store that is far smaller than its working set.
-const PAGES: &[&str] = &["MAXMEMORY", "512kb", "EVICTION", "lru", "FILTER", "ON"];
-
 /// Settings of a store that evicts constantly.
 const PRESSURE: &[&str] = &["MAXMEMORY", "16mb", "EVICTION", "lru"];
-
-/// Settings of a store that evicts whole sessions.
-const SESSIONS: &[&str] = &["MAXMEMORY", "8mb", "EVICTION", "session"];
-
-/// Settings of a store that is sharded even where the cluster's default is unsharded.
-const SHARDED: &[&str] = &["SHARDED", "YES"];
-
-fn tour() -> Vec<Draft> {
-    let mut reads = Draft::new("reads", "get=90,mget=4,exists=3,set=3");
-    reads.snapshot = true;
-    // A long TTL, so that the keys still exist when the user looks at the filter's statistics.
-    let mut pages = page_cache().keys("page:#", 2_000).ttl("5m..10m").in_store("tour-pages", PAGES);
-    // Enough writes to fill the store even in a shortened tour.
-    pages.mix = constant("get=68,setex=30,mget=2");
-    let sessions = web_sessions().keys("session:{#}:data", 10_000).ttl("1s..5s");
-    let expiry = Draft::new("expiry", "set=40,get=55,ttl=5").keys("brief:#", 20_000).ttl("500ms..1500ms");
-    let mut slow = Draft::new("slow-and-large", "get=50,set=10,mget=30,scan=10,slow=5")
-        .keys("blob:#", 100)
-        .values("16KB..512KB");
-    slow.batch = 20;
-    // A store without eviction that fills up quickly.
-    let mut refusals =
-        Draft::new("refusals", "set=90,get=10").keys("row:#", 1_000).values("256KB").no_preload();
-    refusals = refusals.in_store("tour-full", &["MAXMEMORY", "512kb"]);
-    refusals.expected_error = Some("OOM");
-    // In a cluster, MGET and MSET are split across the leaders.
-    let sharded = Draft::new("sharded", "get=65,set=25,mget=6,mset=4").keys("key:#", 2_000);
-    let messages = "blpop=20,rpush=18,publish=40,eval=22";
-    let messages = Draft::new("messages", messages).keys("job:#", 8).choice(KeyChoice::Uniform).no_preload();
-    let mut http = Draft::new("http", "get=70,set=28,del=2").over_http("get=70,set=28,del=2").misses(0.1);
-    http.transport = Transport::Http;
-    // The warm-up preloads the keys that the later phases share.
-    vec![
-        steady().tour_phase("warm-up", 10, 0.5),
-        reads.no_preload().tour_phase("reads", 15, 1.0),
-        Draft::new("misses", "get=80,mget=5,set=5,del=10")
-            .misses(0.5)
-            .no_preload()
-            .tour_phase("misses", 10, 1.0),
-        pages
-            .no_preload()
-            .tour_phase("evictions", 15, 0.5)
-            .incident("A store is too small for its working set"),
-        sessions.in_store("tour-sessions", SESSIONS).no_preload().tour_phase("sessions", 15, 0.5),
-        expiry
-            .no_preload()
-            .tour_phase("expiry", 10, 1.0)
-            .incident("Popular keys expire while many clients read them"),
-        errors().no_preload().tour_phase("errors", 10, 0.5).incident("A client sends invalid commands"),
-        // Long enough for the WritesRefused alert to fire.
-        refusals.tour_phase("refusals", 30, 0.0017).incident("A full store rejects writes"),
-        sharded.in_store("tour-sharded", SHARDED).tour_phase("sharded", 15, 1.0),
-        slow.tour_phase("slow-and-large", 15, 0.02)
-            .incident("A client runs slow scripts and reads large values"),
-        hot_key().no_preload().tour_phase("hot-key", 10, 2.0).incident("One key gets most of the traffic"),
-        rate_limit().tour_phase("counters", 10, 1.0),
-        messages.tour_phase("messages", 10, 0.1),
-        // On a sharded store, every leader would run every search.
-        semantic_cache().in_store("tour-search", &["SHARDED", "NO"]).tour_phase("search", 15, 0.1),
-        http.no_preload().tour_phase("http", 15, 0.5),
-    ]
-}
 
 #[cfg(test)]
 mod tests {
@@ -411,18 +334,5 @@ mod tests {
             assert!(!about.is_empty());
         }
         assert!(drafts("other").is_none());
-    }
-
-    /// Otherwise a tour that repeats for an hour fires `BudgetShrinks`, and the alert never resolves.
-    #[test]
-    fn the_tours_incidents_use_at_most_half_of_each_error_budget() {
-        let requests = |draft: &Draft| draft.duration.as_secs_f64() * draft.phase_share;
-        let tour = tour();
-        let total: f64 = tour.iter().map(requests).sum();
-        for (name, budget) in [("refusals", 0.001), ("slow-and-large", 0.01)] {
-            let phase = tour.iter().find(|draft| draft.name == name).unwrap();
-            assert!(phase.incident.is_some(), "{name}");
-            assert!(requests(phase) / total <= budget / 2.0, "{name}");
-        }
     }
 }

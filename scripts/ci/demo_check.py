@@ -1,13 +1,21 @@
-"""Checks that a cluster like that of docker-compose.yml looks healthy under the default dashboard load."""
+"""Checks that a cluster like that of docker-compose.yml is healthy under the tour, except during its marked incidents.
+
+Each incident must be found in every round, by DIAGNOSE and in Prometheus, and must end before its mark does.
+"""
 
 import argparse
 import contextlib
+import dataclasses
+import itertools
 import math
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
+from collections.abc import Iterable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
@@ -19,21 +27,33 @@ from local_server import Server, free_port
 from otlp_receiver import receiver
 
 COMPOSE = {"max_memory": "320MB", "memory_limit": "512MB", "replication_factor": 3, "cluster_sharded": "false"}
-# The scrape and evaluation interval of prometheus/prometheus.yml, in seconds.
+# The scrape and evaluation interval of prometheus/prometheus.yml, and the interval of DIAGNOSE, in seconds.
 INTERVAL = 5
-# Alerts that an incident must fire. All others must stay silent, except those of FINDINGS.
-EXPECTED = {"WritesRefused": "refusals"}
-# Findings that an incident may cause, depending on the machine's speed. They outlast it, and so do their alerts.
+DIAGNOSE_INTERVAL = 2
+# The finding that each incident must cause, and then those that it may cause, depending on the machine's speed.
 FINDINGS = {
-    "evictions": {"needs-memory", "poor-hit-ratio"},
-    "expiry": {"stampede"},
-    "errors": {"commands-failing"},
-    "refusals": {"store-full", "commands-failing"},
-    "slow-and-large": {"expensive-client", "big-value"},
-    "hot-key": {"hot-key"},
+    "errors": ["commands-failing", "authentication-failing"],
+    "refusals": ["store-full"],
+    "hot-key": ["hot-key", "traffic-surge"],
+    "expiry": ["stampede", "hot-key", "poor-hit-ratio"],
+    "slow-and-large": ["expensive-client", "traffic-surge"],
+    "evictions": ["needs-memory", "poor-hit-ratio"],
 }
-# An alert resolves when the incident has left its one-minute rate window.
-RESOLVE_SECONDS = 60 + 3 * INTERVAL
+# The alert that an incident must fire. All others must stay silent, except those for findings.
+ALERTS = {"refusals": ["WritesRefused"]}
+# Marks that covered most of the tour would make it healthy by definition.
+UNMARKED_SHARE_MIN = 0.45
+
+
+@dataclasses.dataclass
+class Sample:
+    second: int
+    # The phases that loadgen marks at this time.
+    marks: set[str]
+    problems: set[str]
+
+
+Result = tuple[bool, str]
 
 
 def start_node(binary: str, directory: pathlib.Path, settings: dict[str, object]) -> Server:
@@ -41,28 +61,77 @@ def start_node(binary: str, directory: pathlib.Path, settings: dict[str, object]
     return Server("hypercache", command, directory, "aof+snapshot", rules={"snapshot_interval": "1m"})
 
 
-def check(prometheus: local_prometheus.Prometheus, started: int) -> bool:
-    def active(expression: str, label: str) -> dict[str, list[int]]:
-        result = prometheus.get("query_range", query=expression, start=started, end=time.time(), step=INTERVAL)
-        return {one["metric"][label]: [at - started for at, _ in one["values"]] for one in result["result"]}
+def watch(loadgen: subprocess.Popen[bytes], metrics: str, doors: list[Door], started: int) -> list[Sample]:
+    """Asks the nodes in turn for DIAGNOSE, which the console shows too, until the load ends. Prints each new finding."""
+    samples = [Sample(0, set(), set())]
+    for door in itertools.cycle(doors):
+        time.sleep(DIAGNOSE_INTERVAL)
+        report = door.ask("/api/diagnose", timeout=30)
+        try:
+            with urllib.request.urlopen(f"http://{metrics}/metrics", timeout=30) as page:
+                marks = set(re.findall(r'^loadgen_incident\{phase="(.*?)"', page.read().decode(), re.MULTILINE))
+        except OSError:
+            if loadgen.poll() is None:
+                continue
+            break
+        roots = report["findings"] if report else [{"kind": "no-reply", "culprit": door, "evidence": ""}]
+        findings = [finding for root in roots for finding in (root, *root.get("symptoms", []))]
+        second = int(time.time()) - started
+        for finding in findings:
+            if finding["kind"] not in samples[-1].problems:
+                print(f"      {second} s: {finding['kind']} {finding['culprit']}: {finding['evidence']}", flush=True)
+        samples.append(Sample(second, marks, {finding["kind"] for finding in findings}))
+    return samples
 
-    def periods(times: list[int]) -> str:
-        starts, ends = ([at for at in times if at + step not in times] for step in (-INTERVAL, INTERVAL))
-        return ", ".join(f"{start}-{end} s" for start, end in zip(starts, ends, strict=True)) or "never"
+
+def recorded(prometheus: local_prometheus.Prometheus, period: range, expression: str, label: str) -> list[Sample]:
+    """The values of a label at each step, beside the dashboards' annotation."""
+
+    def values(expression: str, label: str) -> list[set[str]]:
+        reply = prometheus.get("query_range", query=expression, start=period.start, end=period[-1], step=period.step)
+        series = [(one["metric"][label], {at for at, _ in one["values"]}) for one in reply["result"]]
+        return [{value for value, times in series if at in times} for at in period]
 
     annotations = {one["name"]: one for one in BOARDS["system-overview"]["annotations"]["list"]}
-    incidents = active(annotations["Demo incidents"]["expr"], "phase")
-    alerts = active('count by (alertname) (ALERTS{alertstate="firing",alertname!~"Finding.*"})', "alertname")
-    results = [(True, f"annotation {phase}: {periods(times)}") for phase, times in incidents.items()]
-    for alert in sorted({*alerts, *EXPECTED}):
-        firing, causes = alerts.get(alert, []), incidents.get(EXPECTED.get(alert, ""), [])
-        explained = all(any(0 <= at - cause <= RESOLVE_SECONDS for cause in causes) for at in firing)
-        results.append((bool(firing) and explained, f"alert {alert}: {periods(firing)}"))
-    for kind, firing in active('count by (kind) (ALERTS{alertstate="firing",alertname=~"Finding.*"})', "kind").items():
-        explained = any(kind in FINDINGS.get(phase, ()) and times[0] <= firing[0] for phase, times in incidents.items())
-        results.append((explained, f"alert for the finding {kind}: {periods(firing)}"))
+    steps = zip(period, values(annotations["Demo incidents"]["expr"], "phase"), values(expression, label), strict=True)
+    return [Sample(at - period.start, marks, problems) for at, marks, problems in steps]
+
+
+def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], rounds: int) -> Iterable[Result]:
+    """One result for each marked or unmarked period. Each incident must cause the first of its problems `rounds` times."""
+    found = dict.fromkeys(causes, 0)
+    for is_marked, group in itertools.groupby(samples, lambda sample: bool(sample.marks)):
+        period = list(group)
+        marks = list(dict.fromkeys(mark for sample in period for mark in sample.marks))
+        seen: dict[str, list[int]] = {}
+        for sample in period:
+            for problem in sample.problems:
+                seen.setdefault(problem, []).append(sample.second)
+        for mark in marks:
+            if mark in causes and causes[mark][0] in seen:
+                found[mark] += 1
+        unexplained = set(seen).difference(*(causes.get(mark, []) for mark in marks))
+        problems = ", ".join(f"{problem} {times[0]}-{times[-1]} s" for problem, times in seen.items())
+        when = f"{period[0].second}-{period[-1].second} s ({', '.join(marks) if is_marked else 'unmarked'})"
+        yield not unexplained, f"{source} {when}: {problems or 'none'}"
+    for mark, times in found.items():
+        if rounds:
+            yield times == rounds, f"{source} showed {causes[mark][0]} for {mark} in {times} of {rounds} rounds"
+
+
+def check(prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], rounds: int) -> bool:
+    period = range(started, int(time.time()), INTERVAL)
+    results = list(judge("DIAGNOSE", diagnoses, FINDINGS, rounds))
+    for source, expression, label, causes, times in (
+        ("findings", "hypercache_finding_active > 0", "kind", FINDINGS, rounds),
+        ("alerts for findings", 'ALERTS{alertstate="firing",alertname=~"Finding.*"}', "kind", FINDINGS, 0),
+        ("other alerts", 'ALERTS{alertstate="firing",alertname!~"Finding.*"}', "alertname", ALERTS, rounds),
+    ):
+        results += judge(source, recorded(prometheus, period, expression, label), causes, times)
+    unmarked = sum(not sample.marks for sample in diagnoses) / len(diagnoses)
+    results.append((unmarked >= UNMARKED_SHARE_MIN and not diagnoses[-1].marks, f"unmarked time: {unmarked:.0%}"))
     # Green SLO tiles also mean that BudgetShrinks, which waits for an hour, will not fire.
-    for title in ("Availability (1h)", "Latency ≤ 5 ms (1h)", "Max memory usage", "Disk status"):
+    for title in ("Status", "Availability (1h)", "Latency ≤ 5 ms (1h)", "Max memory usage", "Disk status"):
         tile = panel("system-overview", title)
         value = prometheus.value(query(tile))
         text, colour = display(tile, value)
@@ -80,17 +149,21 @@ def main() -> int:
     parser.add_argument("--node", required=True, help="path of the hypercache binary")
     parser.add_argument("--loadgen", required=True, help="path of the loadgen binary")
     parser.add_argument("--rate", type=int, default=3000, help="requests per second (default: %(default)s)")
-    parser.add_argument("--repeat", type=int, default=1, help="rounds of the tour (default: %(default)s)")
+    parser.add_argument("--repeat", type=int, default=2, help="rounds of the tour (default: %(default)s)")
+    parser.add_argument("--standalone", action="store_true", help="use one standalone node instead")
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-demo.")))
         common = {**COMPOSE, "log_keys": "plain", "otlp_endpoint": stack.enter_context(receiver(None))}
+        members = {"node-1": {}} if options.standalone else together("node-1", "node-2", "node-3")
         nodes = {
             name: stack.enter_context(start_node(options.node, directory / name, {**own, **common, "node_id": name}))
-            for name, own in together("node-1", "node-2", "node-3").items()
+            for name, own in members.items()
         }
         addresses = {name: node.http_address for name, node in nodes.items()}
-        wait_until_whole([Door(f"http://{address}") for address in addresses.values()], 60)
+        doors = [Door(f"http://{address}") for address in addresses.values()]
+        if not options.standalone:
+            wait_until_whole(doors, 60)
         metrics = f"127.0.0.1:{free_port()}"
         prometheus = stack.enter_context(
             local_prometheus.running(directory, addresses, f"{INTERVAL}s", loadgen=metrics)
@@ -100,10 +173,14 @@ def main() -> int:
         load = ["--scenario=tour", f"--rate={options.rate}", "--connections=24", f"--repeat={options.repeat}"]
         for node in nodes.values():
             load += [f"--target={node.address}", f"--http-target={node.http_address}"]
-        status = subprocess.run([options.loadgen, *load, f"--metrics-addr={metrics}", "--max-errors=0"]).returncode
+        load += [f"--metrics-addr={metrics}", "--max-errors=0"]
+        loadgen = stack.enter_context(subprocess.Popen([options.loadgen, *load]))
+        stack.callback(loadgen.kill)
+        diagnoses = watch(loadgen, metrics, doors, started)
+        status = loadgen.wait()
         print(f"{'FAIL' if status else 'ok  '}  loadgen exited with status {status}")
         prometheus.next_scrapes()
-        return 0 if check(prometheus, started) and status == 0 else 1
+        return 0 if check(prometheus, started, diagnoses, options.repeat) and status == 0 else 1
 
 
 if __name__ == "__main__":

@@ -166,8 +166,8 @@ each_suite() {
   $1 kubernetes 3 alone 30m 'image root git micromamba apt-get ip' \
     'Restarts, evictions, scaling, upgrades and the Helm chart in a real Kubernetes' \
     '.ci/kubernetes.sh'
-  $1 demo 3 alone 15m 'release python3 venv node npm prometheus' \
-    'The dashboard load meets both SLOs' \
+  $1 demo 3 alone 30m 'release python3 venv node npm prometheus' \
+    'Twenty minutes of the demo: healthy except during its marked incidents' \
     'scripts/telemetry-test.sh --demo'
   $1 soak 3 alone 30m 'release python3' \
     'Ten minutes of load and faults, checked for leaks' \

@@ -1,6 +1,7 @@
 //! Runs against Redis 7.0.
 
 mod incidents;
+mod tour;
 
 use hypercache_test_support::REDIS_7;
 use hypercache_test_support::Redis;
