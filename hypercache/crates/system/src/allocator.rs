@@ -1,9 +1,11 @@
 //! Reads jemalloc's statistics and purges its unused pages.
 
 mod global;
+mod options;
 pub mod sparse;
 
 pub use global::Jemalloc;
+pub use options::OPTIONS;
 
 use std::hint::black_box;
 use std::sync::LazyLock;
@@ -25,10 +27,10 @@ const THREAD_CACHES: &str = "stats.arenas.4096.tcache_bytes\0";
 /// The unused resident pages, over all arenas.
 const DIRTY_PAGES: &str = "stats.arenas.4096.pdirty\0";
 
-/// A purge ends when this fraction of the dirty pages is left, or `DIRTY_PAGES_LEFT_MIN`. It cannot aim for zero,
+/// A purge ends when this fraction of the dirty pages is left, or `DIRTY_BYTES_LEFT_MIN`. It cannot aim for zero,
 /// because other threads keep freeing memory.
 const DIRTY_LEFT_DIVISOR: usize = 16;
-const DIRTY_PAGES_LEFT_MIN: usize = 256;
+const DIRTY_BYTES_LEFT_MIN: usize = 1 << 20;
 /// The interval between purge attempts, and their total timeout.
 const PURGE_RETRY: Duration = Duration::from_millis(1);
 const PURGE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -74,10 +76,10 @@ pub fn purge() -> bool {
         return false;
     }
     let _purging = PURGING.lock();
-    let (began, enough) = (Instant::now(), DIRTY_PAGES_LEFT_MIN.max(dirty_pages() / DIRTY_LEFT_DIVISOR));
+    let (began, enough) = (Instant::now(), DIRTY_BYTES_LEFT_MIN.max(dirty_bytes() / DIRTY_LEFT_DIVISOR));
     // An arena silently skips the purge while the background thread is purging it.
     while decay_immediately() {
-        if dirty_pages() <= enough || began.elapsed() >= PURGE_TIMEOUT {
+        if dirty_bytes() <= enough || began.elapsed() >= PURGE_TIMEOUT {
             return true;
         }
         std::thread::sleep(PURGE_RETRY);
@@ -117,9 +119,10 @@ pub fn disable_thread_cache() {
     Access::write("thread.tcache.enabled\0".name(), false).unwrap_or_default();
 }
 
-/// The number of unused resident pages, or 0 if it is unavailable.
-fn dirty_pages() -> usize {
-    epoch::advance().and_then(|_| Access::read(DIRTY_PAGES.name())).unwrap_or(0)
+/// The size of the unused resident pages, or 0 if it is unavailable.
+fn dirty_bytes() -> usize {
+    let pages: usize = epoch::advance().and_then(|_| Access::read(DIRTY_PAGES.name())).unwrap_or(0);
+    pages * Access::<usize>::read("arenas.page\0".name()).unwrap_or(0)
 }
 
 pub fn is_jemalloc() -> bool {

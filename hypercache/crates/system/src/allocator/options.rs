@@ -1,0 +1,58 @@
+//! jemalloc's start-up options, which depend on the page size that it was built for.
+
+use std::ffi::CStr;
+
+/// The value for `_rjem_malloc_conf`.
+pub const OPTIONS: &CStr = options(std::env::consts::ARCH, option_env!("JEMALLOC_SYS_WITH_LG_PAGE"));
+
+/// With 4 KB pages, these size classes have slabs of less than 16 KB by default. The metadata of such a slab adds up to
+/// 3%. Free slabs of that size are also not coalesced as they are freed, but all together at the first purge, which
+/// takes milliseconds after a flush.
+const LARGER_SLABS: &CStr =
+    c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|\
+    512-512:4|768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|\
+    12288-12288:6";
+
+/// Slab sizes are given in pages. Larger pages need no option, because each is already 16 KB or more. On arm64, jemalloc
+/// assumes 64 KB under Linux and 16 KB under macOS.
+const fn options(architecture: &str, page_bits: Option<&str>) -> &'static CStr {
+    let has_small_pages = match page_bits {
+        Some(bits) => matches!(bits.as_bytes(), b"12"),
+        None => matches!(architecture.as_bytes(), b"x86_64" | b"x86" | b"arm" | b"riscv64" | b"s390x"),
+    };
+    if has_small_pages { LARGER_SLABS } else { c"" }
+}
+
+#[cfg(test)]
+mod tests {
+    use tikv_jemalloc_ctl::Access;
+    use tikv_jemalloc_ctl::AsName;
+
+    use super::*;
+
+    #[expect(unsafe_code, reason = "the allocator looks for its options by this name")]
+    #[unsafe(export_name = "_rjem_malloc_conf")]
+    static IN_THIS_TEST: &u8 = &OPTIONS.to_bytes_with_nul()[0];
+
+    #[test]
+    fn large_pages_keep_the_default_slabs() {
+        for (architecture, bits) in [("aarch64", None), ("powerpc64", None), ("x86_64", Some("16"))] {
+            assert_eq!(options(architecture, bits), c"", "{architecture}");
+        }
+        assert_eq!([options("x86_64", None), options("aarch64", Some("12"))], [LARGER_SLABS; 2]);
+    }
+
+    /// By default, a slab is the fewest pages that its size class divides.
+    #[test]
+    fn no_slab_is_enlarged_beyond_24_kb_with_the_page_size_of_this_build() {
+        let read = |name: &str| Access::<usize>::read(format!("arenas.{name}\0").name()).unwrap();
+        let (page, bins) = (read("page"), Access::<u32>::read("arenas.nbins\0".name()).unwrap());
+        for bin in 0..bins {
+            let (size, slab) = (read(&format!("bin.{bin}.size")), read(&format!("bin.{bin}.slab_size")));
+            let default =
+                (1..=size).map(|pages| pages * page).find(|bytes| bytes.is_multiple_of(size)).unwrap();
+            assert!(slab == default || slab <= 24 << 10, "{size}: {slab}");
+            assert!(size < 32 || slab >= 16 << 10, "{size}: {slab}");
+        }
+    }
+}
