@@ -70,7 +70,9 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/hypercache /usr/local/bin/
 
 # The official images also turn protected mode off, and have no health check.
-ENV HYPERCACHE_PROTECTED_MODE=no
+# Log collectors get JSON even if the container has a terminal.
+ENV HYPERCACHE_PROTECTED_MODE=no \
+    HYPERCACHE_LOG_FORMAT=json
 VOLUME /data
 WORKDIR /data
 EXPOSE 6379
@@ -105,6 +107,7 @@ ENV HYPERCACHE_PROTECTED_MODE=no \
     HYPERCACHE_HTTP_ADDR=0.0.0.0:9080 \
     HYPERCACHE_DATA_DIR=/var/lib/hypercache/node-1 \
     HYPERCACHE_LOG_DIR=/var/log/hypercache/node-1 \
+    HYPERCACHE_LOG_FORMAT=json \
     HYPERCACHE_REDIS_DIR=/data
 EXPOSE 6379 8080 9080
 HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=6 \

@@ -1,5 +1,9 @@
 //! The `hypercache` binary: parses the command line, and runs a node or a subcommand.
 
+use std::io::IsTerminal as _;
+use std::io::Write as _;
+use std::io::stderr;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,15 +20,19 @@ use hypercache::import_export::ImportOptions;
 use hypercache::import_export::Transfer;
 use hypercache::import_export::TransferError;
 use hypercache::node::Node;
+use hypercache::node::advice;
 use hypercache::node::fall_back_to_stdout;
 use hypercache::node::first_import;
 use hypercache::node::start_telemetry;
+use hypercache::node::start_telemetry_with;
+use hypercache::node::terminal::Terminal;
 use hypercache::os;
 use hypercache::repair;
 use hypercache::security::acl;
 use hypercache::telemetry::Event;
 use hypercache::telemetry::Telemetry;
 use hypercache::telemetry::events::config::ConfigWarned;
+use hypercache::telemetry::is_for_people;
 use tokio::signal::unix::SignalKind;
 use tokio::signal::unix::signal;
 
@@ -33,14 +41,11 @@ use tokio::signal::unix::signal;
 #[global_allocator]
 static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
 
-/// jemalloc's options as a C string; `_RJEM_MALLOC_CONF` overrides them. By default, these size classes have slabs of
-/// fewer than four pages. The metadata of such a slab adds up to 3%. Free slabs of that size are also not coalesced as
-/// they are freed, but all together at the first purge, which takes milliseconds after a flush.
+/// jemalloc's options as a C string; `_RJEM_MALLOC_CONF` overrides them.
 #[cfg(not(feature = "system-allocator"))]
 #[expect(unsafe_code, reason = "the allocator looks for its options by this name, before `main`")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|512-512:4|\
-    768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|12288-12288:6".to_bytes_with_nul()[0];
+static ALLOCATOR_OPTIONS: &u8 = &hypercache::allocator::OPTIONS.to_bytes_with_nul()[0];
 
 /// How long logs and spans may take to flush at exit.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
@@ -94,6 +99,9 @@ fn main() -> ExitCode {
         }
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
             Ok(loaded) => run(loaded, flags.redis.is_some()),
+            Err(errors) if stderr().is_terminal() => failed(&format!(
+                "{errors}\nCorrect this and start again; --help and docs/configuration.md list the settings."
+            )),
             Err(errors) => failed(&errors.to_string()),
         },
     }
@@ -144,45 +152,79 @@ fn run(loaded: Loaded, as_redis: bool) -> ExitCode {
     let Loaded { mut config, mut warnings, source } = loaded;
     os::prepare_process(config.node.disable_thp);
     warnings.extend(fall_back_to_stdout(&mut config));
-    for warning in &warnings {
-        eprintln!("warning: {warning}");
+    let (terminal, console) = match is_for_people(&config.telemetry.log).then(Terminal::open).transpose() {
+        Ok(opened) => opened.unzip(),
+        Err(error) => return failed(&format!("cannot use the terminal: {error}{}", advice::RESOURCES)),
+    };
+    // Scripts read these plain lines. A person would see them twice.
+    let repeats = terminal.is_some() && stderr().is_terminal();
+    if !(repeats && config.telemetry.log.stdout) {
+        warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     }
-    let (telemetry, guard) = match start_telemetry(&config) {
+    let (telemetry, guard) = match start_telemetry_with(&config, console) {
         Ok(started) => started,
-        Err(error) => return failed(&error.to_string()),
+        Err(error) => return failed(&format!("{error}{}", advice::telemetry(&error))),
     };
     for warning in &warnings {
         ConfigWarned { name: &warning.key, message: &warning.message }.emit();
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().thread_name("main").enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return failed(&format!("cannot start the runtime: {error}")),
+        Err(error) => return failed(&format!("cannot start the runtime: {error}{}", advice::RESOURCES)),
     };
     let file = match source {
         Source::File(file) => Some(file),
         Source::Defaults => None,
     };
-    let code = runtime.block_on(serve(config, file, telemetry, as_redis));
+    let served = runtime.block_on(serve(config, file, telemetry, Greeting { terminal, repeats, as_redis }));
+    // The error comes after the log lines, where a person looks first.
     guard.shutdown(FLUSH_TIME);
-    code
+    served.map_or_else(|message| failed(&message), |()| ExitCode::SUCCESS)
+}
+
+/// How a node reports that it has started.
+struct Greeting {
+    terminal: Option<Terminal>,
+    /// Whether the addresses on standard error would repeat the banner.
+    repeats: bool,
+    as_redis: bool,
+}
+
+impl Greeting {
+    fn print(self, node: &Node, id: &str, unix_socket: Option<&Path>) {
+        if let Some(terminal) = self.terminal {
+            terminal.greet(node.banner());
+        }
+        if let Some(path) = unix_socket.filter(|_| !self.repeats) {
+            eprintln!("listening on the Unix socket {}", path.display());
+        }
+        if self.as_redis {
+            // Testcontainers and start scripts wait for this line of Redis's log.
+            eprintln!("* Ready to accept connections");
+        }
+        if !self.repeats {
+            let [resp, http] = [node.resp_address(), node.http_address()].map(|address| {
+                if address.port() == 0 { "no TCP port".to_owned() } else { address.to_string() }
+            });
+            eprintln!("hypercache {VERSION} {id}: RESP on {resp}, HTTP on {http}");
+        }
+    }
 }
 
 async fn serve(
     config: Config,
     config_file: Option<std::path::PathBuf>,
     telemetry: Telemetry,
-    as_redis: bool,
-) -> ExitCode {
+    greeting: Greeting,
+) -> Result<(), String> {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
-    let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
-    let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
-        return failed("cannot install signal handlers");
+    let handle = |kind| {
+        signal(kind).map_err(|error| format!("cannot install signal handlers: {error}{}", advice::RESOURCES))
     };
+    let (mut interrupt, mut terminate) = (handle(SignalKind::interrupt())?, handle(SignalKind::terminate())?);
     // As in Redis, the node outlives the terminal that started it. SIGHUP only reloads certificates: a log file that
     // was moved away is recreated within a second, without a signal.
-    let Ok(mut hangup) = signal(SignalKind::hangup()) else {
-        return failed("cannot install signal handlers");
-    };
+    let mut hangup = handle(SignalKind::hangup())?;
     // Nothing changes until the data is loaded, so a signal during startup exits immediately.
     let start = async move {
         first_import::run(&config).await.map_err(|error| error.to_string())?;
@@ -193,20 +235,8 @@ async fn serve(
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv() => std::process::exit(143),
     };
-    let mut node = match started {
-        Ok(node) => node,
-        Err(message) => return failed(&message),
-    };
-    if let Some(path) = unix_socket {
-        eprintln!("listening on the Unix socket {}", path.display());
-    }
-    if as_redis {
-        // Testcontainers and start scripts wait for this line of Redis's log.
-        eprintln!("* Ready to accept connections");
-    }
-    let [resp, http] = [node.resp_address(), node.http_address()]
-        .map(|address| if address.port() == 0 { "no TCP port".to_owned() } else { address.to_string() });
-    eprintln!("hypercache {VERSION} {id}: RESP on {resp}, HTTP on {http}");
+    let mut node = started?;
+    greeting.print(&node, &id, unix_socket.as_deref());
     let reason = loop {
         tokio::select! {
             _ = interrupt.recv() => break "SIGINT",
@@ -216,9 +246,10 @@ async fn serve(
         }
     };
     let failure = node.failure();
-    eprintln!("stopping: {reason}; signal again to stop immediately");
+    // The terminal may be gone, and `eprintln` would then panic before the data is saved.
+    writeln!(stderr(), "stopping: {reason}; signal again to stop immediately").ok();
     tokio::select! {
-        () = node.stop(reason) => failure.map_or(ExitCode::SUCCESS, |message| failed(&message)),
+        () = node.stop(reason) => failure.map_or(Ok(()), Err),
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv() => std::process::exit(143),
     }

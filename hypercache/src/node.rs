@@ -1,6 +1,8 @@
 //! The composition root: builds the parts bottom-up, starts them, and stops them in reverse order.
 
+pub mod advice;
 mod backups;
+mod banner;
 mod cluster;
 mod cluster_stores;
 #[cfg(test)]
@@ -32,7 +34,9 @@ mod sentinel;
 mod stoppable;
 mod surveys;
 mod sweep;
+pub mod terminal;
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -96,10 +100,22 @@ const FORWARDED_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts telemetry for a node. Call it first, so that no event is missed.
 pub fn start_telemetry(config: &Config) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
+    start_telemetry_with(config, None)
+}
+
+/// Like `start_telemetry`, but a given `console` replaces standard output.
+pub fn start_telemetry_with(
+    config: &Config,
+    console: Option<Box<dyn Write + Send>>,
+) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
     let identity = NodeIdentity { id: config.node.id.clone(), version: VERSION };
     let commands = table().all().iter().map(|command| command.name.clone()).collect();
     let stores = config.stores.iter().map(|store| store.name.clone()).collect();
-    Telemetry::start(&config.telemetry, &identity, commands, stores)
+    let builder = Telemetry::builder(&config.telemetry, &identity, commands, stores);
+    match console {
+        Some(console) => builder.console(console).install(),
+        None => builder.install(),
+    }
 }
 
 /// Builds the executor chain of a node without listeners, for callers that submit commands directly. It binds no
@@ -126,6 +142,7 @@ pub fn router(config: Config, telemetry: Telemetry) -> Result<axum::Router, Node
 
 /// A running node.
 pub struct Node {
+    banner: String,
     resp_address: SocketAddr,
     http_address: SocketAddr,
     clients: Arc<Clients>,
@@ -298,6 +315,7 @@ impl Opened {
         }
         state.redis_replication.local.start(&parts.shared.executor, Handle::current());
         Ok(Node {
+            banner: banner::render(&state),
             resp_address: self.resp_address,
             http_address: self.http_address,
             clients: Arc::clone(&state.clients),
@@ -337,6 +355,11 @@ impl Node {
 
     pub fn http_address(&self) -> SocketAddr {
         self.http_address
+    }
+
+    /// What a person who has just started the node needs to know.
+    pub fn banner(&self) -> &str {
+        &self.banner
     }
 
     /// Reloads the certificate files. If they are invalid, the current certificates stay in use.

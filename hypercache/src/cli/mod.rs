@@ -417,6 +417,9 @@ struct NodeFlags {
     /// info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
+    /// Format of the logs on standard output: json, text, or auto for text on a terminal [default: auto]
+    #[arg(long, value_name = "FORMAT")]
+    log_format: Option<String>,
     /// How keys appear in logs and spans: hashed, plain, prefix or off [default: hashed]
     #[arg(long, value_name = "MODE")]
     log_keys: Option<String>,
@@ -481,6 +484,7 @@ impl NodeFlags {
             ("--enable-debug-command", "security.enable_debug_command", self.enable_debug_command),
             ("--log-dir", "telemetry.log.dir", self.log_dir),
             ("--log-level", "telemetry.log.level", self.log_level),
+            ("--log-format", "telemetry.log.format", self.log_format),
             ("--log-keys", "telemetry.log.keys", self.log_keys),
             ("--command-log", "telemetry.log.command_log", self.command_log),
             ("--otlp-endpoint", "telemetry.tracing.endpoint", self.otlp_endpoint),
@@ -539,7 +543,7 @@ mod tests {
             .filter(|flag| *flag != "config")
             .map(|flag| format!("--{flag}"))
             .collect();
-        assert_eq!(flags.len(), 51);
+        assert_eq!(flags.len(), 52);
         for flag in flags {
             let Ok(Invocation::Run(overrides)) = parse(&[&flag, "\u{1}"]) else { panic!("{flag}") };
             match Config::load(&overrides, std::iter::empty()) {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use thiserror::Error;
 
 use crate::cluster::ClusterError;
+use crate::node::advice;
 use crate::node::listeners;
 use crate::persistence::data_dir::DataDirError;
 use crate::recovery::RecoveryError;
@@ -31,14 +32,14 @@ pub enum NodeError {
     #[error("cannot listen on the Unix socket {path}: {error}; choose another path with --unix-socket")]
     UnixSocket { path: PathBuf, error: io::Error },
     /// The users or the renamed commands are invalid, or the ACL file is unreadable.
-    #[error("{0}")]
+    #[error("{0}{advice}", advice = advice::users(.0))]
     Users(String),
-    #[error("cannot create the Lua interpreter: {0}")]
+    #[error("cannot create the Lua interpreter: {0}; give the process more memory")]
     Scripts(String),
     /// The persisted data cannot be recovered.
-    #[error(transparent)]
+    #[error("{0}{advice}", advice = advice::recovery(.0))]
     Recovery(#[from] RecoveryError),
-    #[error(transparent)]
+    #[error("{0}{advice}", advice = advice::cluster(.0))]
     Cluster(#[from] ClusterError),
     /// It is standalone, and its data directory is that of a cluster member.
     #[error(
@@ -58,8 +59,8 @@ pub enum NodeError {
         /// The number that the cluster was founded with.
         in_cluster: usize,
     },
-    #[error(transparent)]
+    #[error("{0}{advice}", advice = advice::tls(.0))]
     Tls(#[from] TlsError),
-    #[error("cannot start a thread: {0}")]
+    #[error("cannot start a thread: {0}{advice}", advice = advice::RESOURCES)]
     Thread(io::Error),
 }

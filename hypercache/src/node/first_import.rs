@@ -23,6 +23,7 @@ use crate::config::Config;
 use crate::config::PersistenceMode;
 use crate::config::Rename;
 use crate::config::environment::RENAMES_VARIABLE;
+use crate::node::advice;
 use crate::node::persistence;
 use crate::persistence::DataDir;
 use crate::persistence::data_dir::DataDirError;
@@ -53,10 +54,10 @@ pub enum FirstImportError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// Its manifest is unreadable.
-    #[error(transparent)]
+    #[error("{0}{advice}", advice = advice::recovery(.0))]
     Manifest(#[from] RecoveryError),
     /// A file operation failed, or the child process did not start.
-    #[error("cannot import into {0}: {1}")]
+    #[error("cannot import into {0}: {1}{advice}", advice = advice::disk(.1))]
     Io(PathBuf, io::Error),
     /// The import failed or left out keys, and has printed the reason.
     #[error(

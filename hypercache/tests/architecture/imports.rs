@@ -87,7 +87,7 @@ const MODULES: &[(&str, &str)] = &[
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub profiler engine replication \
          recovery durability accounting backup resharding routing security survey redis_replication diagnosis admin \
-         server http bulk_jobs search",
+         server http bulk_jobs search human",
     ),
     ("import_export", "COMMON allocator rdb persistence cluster script client engine recovery admin node"),
     ("repair", "COMMON persistence engine recovery import_export node"),

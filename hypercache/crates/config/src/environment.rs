@@ -145,6 +145,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_LOG_LEVEL", "telemetry.log.level"),
     ("HYPERCACHE_LOG_DIR", "telemetry.log.dir"),
     ("HYPERCACHE_LOG_STDOUT", "telemetry.log.stdout"),
+    ("HYPERCACHE_LOG_FORMAT", "telemetry.log.format"),
     ("HYPERCACHE_LOG_FILES", "telemetry.log.files"),
     ("HYPERCACHE_LOG_MAX_FILE_SIZE", "telemetry.log.max_file_size"),
     ("HYPERCACHE_LOG_KEYS", "telemetry.log.keys"),

@@ -14,6 +14,7 @@ use super::EmptyPrimary;
 use super::Eviction;
 use super::Fsync;
 use super::KeyRedaction;
+use super::LogFormat;
 use super::MemoryLimit;
 use super::PersistenceChange;
 use super::PersistenceMode;
@@ -321,6 +322,7 @@ section! {
         level: String,
         dir: PathBuf,
         stdout: bool,
+        format: LogFormat,
         files: bool,
         max_file_size: Size,
         max_files: usize,

@@ -417,6 +417,8 @@ pub struct Log {
     pub dir: PathBuf,
     /// Write the node and audit streams to standard output.
     pub stdout: bool,
+    /// The format of standard output. Files are always JSON.
+    pub format: LogFormat,
     /// Write all streams to files below `dir`.
     pub files: bool,
     /// A file is rotated when it has grown to this many bytes.
@@ -427,6 +429,15 @@ pub struct Log {
     /// The target rate of the adaptive command log, in lines per second.
     pub command_budget: u32,
     pub keys: KeyRedaction,
+}
+
+/// The format of the log lines on standard output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    /// Text on a terminal, and JSON elsewhere.
+    Auto,
+    Json,
+    Text,
 }
 
 /// Which commands get a log line.
@@ -561,6 +572,7 @@ impl Default for Telemetry {
                 level: "info".to_owned(),
                 dir: PathBuf::from("./logs/node-1"),
                 stdout: true,
+                format: LogFormat::Auto,
                 files: true,
                 max_file_size: 64 << 20,
                 max_files: 4,

@@ -243,6 +243,7 @@ impl Config {
         page.key(4, "level", quoted(&log.level));
         page.key(4, "dir", quoted(&log.dir.to_string_lossy()));
         page.key(4, "stdout", log.stdout);
+        page.key(4, "format", quoted(log.format.word()));
         page.key(4, "files", log.files);
         page.key(4, "max_file_size", Size(log.max_file_size));
         page.key(4, "max_files", log.max_files);

@@ -168,6 +168,7 @@ fn log(config: &mut Config, section: LogSection) {
     set(&mut log.level, section.level.as_deref().map(log_filter));
     log.dir = section.dir.unwrap_or_else(|| Path::new("./logs").join(&config.node.id));
     set(&mut log.stdout, section.stdout);
+    set(&mut log.format, section.format);
     set(&mut log.files, section.files);
     set(&mut log.max_file_size, section.max_file_size.map(|Size(bytes)| bytes));
     set(&mut log.max_files, section.max_files);

@@ -1,5 +1,6 @@
 //! Reads the text files that operators write: the configuration, passwords and ACL rules.
 
+use std::io;
 use std::io::Read as _;
 use std::path::Path;
 
@@ -30,9 +31,21 @@ pub fn no_break_space_hint(text: &[u8]) -> Option<String> {
     Some(format!("line {} contains a no-break space (U+00A0); replace it with an ordinary space", index + 1))
 }
 
+/// Why a file that the operator has named cannot be read, and what to do. It follows the file's name.
+pub fn unreadable(error: &io::Error) -> String {
+    let advice = match error.kind() {
+        io::ErrorKind::PermissionDenied => "make it readable by the user that runs hypercache",
+        io::ErrorKind::IsADirectory => {
+            "name a file (Docker creates a directory if the source of a mount is missing)"
+        }
+        _ => "check the path, which is absolute or relative to the working directory",
+    };
+    format!("cannot be read: {error}; {advice}")
+}
+
 /// The content of a file of at most `bytes_max` bytes. An error message follows the file's name.
 pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
-    let cannot = |error: std::io::Error| format!("cannot be read: {error}");
+    let cannot = |error| unreadable(&error);
     let file = std::fs::File::open(path).map_err(cannot)?;
     let mut bytes = Vec::new();
     file.take(bytes_max + 1).read_to_end(&mut bytes).map_err(cannot)?;

@@ -3,6 +3,7 @@
 use super::CommandLog;
 use super::Eviction;
 use super::KeyRedaction;
+use super::LogFormat;
 use super::TracingMode;
 use super::ValueCompression;
 
@@ -79,6 +80,11 @@ impl Word for CommandLog {
     const SYNONYMS: &'static [(&'static str, Self)] = &[("false", Self::Off), ("none", Self::Off)];
     const WORDS: &'static [(&'static str, Self)] =
         &[("adaptive", Self::Adaptive), ("all", Self::All), ("off", Self::Off)];
+}
+
+impl Word for LogFormat {
+    const WORDS: &'static [(&'static str, Self)] =
+        &[("auto", Self::Auto), ("json", Self::Json), ("text", Self::Text)];
 }
 
 impl Word for KeyRedaction {
@@ -206,6 +212,7 @@ mod tests {
         holds(&[Fsync::Always, Fsync::Periodic, Fsync::Never]);
         holds(&[Compression::None, Compression::Lz4, Compression::Zstd]);
         holds(&[Recovery::Strict, Recovery::Repair]);
+        holds(&[LogFormat::Auto, LogFormat::Json, LogFormat::Text]);
         holds(&[KeyRedaction::Plain, KeyRedaction::Hashed, KeyRedaction::Prefix, KeyRedaction::Off]);
         holds(&[TracingMode::Adaptive, TracingMode::All, TracingMode::Parent, TracingMode::Off]);
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
 
 use hypercache_config as config;
+use hypercache_config::LogFormat;
 use hypercache_config::TracingMode;
 use hypercache_system::background;
 use metrics_exporter_prometheus::Matcher;
@@ -64,6 +65,8 @@ use crate::sampler::Sampler;
 use crate::slow_traces::SlowTraces;
 use crate::spans;
 use crate::spans::SpanBuilder;
+use crate::text::TextFormat;
+use crate::text::is_for_people;
 use crate::worker::Worker;
 use crate::writer;
 use crate::writer::LogWriter;
@@ -275,7 +278,9 @@ fn outputs(
         }
         other => other.filter(|_| log.stdout),
     };
-    Ok(Outputs { files, console, otlp: exports.logs.clone() })
+    let on_terminal = is_for_people(log);
+    let text = (on_terminal || log.format == LogFormat::Text).then(|| TextFormat::new(on_terminal));
+    Ok(Outputs { files, console, text, otlp: exports.logs.clone() })
 }
 
 fn resource(service: &str, node: &NodeIdentity) -> Resource {

@@ -39,6 +39,7 @@ pub mod reference;
 mod sampler;
 mod slow_traces;
 mod spans;
+mod text;
 mod waited;
 mod worker;
 mod writer;
@@ -73,6 +74,7 @@ pub use page::Format;
 pub use page::Histogram;
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
+pub use text::is_for_people;
 pub use waited::Waited;
 
 use std::sync::Arc;

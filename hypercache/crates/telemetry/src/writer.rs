@@ -27,6 +27,7 @@ use crate::line::Stream;
 use crate::own::Loss;
 use crate::own::OwnMeters;
 use crate::own::Sink;
+use crate::text::TextFormat;
 
 /// The capacity of each queue in chunks.
 const CHUNKS_MAX: usize = 8192;
@@ -67,6 +68,8 @@ pub(super) struct Outputs {
     pub(super) files: Option<Limits>,
     /// Standard output or its replacement, if enabled.
     pub(super) console: Option<Box<dyn Write + Send>>,
+    /// Converts the console's lines, unless they are JSON.
+    pub(super) text: Option<TextFormat>,
     /// The OTLP log queue, if logs are exported.
     pub(super) otlp: Option<Arc<ExportQueue>>,
 }
@@ -85,7 +88,13 @@ impl LogWriter {
             queues.push(spawn("hc-log-files", Sink::File, FileOutput { files }, own, emitter)?);
         }
         if let Some(out) = outputs.console {
-            queues.push(spawn("hc-log-stdout", Sink::Stdout, ConsoleOutput { out }, own, emitter)?);
+            queues.push(spawn(
+                "hc-log-stdout",
+                Sink::Stdout,
+                ConsoleOutput { out, text: outputs.text },
+                own,
+                emitter,
+            )?);
         }
         if let Some(queue) = outputs.otlp {
             queues.insert(0, spawn("hc-log-otlp", Sink::Otlp, queue, own, emitter)?);
@@ -149,11 +158,24 @@ impl Output for FileOutput {
 
 struct ConsoleOutput {
     out: Box<dyn Write + Send>,
+    text: Option<TextFormat>,
 }
 
 impl Output for ConsoleOutput {
+    fn idle(&mut self) {
+        if let Some(text) = &mut self.text {
+            // The next line reports a failure.
+            self.out.write_all(text.summaries(Instant::now()).as_bytes()).ok();
+        }
+    }
+
     fn write(&mut self, _stream: Stream, bytes: &[u8]) -> Written {
-        match self.out.write_all(bytes).and_then(|()| self.out.flush()) {
+        let text = self.text.as_mut().map(|text| text.convert(bytes, Instant::now()));
+        match self
+            .out
+            .write_all(text.as_ref().map_or(bytes, String::as_bytes))
+            .and_then(|()| self.out.flush())
+        {
             Ok(()) => Written::default(),
             Err(error) => {
                 let lost = memchr::memchr_iter(b'\n', bytes).count() as u64;

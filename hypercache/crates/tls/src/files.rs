@@ -17,7 +17,7 @@ use crate::TlsError;
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let cannot = |error: std::io::Error| TlsError::file(path, format!("cannot be read: {error}"));
+    let cannot = |error: std::io::Error| TlsError::file(path, hypercache_config::text::unreadable(&error));
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(cannot)?;
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(cannot)?;

@@ -57,7 +57,7 @@ fn expand(start: PathBuf, pattern: &Path) -> Result<Vec<PathBuf>, String> {
         }
         let pattern: Vec<char> = component.chars().collect();
         for directory in std::mem::take(&mut paths).into_iter().filter(|path| path.is_dir()) {
-            let unreadable = |error| format!("{} cannot be read: {error}", directory.display());
+            let unreadable = |error| format!("{} {}", directory.display(), text::unreadable(&error));
             for entry in fs::read_dir(&directory).map_err(unreadable)? {
                 let entry = entry.map_err(unreadable)?;
                 let name: Vec<char> = entry.file_name().to_string_lossy().chars().collect();

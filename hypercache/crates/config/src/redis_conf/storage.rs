@@ -9,6 +9,7 @@ use crate::redis_conf::translation::default_place;
 use crate::redis_conf::translation::list;
 use crate::redis_conf::translation::single;
 use crate::redis_conf::values::integer;
+use crate::text;
 
 /// The name of the node's data directory in `dir`.
 const DATA_DIRECTORY: &str = "hypercache-data";
@@ -107,7 +108,7 @@ fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) ->
 
 fn first_existing(paths: &[&Path]) -> Result<Option<PathBuf>, String> {
     for path in paths {
-        if path.try_exists().map_err(|error| format!("{} cannot be read: {error}", path.display()))? {
+        if path.try_exists().map_err(|error| format!("{} {}", path.display(), text::unreadable(&error)))? {
             return Ok(Some(path.to_path_buf()));
         }
     }

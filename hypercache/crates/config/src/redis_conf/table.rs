@@ -123,6 +123,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("stop-writes-on-bgsave-error", Parameter(Kind::YesNo)),
     // Diagnostics.
     ("loglevel", Key("telemetry.log.level")),
+    ("log-format", Special(translation::log_format)),
     (
         "slowlog-log-slower-than commandlog-execution-slower-than",
         Threshold("telemetry.slow_command", "us", (1, 60_000_000)),
@@ -187,7 +188,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("rdma-port", Only(&["0"], "RDMA is not available")),
     // The process and its log.
     (
-        "daemonize supervised pidfile logfile log-format log-timestamp-format syslog-enabled syslog-ident \
+        "daemonize supervised pidfile logfile log-timestamp-format syslog-enabled syslog-ident \
          syslog-facility always-show-logo set-proc-title proc-title-template locale-collate crash-log-enabled \
          crash-memcheck-enabled hide-user-data-from-log oom-score-adj jemalloc-bg-thread \
          server-cpulist server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist \

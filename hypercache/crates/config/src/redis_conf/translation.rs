@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use crate::LogFormat;
 use crate::Rename;
 use crate::Secret;
 use crate::User;
+use crate::Word as _;
 use crate::environment::Setting;
 use crate::notice::Notice;
 use crate::notice::Place;
@@ -178,6 +180,21 @@ impl Translation {
     pub(super) fn warn(&mut self, place: &Place, name: &str, message: impl Into<String>) {
         self.warnings.push(Notice::new(Some(place.clone()), name, message));
     }
+}
+
+/// Valkey's `legacy` and `logfmt` have no equivalent, and no effect.
+pub(super) fn log_format(
+    translation: &mut Translation,
+    place: &Place,
+    values: &[String],
+) -> Result<(), String> {
+    let format = single(values)?;
+    if LogFormat::from_word(format).is_some() {
+        translation.set(place, "telemetry.log.format", format);
+    } else {
+        translation.ignored.insert("log-format");
+    }
+    Ok(())
 }
 
 /// The source reported for a value that no directive has set.
