@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use hypercache_protocol::resp::frame::Frame;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -85,6 +86,12 @@ pub async fn delete_leftovers(plan: &Plan, phase: &Phase) {
     let keys = &phase.workload.keys;
     for target in independent_targets(phase, &options) {
         let deadline = Instant::now() + plan.timeout;
+        if let Some(name) = options.store.as_ref().filter(|_| plan.options.store.is_none())
+            && let Ok(mut connection) = RespConnection::open(target, &plan.options, deadline).await
+            && matches!(lacks_store(&mut connection, name, deadline).await, Ok(true))
+        {
+            continue;
+        }
         let Ok(mut link) = Link::open(phase.transport, target, &options, deadline).await else { continue };
         // One at a time, because a cluster client cannot delete the keys of several slots.
         for number in 0..keys.count {
@@ -127,7 +134,9 @@ pub async fn ensure_store(
     if settings.contains(&"MAXMEMORY") {
         create.extend(["VALUECOMPRESSION", "no"]);
     }
-    while !accepts(connection, &["SELECT", name], deadline).await? {
+    while lacks_store(connection, name, deadline).await?
+        || !accepts(connection, &["SELECT", name], deadline).await?
+    {
         match query(connection, &create, deadline).await {
             Ok(()) => break,
             // Another node created the store, and this node has not applied the change yet.
@@ -141,6 +150,24 @@ pub async fn ensure_store(
         }
     }
     Ok(true)
+}
+
+/// Whether the server lists its stores, and this one is not among them. A `SELECT` that fails would count as a client
+/// error in the node's diagnosis.
+async fn lacks_store(
+    connection: &mut RespConnection,
+    name: &str,
+    deadline: Instant,
+) -> Result<bool, LinkError> {
+    let is_name = |value: &Frame| matches!(value, Frame::Bulk(listed) if **listed == *name.as_bytes());
+    // The name is each store's first field.
+    let is_it = |store: &Frame| match store {
+        Frame::Array(fields) => fields.get(1).is_some_and(is_name),
+        Frame::Map(fields) => fields.first().is_some_and(|(_, value)| is_name(value)),
+        _ => true,
+    };
+    let reply = connection.query(&[b"STORE", b"LIST"], deadline).await?;
+    Ok(matches!(reply, Frame::Array(stores) if !stores.iter().any(is_it)))
 }
 
 async fn accepts(

@@ -16,6 +16,7 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Iterable
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
@@ -62,7 +63,7 @@ def start_node(binary: str, directory: pathlib.Path, settings: dict[str, object]
 
 
 def watch(loadgen: subprocess.Popen[bytes], metrics: str, doors: list[Door], started: int) -> list[Sample]:
-    """Asks the nodes in turn for DIAGNOSE, which the console shows too, until the load ends. Prints each new finding."""
+    """Asks the nodes in turn for DIAGNOSE, as the console does, until the load ends. Prints each new finding."""
     samples = [Sample(0, set(), set())]
     for door in itertools.cycle(doors):
         time.sleep(DIAGNOSE_INTERVAL)
@@ -74,7 +75,8 @@ def watch(loadgen: subprocess.Popen[bytes], metrics: str, doors: list[Door], sta
             if loadgen.poll() is None:
                 continue
             break
-        roots = report["findings"] if report else [{"kind": "no-reply", "culprit": door, "evidence": ""}]
+        no_reply = {"kind": "no-reply", "culprit": str(door), "evidence": ""}
+        roots: list[dict[str, Any]] = report["findings"] if report else [no_reply]
         findings = [finding for root in roots for finding in (root, *root.get("symptoms", []))]
         second = int(time.time()) - started
         for finding in findings:
@@ -98,7 +100,7 @@ def recorded(prometheus: local_prometheus.Prometheus, period: range, expression:
 
 
 def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], rounds: int) -> Iterable[Result]:
-    """One result for each marked or unmarked period. Each incident must cause the first of its problems `rounds` times."""
+    """One result per marked or unmarked period. Each incident must cause its first problem `rounds` times."""
     found = dict.fromkeys(causes, 0)
     for is_marked, group in itertools.groupby(samples, lambda sample: bool(sample.marks)):
         period = list(group)

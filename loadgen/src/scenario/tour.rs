@@ -115,9 +115,9 @@ fn refusals() -> Draft {
     Draft { expected_error: Some("OOM"), leftovers: Some(""), ..draft }
 }
 
-/// The key is written so rarely that many connections miss it each time that it expires.
+/// The key expires at fixed times, whatever the rate, and about 30 reads miss it before the next write.
 fn stampede() -> Draft {
-    let draft = Draft::new("expiry", "get=94,ttl=5,set=1").keys("front-page:#", 1).ttl("50ms..250ms");
+    let draft = Draft::new("expiry", "get=92,ttl=5,set=3").keys("front-page:#", 1).ttl("until:1300ms");
     Draft { connections: 24, ..draft.no_preload() }
 }
 
