@@ -245,12 +245,10 @@ services:
     entrypoint:
       - bash
       - -c
-      # loadgen would send an empty password. Only the tour has an HTTP phase, which cannot authenticate.
+      # loadgen would send an empty password. Only the tour has an HTTP phase.
       - |
-        if [ -z "$$LOADGEN_PASSWORD" ]; then
-          unset LOADGEN_PASSWORD
-          [[ " $$* " != *" --scenario=tour "* ]] || set -- "$$@" --http-target=node-{1,2,3}:9080
-        fi
+        [ -n "$$LOADGEN_PASSWORD" ] || unset LOADGEN_PASSWORD
+        [[ " $$* " != *" --scenario=tour "* ]] || set -- "$$@" --http-target=node-{1,2,3}:9080
         exec loadgen "$$@"
       - loadgen
     command:

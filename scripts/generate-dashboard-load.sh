@@ -23,7 +23,7 @@ Sends traffic to the running nodes until you press Ctrl-C, then prints a report.
 
 If nodes are running in Docker, the load generator runs in a container on their network.
 Otherwise --local is implied. It uses the password that the nodes in Docker were started with, or
-LOADGEN_PASSWORD. With a password, the tour skips its HTTP phase.
+LOADGEN_PASSWORD.
 HELP
 }
 
@@ -52,8 +52,8 @@ password=${password:-${LOADGEN_PASSWORD:-}}
 
 add_target() { # RESP address, HTTP address
   targets+=(--target "$1")
-  # Only the tour has an HTTP phase, which cannot authenticate.
-  if [ "$scenario" = tour ] && [ -z "$password" ] && [[ " ${load[*]}" != *" --password"* ]]; then
+  # Only the tour has an HTTP phase, and HTTP requests cannot name a user.
+  if [ "$scenario" = tour ] && [[ " ${load[*]}" != *" --user"* ]]; then
     targets+=(--http-target "$2")
   fi
 }

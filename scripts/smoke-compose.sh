@@ -256,6 +256,8 @@ succeeds "prometheus scrapes all nodes" eventually targets_are_up
 expect "the alerts link to Grafana's port" //localhost:3001/d/ prometheus_api rules
 expect "the CLI works in a container" node-3 "${compose[@]}" exec -T node-1 hypercache cluster status --password-file /tmp/password
 succeeds "load" scripts/generate-dashboard-load.sh --scenario steady --rate 100 --duration 1s --repeat 1 -- --keys 100 --max-errors 0 --quiet </dev/null
+succeeds "load over HTTP" "${compose[@]}" run --rm -T --no-deps loadgen --protocol http --target node-1:9080 \
+  --rate 100 --duration 1s --keys 100 --max-errors 0 --quiet </dev/null
 succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/protected.hcb"
 logs_are_clean() { local logs; logs=$("${compose[@]}" logs) && [[ $logs != *smoke-secret* ]]; }
 succeeds "no container logs the password" logs_are_clean

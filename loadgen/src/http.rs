@@ -9,11 +9,14 @@ use hyper::Request;
 use hyper::body::Body;
 use hyper::client::conn::http1::SendRequest;
 use hyper::client::conn::http1::handshake;
+use hyper::header::AUTHORIZATION;
+use hyper::header::HeaderValue;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout_at;
 
 use crate::client::LinkError;
+use crate::plan::ClientOptions;
 
 #[derive(Debug)]
 pub struct HttpConnection {
@@ -21,24 +24,31 @@ pub struct HttpConnection {
     pub host: String,
     /// Appended to each path: empty, or `?store=…`.
     pub query: String,
+    authorization: Option<HeaderValue>,
     received: u64,
 }
 
 impl HttpConnection {
-    /// Connects to `target`. Every request will address `store`.
-    pub async fn open(target: &str, store: Option<&str>, deadline: Instant) -> Result<Self, LinkError> {
+    /// Connects to `target`. Every request will address the store in `options`, and carry the password as a bearer token.
+    pub async fn open(target: &str, options: &ClientOptions, deadline: Instant) -> Result<Self, LinkError> {
+        let authorization = options.login.as_ref().map(|(_, password)| bearer(password)).transpose()?;
         let stream = timeout_at(deadline.into(), TcpStream::connect(target)).await;
         let stream = stream.map_err(|_| LinkError::Timeout)??;
         stream.set_nodelay(true)?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
         // The next request reports any failure of this task.
         tokio::spawn(async move { connection.await.ok() });
-        let query = store.map(|store| format!("?store={store}")).unwrap_or_default();
-        Ok(Self { sender, host: target.to_owned(), query, received: 0 })
+        let query = options.store.as_ref().map(|store| format!("?store={store}")).unwrap_or_default();
+        Ok(Self { sender, host: target.to_owned(), query, authorization, received: 0 })
     }
 
     /// Sends a request, reads the whole response and returns its status.
-    pub async fn send(&mut self, request: Request<Full<Bytes>>, deadline: Instant) -> Result<u16, LinkError> {
+    pub async fn send(
+        &mut self,
+        mut request: Request<Full<Bytes>>,
+        deadline: Instant,
+    ) -> Result<u16, LinkError> {
+        request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         let result = timeout_at(deadline.into(), async {
             self.sender.ready().await?;
             let response = self.sender.send_request(request).await?;
@@ -56,6 +66,13 @@ impl HttpConnection {
     pub fn take_received(&mut self) -> u64 {
         std::mem::take(&mut self.received)
     }
+}
+
+fn bearer(password: &str) -> Result<HeaderValue, LinkError> {
+    HeaderValue::from_bytes(format!("Bearer {password}").as_bytes()).map_err(|_| LinkError::Refused {
+        command: "the password",
+        reply: "an HTTP header cannot contain control characters".to_owned(),
+    })
 }
 
 pub fn body_bytes(request: &Request<Full<Bytes>>) -> u64 {

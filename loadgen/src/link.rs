@@ -82,8 +82,7 @@ impl Link {
                 Ok(Self::Resp(Box::new(RespConnection::open(target, options, deadline).await?)))
             }
             Transport::Http => {
-                let store = options.store.as_deref();
-                Ok(Self::Http(Box::new(HttpConnection::open(target, store, deadline).await?)))
+                Ok(Self::Http(Box::new(HttpConnection::open(target, options, deadline).await?)))
             }
         }
     }

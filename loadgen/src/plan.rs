@@ -181,9 +181,10 @@ pub fn build_plan(
     if args.timeout.is_zero() || args.give_up.is_zero() {
         return Err("--timeout and --give-up must be greater than zero".to_owned());
     }
-    if args.protocol == ProtocolArg::Http && args.password.is_some() {
-        return Err("--password applies only to the Redis protocol and cannot be used with --protocol http"
-            .to_owned());
+    if args.protocol == ProtocolArg::Http && args.user.is_some() {
+        return Err(
+            "--user cannot be used with --protocol http, where the password alone is the token".to_owned()
+        );
     }
     let total: Duration = drafts.iter().map(|draft| draft.duration).sum();
     let mut phases = Vec::with_capacity(drafts.len());
@@ -520,7 +521,7 @@ mod tests {
             ("--http-target h:1", "--protocol http"),
             ("--protocol http --mix incr=1", "`incr` is not available over HTTP"),
             ("--protocol http --pipeline 2", "--connections"),
-            ("--protocol http --password x", "cannot be used"),
+            ("--protocol http --user u --password x", "cannot be used"),
             ("--keys 5 --key-dist hot:9,0.5", "more hot keys"),
             ("--value-size 512MB --pipeline 16", "lower --value-size"),
             ("--value-file /no/such/file", "cannot read values from /no/such/file"),

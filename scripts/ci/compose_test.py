@@ -235,7 +235,7 @@ class Settings(unittest.TestCase):
         for settings, password, http_targets in [
             ("", "unset", 3),
             ("LOADGEN_SCENARIO=steady", "unset", 0),
-            ("HYPERCACHE_REQUIREPASS=secret", "secret", 0),
+            ("HYPERCACHE_REQUIREPASS=secret", "secret", 3),
         ]:
             service = self.services(settings)["loadgen"]
             environment = service["environment"] | {"PATH": f"{self.directory}:{os.environ['PATH']}"}

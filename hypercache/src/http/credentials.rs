@@ -94,7 +94,7 @@ fn authenticate(
         return Err(Problem::new(StatusCode::FORBIDDEN, "DENIED", PROTECTED_MODE));
     }
     let authorization = headers.get(header::AUTHORIZATION);
-    let parsed = authorization.and_then(|authorization| authorization.to_str().ok()).and_then(parse);
+    let parsed = authorization.and_then(|value| str::from_utf8(value.as_bytes()).ok()).and_then(parse);
     // Without a password, the default user accepts any credentials. Other users are still verified.
     if !authenticator.required() && parsed.as_ref().is_none_or(Credentials::names_no_user) {
         return Ok(authenticator.anonymous());

@@ -8,13 +8,14 @@ use axum::body::Bytes;
 use axum::extract::Path;
 use axum::extract::Query;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::http::StatusCode;
 use axum::routing::put;
 use parking_lot::Mutex;
 
 type Store = Arc<Mutex<HashMap<String, Bytes>>>;
 
-/// Serves the data routes on a free port. Writes require `?store=web` and a TTL.
+/// Serves the data routes on a free port. Writes require `?store=web`, a TTL and a token.
 fn start() -> (std::net::SocketAddr, Store) {
     let store = Store::default();
     let router = Router::new()
@@ -37,10 +38,14 @@ async fn write(
     State(store): State<Store>,
     Path(key): Path<String>,
     Query(query): Query<HashMap<String, String>>,
+    headers: HeaderMap,
     value: Bytes,
 ) -> StatusCode {
     if query.get("store").map(String::as_str) != Some("web") || !query.contains_key("ttl_seconds") {
         return StatusCode::BAD_REQUEST;
+    }
+    if headers.get("authorization").is_none_or(|value| value.as_bytes() != "Bearer sé$ame".as_bytes()) {
+        return StatusCode::UNAUTHORIZED;
     }
     store.lock().insert(key, value);
     StatusCode::NO_CONTENT
@@ -59,7 +64,7 @@ fn http_puts_gets_and_deletes() {
     let (addr, store) = start();
     let flags =
         "--protocol http --store web --ttl 60s --mix get=70,set=25,del=5 --keys 50 --key-pattern a/{#}?";
-    let flags = format!("{flags} --rate 500 --duration 1s --miss-ratio 0.2 --max-errors 0");
+    let flags = format!("{flags} --rate 500 --duration 1s --miss-ratio 0.2 --max-errors 0 --password sé$ame");
     let ended = crate::support::run(&format!("--target {addr} {flags}"));
     assert_eq!(ended.code, 0, "{}", ended.stderr);
     let total = &ended.report.unwrap()["total"];
