@@ -93,6 +93,9 @@ async fn a_password_guards_all_but_health() {
             Request::get("/stats").header("authorization", authorization).body(Body::empty()).unwrap();
         assert_eq!(fixture.send(request).await.status().as_u16(), status, "{authorization}");
     }
+    let fixture = Fixture::with(Setup { password: Some("sésame"), ..Setup::default() });
+    let request = Request::get("/stats").header("authorization", "Bearer sésame".as_bytes());
+    assert_eq!(fixture.send(request.body(Body::empty()).unwrap()).await.status().as_u16(), 200);
 }
 
 #[tokio::test]
