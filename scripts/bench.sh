@@ -9,6 +9,9 @@ Usage: bench.sh BENCHMARK [--smoke] [--json FILE] [--help] [OPTION ...]
 
 Makes a dist build and runs one benchmark. Other options go to the benchmark's Python script.
 
+  headline      the README's figures: speed, replicated, the memory part of compression, and memory
+                per key. Unlike the others, it takes no options, exports no spans, and uses a
+                release build, or BINARY and LOADGEN. 12 min; requires what those benchmarks do
   speed         SET and GET at pipeline depths 1, 16 and 64: throughput, p99 latency and CPU time
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
                 and --valkey)
@@ -71,6 +74,7 @@ what=${1:-}
 tools=(python3 redis-benchmark)
 smoke=(--rounds 1 --requests 20000)
 case $what in
+  headline) exec scripts/bench/headline.sh "${@:2}" ;;
   telemetry) shift ;;
   scrape)
     shift
