@@ -65,7 +65,8 @@ impl Draft {
 pub fn phases() -> Vec<Draft> {
     let reads = Draft { snapshot: true, ..steady().mix("get=90,mget=4,exists=3,set=3") };
     let sessions = web_sessions().mix("getex=60,get=17,setex=20,expire=2,del=1");
-    let sessions = sessions.keys("session:{#}:data", 2_000).ttl("15m..30m");
+    // Some sessions expire even in a shortened tour, but too few to lower the hit ratio.
+    let sessions = sessions.keys("session:{#}:data", 2_000).ttl("1s..20m");
     // In a cluster, MGET and MSET are split across the leaders.
     let sharded = steady().mix("get=65,set=25,mget=6,mset=4").keys("key:#", 2_000);
     let misses = steady().mix("get=79,mget=5,set=15,del=1").no_preload().misses(0.25);
