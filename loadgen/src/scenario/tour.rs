@@ -122,8 +122,9 @@ fn stampede() -> Draft {
     Draft { connections: 24, ..draft.no_preload() }
 }
 
+/// Scripts run one at a time. With more of them, requests time out on a slow machine.
 fn slow() -> Draft {
-    let draft = Draft::new("slow-and-large", "get=45,set=10,mget=20,scan=10,slow=15");
+    let draft = Draft::new("slow-and-large", "get=52,set=10,mget=20,scan=10,slow=8");
     draft.keys("blob:#", 50).values("16KB..512KB")
 }
 
