@@ -116,7 +116,7 @@ class Backups(Checkout):
     def test_a_cluster_backup_restores_every_key(self):
         self.start_cluster()
         self.fill(8081, "old")
-        redis(8080, "STORE CREATE single REPLICAS 1 PERSISTENCE aof+snapshot")
+        redis(8080, "STORE CREATE single SHARDED YES REPLICAS 1 PERSISTENCE aof+snapshot")
         self.wait_until(lambda: all("single" in redis(port, "STORE LIST") for port in (8080, 8081, 8082)))
         self.wait_until(lambda: all(map(is_settled, (9080, 9081, 9082))))
         redis(8080, "SELECT single", *(f"SET one:{n} {n}" for n in range(100)))
@@ -147,13 +147,15 @@ class Backups(Checkout):
         self.sh("mv backup.tar.gz backup-20250822.tar.gz; ./scripts/restore-persistence.sh backup-20250822.tar.gz")
         self.start_cluster()
         self.assert_keys(8080, "new")
+        self.sh("./scripts/backup-persistence.sh --output single.tar.gz --single")
+        self.sh("./scripts/restore-persistence.sh single.tar.gz --data-dir one")
 
         self.sh('kill "$(cat data/run/node-3.pid)"')
         self.wait_until(lambda: "node-3 is not running" in self.sh("./scripts/build-and-run.sh status"))
         self.fails("./scripts/backup-persistence.sh --output short.tar.gz", "the cluster")
+        # The store is sharded, so every node has the only replica of some keys.
+        self.fails("./scripts/backup-persistence.sh --output short.tar.gz --single", "no backup was made")
         self.assertEqual(list(self.root.glob("short.tar.gz*")), [])
-        self.sh("./scripts/backup-persistence.sh --output short.tar.gz --single")
-        self.sh("./scripts/restore-persistence.sh short.tar.gz --data-dir one")
 
     def test_archives_of_single_cluster_nodes_restore_into_empty_directories(self):
         self.start_cluster()
