@@ -254,6 +254,12 @@ impl Opened {
         let cluster_port = membership.as_mut().and_then(|membership| membership.port.take());
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
         membership::stored::adopt(&parts.state, stored.as_ref(), manifest.as_ref())?;
+        if let Some((replication, stored)) = parts.replication.as_ref().zip(stored.as_ref())
+            && parts.state.cluster.as_ref().is_some_and(|it| stored.map.members.contains_key(&it.me()))
+        {
+            // Recovery must know whether it may compress.
+            replication.note_feature_level(stored.feature_level);
+        }
         descriptors::limit_connections(&parts.state, descriptors);
         memory_budget::limit(parts.state.registry.pressure().limit().bytes);
         memory_watch::log_limit(&parts.state);

@@ -8,6 +8,7 @@ mod deadlines;
 mod effects;
 mod events;
 mod everything;
+mod expansion;
 mod features;
 mod filter;
 mod held;
@@ -419,6 +420,7 @@ impl<'a> Context<'a> {
         let (index, now) = (self.store.index(), self.stamp.now);
         let (hashed, at) = self.locate(index, key);
         if self.is_live(hashed, at) {
+            self.charge_expansion(hashed, at)?;
             let data = &mut self.locks[at].data;
             data.remake(hashed, now, |entry| {
                 make(Some(entry.plain().ok_or(Damaged)?.as_str().ok_or(error::WRONG_TYPE)?))

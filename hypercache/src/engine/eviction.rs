@@ -15,6 +15,7 @@ use crate::config::Eviction;
 use crate::engine::Engine;
 use crate::keyspace::entry::UnixMillis;
 use crate::store::Store;
+use crate::store::admission::Arrival;
 use crate::store::eviction::Freed;
 use crate::store::registry::LimitReached;
 use crate::telemetry::nanoseconds;
@@ -37,7 +38,7 @@ impl Engine {
             return Ok(());
         }
         if !flags.has(Flags::DENYOOM) {
-            self.registry.compress_excess(store);
+            self.registry.admit_expanding_write(store);
         } else if flags.has(Flags::RELOADS)
             || self.registry.streams().is_some()
             || !self.evictor.has_room(store, call.args.extent() as u64)
@@ -72,12 +73,13 @@ impl Engine {
         // A dropped store is reported when the command runs. A transaction may have selected another one by then.
         let Some(store) = self.registry.selected(session.selected()) else { return Ok(None) };
         if !flags.has(Flags::DENYOOM) {
-            self.registry.compress_excess(store);
+            self.registry.admit_expanding_write(store);
             return Ok(None);
         }
         if flags.has(Flags::RELOADS) {
             cold_path();
-            store.note_loading();
+            store.note_restore();
+            self.registry.admit(Arrival::Copied);
         }
         let (effects, reached) = self.evict(store, call, session);
         match reached {

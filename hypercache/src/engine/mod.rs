@@ -59,6 +59,7 @@ use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::Selected;
 use crate::store::Store;
+use crate::store::admission::Arrival;
 use crate::store::events::Listener;
 use crate::store::eviction::Evictor;
 use crate::store::streams::ForwardReason;
@@ -321,6 +322,7 @@ impl Engine {
         let outcome = self.run(call, caller.client, &mut context, reply);
         let effects = *context.effects();
         *locks = context.into_locks();
+        locks.admit_next(&self.registry, Arrival::Write);
         outcome.map(|wait| (Execution { effects, ..Execution::default() }, wait.map(|wait| *wait)))
     }
 

@@ -14,6 +14,7 @@ use crate::persistence::position::Notes;
 use crate::persistence::record::Malformed;
 use crate::persistence::record::Request;
 use crate::persistence::record::Requests;
+use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
@@ -94,18 +95,27 @@ impl<'a> Replay<'a> {
         if read.is_err() { Scope::Several } else { scope }
     }
 
-    /// Applies a record's requests, skipping those that are already applied. Returns the number applied.
+    /// Applies a record's requests, skipping those that are already applied. Returns the number applied. `after` gets the
+    /// store and the arguments of each, while no lock is held, and returns whether to ignore its error.
     ///
     /// # Errors
     /// A request cannot be replayed. The others have still been applied.
-    pub fn apply(&mut self, sequence: Sequence, record: &[u8]) -> Result<u64, ReplayError> {
+    pub fn apply(
+        &mut self,
+        sequence: Sequence,
+        record: &[u8],
+        mut after: impl FnMut(usize, Args<'_>) -> bool,
+    ) -> Result<u64, ReplayError> {
         let (registry, destinations, reply) = (self.registry, self.destinations, &mut self.reply);
         let (mut done, mut outcome) = (0, Ok(()));
         self.requests.read(record, |request| {
             let destination = destinations.get(&request.circumstances.store);
             let Some(destination) = destination.filter(|there| there.covered < sequence) else { return };
-            match run(registry, destination.index, &request, reply) {
+            let result = run(registry, destination.index, &request, reply);
+            let is_void = after(destination.index, request.args);
+            match result {
                 Ok(()) => done += 1,
+                Err(ReplayError::Refused { .. }) if is_void => {}
                 Err(error) => outcome = Err(error),
             }
         })?;

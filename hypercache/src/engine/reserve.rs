@@ -16,7 +16,6 @@ use crate::command::context::memory::ELEMENT_BYTES;
 use crate::command::context::memory::REPLICA_COPIES;
 use crate::command::context::memory::Reserved;
 use crate::command::context::memory::WRITE_BYTES_MIN;
-use crate::command::context::memory::record_copies;
 use crate::command::context::memory::reserve_on_replicas;
 use crate::command::spec::Flags;
 use crate::command::spec::Route;
@@ -97,7 +96,7 @@ impl Engine {
         store: &Store,
         locks: &mut Locks<'_>,
     ) -> Result<(), ReplyError> {
-        locks.reserve_until_commit(purpose, size.memory(record_copies(&self.registry, store)))?;
+        locks.reserve_until_commit(purpose, size.memory(self.registry.record_copies(store)))?;
         self.check_replicas(call.command, call.args, store, size)
     }
 
@@ -114,7 +113,7 @@ impl Engine {
             return Ok(Reservation::default());
         };
         // The transaction may select another store.
-        let copies = self.registry.all().map(|store| record_copies(&self.registry, store)).max();
+        let copies = self.registry.all().map(|store| self.registry.record_copies(store)).max();
         let reservation = BUDGET.charge(Purpose::Write, size.memory(copies.unwrap_or(0)))?;
         self.check_replicas(first.command, first.args.view(), store, size).map(|()| reservation)
     }

@@ -40,6 +40,7 @@ use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
+use crate::store::admission::Arrival;
 use crate::telemetry::Telemetry;
 use crate::value::limits::Limits;
 
@@ -168,6 +169,7 @@ fn read(
     let (mut is_empty, mut commands, mut torn) = (true, 0, None);
     let mut apply = |replayer: &mut Replayer<'_>, command: &Command| {
         commands += 1;
+        state.registry.admit(Arrival::Recovered);
         if commands % COMMANDS_PER_CHECK == 0 {
             BUDGET.check(Purpose::Write, BYTES_MIN).map_err(|_| TransferError::Keyspace(NO_MEMORY))?;
         }
@@ -176,7 +178,10 @@ fn read(
     while let Some(record) = files.next() {
         is_empty = false;
         match record? {
-            Record::Rdb(Item::Entry(entry)) => replayer.put(entry)?,
+            Record::Rdb(Item::Entry(entry)) => {
+                replayer.put(entry)?;
+                state.registry.admit(Arrival::Recovered);
+            }
             Record::Rdb(Item::Foreign(foreign)) => replayer.put_foreign(foreign)?,
             Record::Rdb(Item::Loss { subject, loss }) => replayer.note(subject, loss),
             Record::Rdb(Item::Function(code)) => {
@@ -195,7 +200,9 @@ fn read(
     }
     files.report("loading", progress);
     let functions = state.scripting.census().libraries as u64;
-    Ok((Transfer { functions, commands, ..replayer.finish(unix_millis())? }, torn))
+    let transfer = Transfer { functions, commands, ..replayer.finish(unix_millis())? };
+    state.registry.finish_loading();
+    Ok((transfer, torn))
 }
 
 fn run(state: &NodeState, replayer: &mut Replayer<'_>, command: &Command) -> Result<(), TransferError> {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::allocator;
@@ -11,12 +10,9 @@ use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
 use crate::node::NodeError;
 use crate::node::stoppable::StoppableThread;
-use crate::store::defragmentation::defragment;
+use crate::store::defragmentation::Pass;
 use crate::store::pressure::Level;
-use crate::telemetry::Event;
-use crate::telemetry::events::memory::MemoryDefragmented;
-use crate::telemetry::nanoseconds;
-use crate::telemetry::operation;
+use crate::store::slices::Slices;
 
 /// How often fragmentation is checked.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -61,9 +57,11 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
                 Occasion::Usual
             };
             if let Some(extent) = unreclaimed.next_pass(Heap::now(), occasion) {
-                let should_continue = || !stop.is_requested();
-                let relocated = run_once(&state, extent, &mut sparse, &should_continue);
-                unreclaimed.note(extent, relocated, Heap::now());
+                let (mut pass, mut slices) = (Pass::begin(&state.registry, extent), Slices::begin());
+                while pass.step(&state.registry, &mut sparse) && !stop.is_requested() {
+                    slices.step(Duration::ZERO);
+                }
+                unreclaimed.note(extent, pass.end(&state.registry), Heap::now());
             }
         }
     })
@@ -139,26 +137,6 @@ impl Unreclaimed {
             }
         }
     }
-}
-
-/// Runs one pass over all stores.
-fn run_once(
-    state: &NodeState,
-    extent: Extent,
-    sparse: &mut Sparse,
-    should_continue: &dyn Fn() -> bool,
-) -> Relocated {
-    let (began, running) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
-    let totals = &state.profiler.defragmentation;
-    totals.set_running(true);
-    let relocated =
-        defragment(&state.registry, extent, &mut |address| sparse.holds(address), should_continue);
-    totals.count(relocated.keys, relocated.kept);
-    totals.set_running(false);
-    running.succeed();
-    let duration_ns = nanoseconds(began.elapsed());
-    MemoryDefragmented { keys: relocated.keys, bytes: relocated.bytes, duration_ns }.emit();
-    relocated
 }
 
 #[cfg(test)]

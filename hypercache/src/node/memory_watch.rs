@@ -5,31 +5,33 @@ use std::time::Duration;
 use std::time::Instant;
 
 use crate::admin::NodeState;
-use crate::allocator;
 use crate::budget::BUDGET;
 use crate::node::NodeError;
 use crate::node::stoppable::Stop;
 use crate::node::stoppable::StoppableThread;
 use crate::store::Store;
+use crate::store::compression::Relief;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;
 use crate::store::pressure::Reading;
 use crate::store::pressure::ResidentTarget;
+use crate::store::reclaim;
+use crate::store::reclaim::Urgency;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 use crate::telemetry::events::memory::ClientsShed;
 use crate::telemetry::events::memory::MemoryLimitFound;
-use crate::telemetry::events::memory::MemoryPurged;
 use crate::telemetry::events::memory::PressureCritical;
 use crate::telemetry::events::memory::PressureEased;
 use crate::telemetry::events::memory::PressureRaised;
 use crate::telemetry::nanoseconds;
-use crate::telemetry::operation;
 use crate::telemetry::process;
 
 /// How often memory is checked. Fast writers add little in this time, compared with the gap between two levels.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The CPU time for defragmentation at each check, from the level `high` on.
+const RECLAIM_TIME: Duration = Duration::from_millis(30);
 /// The minimum time between purges, so that each has enough to release.
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 /// A purge is worthwhile if it can release the limit divided by this.
@@ -109,6 +111,13 @@ impl Watch {
         if limit != 0 && released >= limit / PURGE_SHARE {
             usage = self.purge(usage);
         }
+        // No key should be evicted for pages that defragmentation can release. A pass that has begun is completed.
+        let goal = if self.state.registry.has_open_pass() { 0 } else { Level::High.mark(limit) };
+        let is_reclaiming = limit != 0 && usage.resident_bytes > goal && {
+            let relief = self.state.registry.reclaim(goal, Urgency::Early, RECLAIM_TIME);
+            usage = process::memory().unwrap_or(usage);
+            relief == Relief::Later && usage.resident_bytes < Level::Critical.mark(limit)
+        };
         let now = self.began.elapsed();
         let (data_bytes, pressure) = (self.state.registry.used_bytes(), self.state.registry.pressure());
         // Writes are rejected before the process reaches the critical mark, so the level would otherwise never report
@@ -121,8 +130,9 @@ impl Watch {
         // Whole milliseconds. The remainder carries over to the next check.
         let passed_ms = u64::try_from(now.saturating_sub(self.checked).as_millis()).unwrap_or(u64::MAX);
         self.checked += Duration::from_millis(passed_ms);
-        let waited_ms = if self.state.profiler.defragmentation.is_running() { 0 } else { passed_ms };
-        let target = self.target.step(usage.resident_bytes, data_bytes, self.ladder.level(), waited_ms);
+        let waited_ms = if self.state.registry.defragmentation().is_running() { 0 } else { passed_ms };
+        let step = || self.target.step(usage.resident_bytes, data_bytes, self.ladder.level(), waited_ms);
+        let target = (!is_reclaiming).then(step).flatten();
         // In a cluster the target also lowers the node's capacity, which only helps if a store can evict.
         let target = target.filter(|_| self.state.registry.all().any(Store::evicts));
         pressure.note(reading, data_bytes, self.ladder.level(), target, passed_ms);
@@ -159,19 +169,9 @@ impl Watch {
     }
 
     fn purge(&mut self, before: process::MemoryUsage) -> process::MemoryUsage {
-        let began = Instant::now();
-        let running = operation::MEMORY_PURGE.start();
-        let purged = allocator::purge();
+        reclaim::purge();
         self.purged = Some(self.began.elapsed());
-        if !purged {
-            running.fail("purge_failed", "the allocator could not release unused pages");
-            return before;
-        }
-        running.succeed();
-        let after = process::memory().unwrap_or(before);
-        let bytes = before.resident_bytes.saturating_sub(after.resident_bytes);
-        MemoryPurged { bytes, duration_ns: nanoseconds(began.elapsed()) }.emit();
-        after
+        process::memory().unwrap_or(before)
     }
 
     /// Applies the level's limit on client memory, and evicts clients to meet it.

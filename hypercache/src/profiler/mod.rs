@@ -18,7 +18,6 @@ pub use hot_keys::HotKeys;
 pub use latency::LatencyMonitor;
 pub use monitors::Monitors;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -42,36 +41,6 @@ pub struct Profiler {
     pub latency: LatencyMonitor,
     pub monitors: Monitors,
     pub sweeps: Sweeps,
-    pub defragmentation: Defragmentation,
-}
-
-/// Defragmentation statistics.
-#[derive(Debug, Default)]
-pub struct Defragmentation {
-    is_running: AtomicBool,
-    moved: AtomicU64,
-    unmoved: AtomicU64,
-}
-
-impl Defragmentation {
-    pub fn set_running(&self, is_running: bool) {
-        self.is_running.store(is_running, Relaxed);
-    }
-
-    pub fn is_running(&self) -> bool {
-        self.is_running.load(Relaxed)
-    }
-
-    /// Adds the keys that were moved, and those that were examined but not moved.
-    pub fn count(&self, moved: u64, unmoved: u64) {
-        self.moved.fetch_add(moved, Relaxed);
-        self.unmoved.fetch_add(unmoved, Relaxed);
-    }
-
-    /// The keys that were moved, and those that were examined but not moved.
-    pub fn totals(&self) -> (u64, u64) {
-        (self.moved.load(Relaxed), self.unmoved.load(Relaxed))
-    }
 }
 
 /// Statistics of the background expiry sweep.
@@ -113,7 +82,6 @@ impl Profiler {
             latency: LatencyMonitor::default(),
             monitors: Monitors::default(),
             sweeps: Sweeps::default(),
-            defragmentation: Defragmentation::default(),
         }
     }
 

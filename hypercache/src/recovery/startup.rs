@@ -2,6 +2,7 @@
 
 mod backlogs;
 pub(super) mod integrity;
+mod overflow;
 mod reload;
 mod stores;
 mod wal_replay;
@@ -46,6 +47,7 @@ use crate::recovery::rules_of;
 use crate::recovery::snapshot_directory;
 use crate::recovery::snapshots::Snapshots;
 use crate::recovery::startup::integrity::Evidence;
+use crate::recovery::startup::overflow::Overflow;
 use crate::recovery::wal_directory;
 use crate::recovery::wal_telemetry::WalTelemetry;
 use crate::replication::positions::Place;
@@ -85,6 +87,12 @@ pub enum RecoveryError {
         "record numbers differ between the nodes of a cluster; give --recover-to the same time on every node. No files were changed"
     )]
     RecordInCluster,
+    /// The data can neither fit into the process nor be evicted.
+    #[error(
+        "the data needs about {needed_mb}MB of memory, but the limit is {limit}, and too few keys can be evicted. \
+         Raise the limit to that size. No files were changed"
+    )]
+    Memory { needed_mb: u64, limit: String },
     /// A persisted store cannot be created.
     #[error("store {store}: {reason}")]
     Store { store: String, reason: String },
@@ -111,7 +119,6 @@ pub struct OpenParams<'a> {
 }
 
 /// The statistics and positions that recovery collects.
-#[derive(Debug, Default)]
 struct Found {
     records: u64,
     damages: u64,
@@ -119,6 +126,14 @@ struct Found {
     harmless: u64,
     cut_bytes: u64,
     notes: Notes,
+    overflow: Arc<Overflow>,
+}
+
+impl Found {
+    fn nothing(registry: &Arc<Registry>) -> Self {
+        let (notes, overflow) = (Notes::default(), Overflow::new(registry));
+        Self { records: 0, damages: 0, harmless: 0, cut_bytes: 0, notes, overflow }
+    }
 }
 
 impl OpenParams<'_> {
@@ -171,7 +186,7 @@ impl OpenParams<'_> {
         if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
             return Err(RecoveryError::RecordInCluster);
         }
-        let mut found = Found::default();
+        let mut found = Found::nothing(self.registry);
         if !is_new && segments.is_empty() {
             // Every start leaves at least one segment.
             found.damages += 1;
@@ -183,11 +198,11 @@ impl OpenParams<'_> {
         if !is_new {
             self.restart_session_ttls();
         }
-        self.registry.compress_all_loaded();
         // Log this at every start, even if there was nothing to load.
         let keys = self.registry.all().map(|store| store.census().keys as u64);
         let keys = if is_new { 0 } else { keys.sum() };
-        let Found { records, damages, harmless, cut_bytes, notes } = found;
+        let Found { records, damages, harmless, cut_bytes, notes, overflow } = found;
+        let has_evicted = overflow.has_overflowed();
         let duration_ns = nanoseconds(began.elapsed());
         RecoveryFinished { keys, records, damages, cut_bytes, duration_ns }.emit();
         let is_rewinding = self.settings.recover_to.is_some();
@@ -197,7 +212,7 @@ impl OpenParams<'_> {
         };
         let evidence = Evidence {
             is_new,
-            is_damaged: damages > harmless || !manifest.stores.iter().all(is_complete),
+            is_damaged: damages > harmless || has_evicted || !manifest.stores.iter().all(is_complete),
             is_torn: cut_bytes > 0,
             is_rewound: is_rewinding,
             last: next - 1,
@@ -209,7 +224,8 @@ impl OpenParams<'_> {
         if is_rewinding {
             manifest.log_id = rand::random();
         }
-        let storage = self.begin(manifest, next, damages > 0 || is_rewinding, (places, positions))?;
+        let needs_snapshots = damages > 0 || is_rewinding || has_evicted;
+        let storage = self.begin(manifest, next, needs_snapshots, (places, positions))?;
         if is_rewinding {
             self.remove_log(&directory)?;
         }
@@ -288,7 +304,8 @@ impl OpenParams<'_> {
         }
         let mut damaged = None;
         for (skipped, base) in (0..).zip(&bases) {
-            let loaded = base.snapshot.map(|file| (file, self.load_file(&file.file, store, false)));
+            let loaded =
+                base.snapshot.map(|file| (file, self.load_file(&file.file, store, false, &found.overflow)));
             let Some((file, Err(error))) = loaded else {
                 found.harmless += base.covered.map_or(0, |_| skipped);
                 return Ok(base.covered);
@@ -306,16 +323,22 @@ impl OpenParams<'_> {
         if self.settings.recovery == Recovery::Strict {
             return Err(self.unreadable(error));
         }
-        self.load_file(&file.file, store, true).map_err(|error| self.unreadable(error))?;
+        self.load_file(&file.file, store, true, &found.overflow).map_err(|error| self.unreadable(error))?;
         Ok(covered)
     }
 
-    fn load_file(&self, name: &str, store: &Store, repair: bool) -> Result<(), snapshot::read::ReadError> {
+    fn load_file(
+        &self,
+        name: &str,
+        store: &Store,
+        repair: bool,
+        overflow: &Overflow,
+    ) -> Result<(), snapshot::read::ReadError> {
         let path = snapshot_directory(self.directory).join(name);
         let snapshot = Snapshot::open(&*self.disk, &path, repair)?;
         let threads = thread::available_parallelism().map_or(1, usize::from);
         let progress = Progress::default();
-        let (limits, make_room) = (self.registry.limits(), || self.registry.compress_loaded());
+        let (limits, make_room) = (self.registry.limits(), || overflow.admit());
         let loaded =
             snapshot::load_with(&snapshot, store.keyspace(), threads, limits, &progress, &make_room)?;
         self.loading.advance(snapshot.bytes(), loaded.keys);

@@ -42,6 +42,7 @@ use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::admission::Arrival;
 use crate::store::streams::Partition;
 use crate::store::streams::WHOLE_STORE;
 use crate::telemetry::Telemetry;
@@ -168,7 +169,7 @@ impl<'a> Apply<'a> {
             }
         };
         self.requests = requests;
-        self.registry.compress_loaded();
+        self.registry.admit(Arrival::Replicated);
         applied
     }
 
@@ -242,6 +243,7 @@ impl<'a> Apply<'a> {
         }
         for step in steps {
             locks = self.step(step, locks)?;
+            locks.admit_next(self.registry, Arrival::Replicated);
         }
         let mut slot = self.positions.lock(at.0);
         if let Some(slot) = &mut slot {
@@ -453,7 +455,7 @@ impl<'a> Apply<'a> {
             self.due.add_logged(sequence, wal_policy.fsync);
         }
         drop(locks);
-        self.registry.compress_loaded();
+        self.registry.admit(Arrival::Copied);
         Ok(())
     }
 
@@ -471,6 +473,7 @@ impl<'a> Apply<'a> {
         if let Some((sequence, wal_policy)) = self.step(&step, locks)?.writes.submit() {
             self.due.add_logged(sequence, wal_policy.fsync);
         }
+        self.registry.admit(Arrival::Copied);
         Ok(())
     }
 

@@ -236,6 +236,11 @@ impl Replication {
         (self.received.total_bytes.load(Relaxed), self.sent.total_bytes.load(Relaxed))
     }
 
+    /// Records a feature level that the cluster has reached, before its metadata is available.
+    pub fn note_feature_level(&self, level: features::Level) {
+        self.feature_level.fetch_max(level, Release);
+    }
+
     /// Records that the data is loaded. From now on, the node leads a replicated partition only if the map says so.
     pub fn note_loaded(&self) {
         self.positions.end_loading();

@@ -5,6 +5,8 @@ mod cluster;
 mod damage;
 mod fitting;
 mod lifetime;
+#[cfg(target_os = "linux")]
+mod process;
 
 use std::ops::Range;
 use std::path::Path;

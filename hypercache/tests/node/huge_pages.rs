@@ -5,7 +5,6 @@
 use hypercache_test_support::Client;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
-use hypercache_test_support::wait_for;
 use hypercache_test_support::wire;
 
 const MB: u64 = 1 << 20;
@@ -74,8 +73,7 @@ fn a_store_evicts_when_only_resident_memory_is_near_the_limit() {
     ]);
     let mut client = node.client();
     for batch in 0..120 {
-        // A burst can outrun the memory measurements, but the node must recover by itself.
-        wait_for("writes are accepted", || (write_megabyte(&mut client, batch) == 0).then_some(()));
+        assert_eq!(write_megabyte(&mut client, batch), 0, "batch {batch}");
     }
     assert!(info(&mut client, "evicted_keys") > 0);
     let data = info(&mut client, "used_memory_dataset");

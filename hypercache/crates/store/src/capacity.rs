@@ -144,12 +144,12 @@ impl Holder {
         fixed + Registry::ENTRY_BYTES_MIN > self.capacity
             || wanted > self.capacity
             || fixed + wanted > self.with_slack().max(self.process_capacity)
-            || load.bytes >= self.ceiling
+            || fixed >= self.ceiling
     }
 
     /// Whether a leader that has nothing left to evict must wait for the other leaders.
     pub(crate) fn overflows(&self, bytes: u64) -> bool {
-        bytes > self.with_slack().max(self.process_capacity)
+        bytes > self.with_slack().max(self.process_capacity).min(self.ceiling)
     }
 
     /// The part of the excess that is beyond this leader's share. The other leaders evict the rest.
@@ -160,9 +160,10 @@ impl Holder {
         excess.min((load.own_evictable + wanted).saturating_sub(share))
     }
 
-    /// What this leader has to evict for a write. Beyond the slack, it does not wait for the other leaders.
+    /// What this leader has to evict for a write. Beyond the slack or the ceiling, it does not wait for the other leaders.
     pub(crate) fn eviction_for(&self, load: &Load, wanted: u64) -> u64 {
-        self.own_excess(load, wanted).max((load.bytes + wanted).saturating_sub(self.with_slack()))
+        self.own_excess(load, wanted)
+            .max((load.bytes + wanted).saturating_sub(self.with_slack().min(self.ceiling)))
     }
 }
 

@@ -14,15 +14,15 @@ pub use figures::Figure;
 pub use hypercache_data::keyspace::compression::Sample;
 pub use hypercache_data::keyspace::compression::Trial;
 pub use reporter::report;
+pub use shortage::Relief;
 
-pub(crate) use shortage::Relief;
+pub(crate) use shortage::Demand;
+pub(crate) use shortage::Step;
 
 use std::sync::Arc;
-use std::sync::LazyLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use std::time::Instant;
 
 use hypercache_config::ValueCompression;
 use hypercache_config::memory_limit::DATA_PERCENT;
@@ -115,42 +115,13 @@ impl Work {
     }
 }
 
-/// When something last happened.
-#[derive(Debug, Default)]
-struct Moment(AtomicU64);
-
-impl Moment {
-    /// Threads that note it all the time do not contend for it.
-    const PRECISION: Duration = Duration::from_millis(50);
-
-    fn note(&self) {
-        if !self.is_within(Self::PRECISION) {
-            self.0.store(stopwatch().max(1), Relaxed);
-        }
-    }
-
-    fn forget(&self) {
-        self.0.store(0, Relaxed);
-    }
-
-    fn is_within(&self, time: Duration) -> bool {
-        let then = self.0.load(Relaxed);
-        then != 0 && stopwatch().saturating_sub(then) < nanoseconds(time)
-    }
-}
-
-/// Nanoseconds since the first call.
-fn stopwatch() -> u64 {
-    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    nanoseconds(ORIGIN.elapsed())
-}
-
 /// A store's state of compression.
 #[derive(Debug, Default)]
 pub(crate) struct Compression {
     shortage: shortage::State,
-    /// Held during a training.
-    training: Mutex<training::Schedule>,
+    schedule: Mutex<training::Schedule>,
+    /// Held while a thread that needs memory makes a dictionary. No background thread takes it.
+    urgent_training: Mutex<()>,
     estimate: Mutex<Option<training::Estimate>>,
     compressions: Work,
     trainings: Work,
@@ -221,10 +192,19 @@ impl Store {
         (self.census().total_bytes() as u64 + figures.plain_bytes).saturating_sub(figures.bytes)
     }
 
+    /// Whether values are being compressed despite the setting, because the data would not fit otherwise.
+    pub(crate) fn is_rescuing(&self) -> bool {
+        self.compression.shortage.rescued.is_within(shortage::LOADING)
+    }
+
+    pub(crate) fn note_rescue(&self) {
+        self.compression.shortage.rescued.note();
+    }
+
     fn set_goal(&self, goal: Goal) {
         let before = self.keyspace().compression().set_goal(goal);
         if before.compresses() != goal.compresses() {
-            self.compression.shortage.reset();
+            self.compression.shortage.exhausted.forget();
             self.compression.report(if goal.compresses() { Change::Started } else { Change::Stopped });
         }
     }
@@ -256,9 +236,14 @@ impl Registry {
         is_supported.then(|| store.rules.load().value_compression)
     }
 
+    /// Whether the store's setting and the cluster let it compress for memory.
+    pub fn allows_compression(&self, store: &Store) -> bool {
+        self.compression_mode(store).is_some_and(|mode| mode != ValueCompression::No)
+    }
+
     /// The most data that this node can hold; `u64::MAX` without a limit.
     #[inline]
-    fn data_limit_bytes(&self) -> u64 {
+    pub fn data_limit_bytes(&self) -> u64 {
         let of_process = match self.pressure().limit().bytes {
             0 => u64::MAX,
             limit => data_at(limit, DATA_PERCENT),
@@ -268,7 +253,7 @@ impl Registry {
 }
 
 #[inline]
-fn or_unlimited(limit: u64) -> u64 {
+pub(crate) fn or_unlimited(limit: u64) -> u64 {
     if limit == 0 { u64::MAX } else { limit }
 }
 

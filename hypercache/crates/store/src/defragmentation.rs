@@ -1,36 +1,84 @@
 //! Moves entries out of sparse allocator slabs, so that their pages can be released.
 
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use std::time::Instant;
 
 use hypercache_data::keyspace::relocation::Extent;
 use hypercache_data::keyspace::shard::relocating::Relocated;
+use hypercache_system::allocator::sparse::Sparse;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::memory::MemoryDefragmented;
+use hypercache_telemetry::nanoseconds;
+use hypercache_telemetry::operation;
+use hypercache_telemetry::operation::Operation;
 
 use crate::Registry;
-use crate::slices::Slices;
 
-/// Makes one pass over all stores and reallocates everything whose address `is_sparse` accepts. It throttles itself
-/// while other threads are busy, holds a shard lock for tens of microseconds at a time, and stops when `should_continue`
-/// returns false.
-pub fn defragment(
-    registry: &Registry,
-    extent: Extent,
-    is_sparse: &mut dyn FnMut(*const u8) -> bool,
-    should_continue: impl Fn() -> bool,
-) -> Relocated {
-    let (mut slices, mut total) = (Slices::begin(), Relocated::default());
-    for store in registry.all() {
-        for shard in 0..store.keyspace().shards() {
-            for part in 0.. {
-                let Some(relocated) = store.keyspace().lock(shard).relocate(part, extent, is_sparse) else {
-                    break;
-                };
-                total.add(relocated);
-                if !should_continue() {
-                    return total;
-                }
-                slices.step(Duration::ZERO);
-            }
-        }
+/// A shard that stays locked for longer, as by a script, is left for the next pass.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
+
+/// The statistics of all passes.
+#[derive(Debug, Default)]
+pub struct Totals {
+    running: AtomicU64,
+    moved: AtomicU64,
+    unmoved: AtomicU64,
+}
+
+impl Totals {
+    pub fn is_running(&self) -> bool {
+        self.running.load(Relaxed) > 0
     }
-    total
+
+    /// The keys that were moved, and those that were examined but not moved.
+    pub fn keys(&self) -> (u64, u64) {
+        (self.moved.load(Relaxed), self.unmoved.load(Relaxed))
+    }
+}
+
+/// One pass over all stores.
+pub struct Pass {
+    extent: Extent,
+    /// The next store, shard and table segment.
+    at: (usize, usize, usize),
+    relocated: Relocated,
+    began: Instant,
+    operation: Operation,
+}
+
+impl Pass {
+    pub fn begin(registry: &Registry, extent: Extent) -> Self {
+        registry.defragmentation().running.fetch_add(1, Relaxed);
+        let (began, operation) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
+        Self { extent, at: (0, 0, 0), relocated: Relocated::default(), began, operation }
+    }
+
+    /// Defragments one table segment, which holds its shard's lock for tens of microseconds. Returns false at the end.
+    pub fn step(&mut self, registry: &Registry, sparse: &mut Sparse) -> bool {
+        let (index, shard, segment) = self.at;
+        let Some(store) = registry.all().find(|store| store.index() >= index) else { return false };
+        let locked = store.keyspace().try_lock_for(shard, LOCK_TIMEOUT);
+        let relocated =
+            locked.and_then(|mut it| it.relocate(segment, self.extent, &mut |at| sparse.holds(at)));
+        self.at = match relocated {
+            Some(_) => (store.index(), shard, segment + 1),
+            None if shard + 1 < registry.shards => (store.index(), shard + 1, 0),
+            None => (store.index() + 1, 0, 0),
+        };
+        self.relocated.add(relocated.unwrap_or_default());
+        true
+    }
+
+    /// Counts and logs the pass.
+    pub fn end(self, registry: &Registry) -> Relocated {
+        let (totals, Relocated { keys, kept, bytes }) = (registry.defragmentation(), self.relocated);
+        totals.moved.fetch_add(keys, Relaxed);
+        totals.unmoved.fetch_add(kept, Relaxed);
+        totals.running.fetch_sub(1, Relaxed);
+        self.operation.succeed();
+        MemoryDefragmented { keys, bytes, duration_ns: nanoseconds(self.began.elapsed()) }.emit();
+        self.relocated
+    }
 }

@@ -4,6 +4,7 @@
 //! while other threads create and drop stores. When a store is dropped, its emptied keyspace stays in the slot for the
 //! next one.
 
+pub mod admission;
 pub mod bulk;
 pub mod capacity;
 pub mod clock;
@@ -23,6 +24,7 @@ pub mod prediction;
 pub mod prefixes;
 pub mod pressure;
 pub mod queues;
+pub mod reclaim;
 pub mod recorder;
 pub mod registry;
 pub mod script_gate;

@@ -18,6 +18,8 @@ pub use resident::ResidentTarget;
 use hypercache_config::LimitSource;
 use hypercache_config::ProcessLimit;
 
+use crate::clock::Moment;
+
 const NO_LIMIT: u64 = u64::MAX;
 
 /// A measurement of the process's memory.
@@ -40,6 +42,8 @@ pub struct Pressure {
     data_ceiling: AtomicU64,
     /// The data size to evict down to.
     eviction_limit: AtomicU64,
+    /// When a write last found nothing to free.
+    pub(crate) exhausted: Moment,
     /// Milliseconds at each level.
     spent_ms: [AtomicU64; Level::ALL.len()],
 }
@@ -60,6 +64,7 @@ impl Pressure {
             data_bytes: AtomicU64::new(0),
             data_ceiling: AtomicU64::new(NO_LIMIT),
             eviction_limit: AtomicU64::new(NO_LIMIT),
+            exhausted: Moment::default(),
             spent_ms: Default::default(),
         }
     }
@@ -96,27 +101,27 @@ impl Pressure {
         passed_ms: u64,
     ) {
         let Reading { resident_bytes, allocated_bytes } = reading;
-        self.resident_bytes.store(resident_bytes, Relaxed);
         self.allocated_bytes.store(allocated_bytes, Relaxed);
-        self.data_bytes.store(data_bytes, Relaxed);
-        let limit = self.limit.bytes;
-        let data_limit_at = |mark: u64, used: u64| {
-            (data_bytes + mark.saturating_sub(used)).saturating_sub(used.saturating_sub(mark))
-        };
-        let ceiling = match level {
-            Level::Normal => NO_LIMIT,
-            _ => data_limit_at(level.refusal_mark(limit), resident_bytes),
-        };
         // Eviction lowers allocated bytes immediately, so this target can follow every reading.
         let eviction = if level >= Level::High {
-            data_limit_at(Level::High.leave_mark(limit), allocated_bytes)
+            (data_bytes + Level::High.leave_mark(self.limit.bytes)).saturating_sub(allocated_bytes)
         } else {
             NO_LIMIT
         };
-        self.data_ceiling.store(ceiling, Relaxed);
         self.eviction_limit.store(eviction.min(resident_target.unwrap_or(NO_LIMIT)), Relaxed);
         self.spent_ms[self.level() as usize].fetch_add(passed_ms, Relaxed);
+        self.note_resident(resident_bytes, data_bytes, 0);
         self.level.store(level as u8, Relaxed);
+    }
+
+    /// Records the resident size, and the data size at that moment. The data may grow by at least `credit_bytes`, unless
+    /// that is 0.
+    pub(crate) fn note_resident(&self, resident_bytes: u64, data_bytes: u64, credit_bytes: u64) {
+        self.resident_bytes.store(resident_bytes, Relaxed);
+        self.data_bytes.store(data_bytes, Relaxed);
+        let ceiling = (data_bytes + Level::Critical.mark(self.limit.bytes)).saturating_sub(resident_bytes);
+        let least = if credit_bytes == 0 { 0 } else { data_bytes + credit_bytes };
+        self.data_ceiling.store(ceiling.max(least), Relaxed);
     }
 
     /// The total data size to evict down to, or `None` if only the configured limits apply.
@@ -127,7 +132,7 @@ impl Pressure {
 
     /// The bytes of data from which writes are refused; none below `elevated`.
     pub fn data_ceiling_bytes(&self) -> Option<u64> {
-        Some(self.data_ceiling.load(Relaxed)).filter(|limit| *limit != NO_LIMIT)
+        (self.level() != Level::Normal).then(|| self.data_ceiling.load(Relaxed))
     }
 
     /// Decides whether to refuse a write that needs memory. If so, returns the process's estimated size and its limit.
@@ -209,9 +214,9 @@ mod tests {
         assert_eq!(asked(Level::Critical, 96, 50), (true, Some(34), Some(5), 3));
         assert_eq!(pressure.refuses(|| 52 * MB), Some((98 * MB, 100 * MB)));
         // Freed memory is usable before the level drops.
-        assert_eq!(asked(Level::Critical, 96, 43), (false, Some(34), Some(5), 3));
-        assert_eq!(asked(Level::Critical, 60, 79), (false, Some(70), Some(5), 3));
-        assert_eq!(asked(Level::Critical, 60, 80), (true, Some(70), Some(5), 3));
+        assert_eq!(asked(Level::Critical, 96, 48), (false, Some(34), Some(5), 3));
+        assert_eq!(asked(Level::Critical, 60, 84), (false, Some(70), Some(5), 3));
+        assert_eq!(asked(Level::Critical, 60, 85), (true, Some(70), Some(5), 3));
         // The memory is used by something other than data.
         note(&pressure, 96, 96, 0, Level::Critical);
         assert!(pressure.refuses(|| 0).is_some());

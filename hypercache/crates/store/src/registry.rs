@@ -30,11 +30,13 @@ use crate::Selected;
 use crate::Store;
 use crate::bulk::Bulk;
 use crate::capacity::Capacity;
+use crate::defragmentation;
 use crate::events::Interests;
 use crate::eviction;
 use crate::feed::Feed;
 use crate::following::Following;
 use crate::prefixes;
+use crate::reclaim::Reclaim;
 use crate::recorder::Recorder;
 use crate::streams::Streams;
 
@@ -78,6 +80,8 @@ pub struct Registry {
     search_timeout_ms: AtomicU64,
     script_gate: ScriptGate,
     pressure: Pressure,
+    pub(super) reclaim: Reclaim,
+    defragmentation: defragmentation::Totals,
     capacity: Capacity,
     eviction: eviction::Settings,
     pub(super) is_compression_forced: AtomicBool,
@@ -135,6 +139,8 @@ impl Registry {
             search_timeout_ms: 5000.into(),
             script_gate: ScriptGate::default(),
             pressure: Pressure::default(),
+            reclaim: Reclaim::default(),
+            defragmentation: defragmentation::Totals::default(),
             capacity: Capacity::default(),
             eviction: eviction::Settings::default(),
             is_compression_forced: AtomicBool::new(false),
@@ -249,6 +255,10 @@ impl Registry {
 
     pub fn pressure(&self) -> &Pressure {
         &self.pressure
+    }
+
+    pub fn defragmentation(&self) -> &defragmentation::Totals {
+        &self.defragmentation
     }
 
     /// The memory of the nodes that hold this node's partitions.

@@ -122,7 +122,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("mem_allocator", if allocator::is_jemalloc() { "jemalloc" } else { "system" });
     own_memory(facts, &areas, page);
     value_compression(node, page);
-    page.line("active_defrag_running", u8::from(node.profiler.defragmentation.is_running()));
+    page.line("active_defrag_running", u8::from(node.registry.defragmentation().is_running()));
     page.line("lazyfree_pending_objects", node.disposal.pending_objects());
     page.line("lazyfreed_objects", facts.counts.lazily_freed);
 }
@@ -238,7 +238,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("total_forks", 0);
     page.line("migrate_cached_sockets", 0);
     page.line("slave_expires_tracked_keys", 0);
-    let (moved, skipped) = facts.node.profiler.defragmentation.totals();
+    let (moved, skipped) = facts.node.registry.defragmentation().keys();
     // Defragmentation moves whole keys, so the key counts equal the allocation counts.
     page.line("active_defrag_hits", moved);
     page.line("active_defrag_misses", skipped);

@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use crate::command::ReplyError;
 use crate::command::context::ahead;
+use crate::command::context::expansion::Expansion;
 use crate::command::context::held::Held;
 use crate::command::context::pending_writes::PendingWrites;
 use crate::command::context::recorded;
@@ -30,6 +31,7 @@ pub struct Locks<'a> {
     pub(super) held: Held<'a>,
     /// Whether the locks cover all stores that existed when they were taken.
     pub(super) whole: bool,
+    pub(super) expansion: Expansion,
     /// The registry's epoch when the needed shards were determined.
     epoch: u64,
     /// The time spent waiting for the locks, in nanoseconds.

@@ -101,29 +101,6 @@ impl<'a> Context<'a> {
         Memory { registry: self.registry, store: self.store, budgeted: self.budgeted }
     }
 
-    /// Fails if a change would expand a compressed value for which the process has no memory. Nothing is compressed
-    /// again while a transaction or a script holds its locks.
-    #[inline(always)]
-    pub(super) fn charge_expansion(&self, key: HashedKey<'_>, at: usize) -> Result<(), ReplyError> {
-        match self.locks[at].data.compressed(key) {
-            // A command must not fail after its first change.
-            Some(entry) if self.budgeted && self.effects.changes == 0 => {
-                Ok(BUDGET.charge(Purpose::Write, entry.plain_bytes()).map(drop)?)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
-    /// `key` is compressed and the data is over its limit.
-    pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
-        let expands = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
-        match expands.then(|| self.registry.expansion_limit(self.store)).flatten() {
-            Some(reached) => Err(refuse_write(self.store, reached)),
-            None => Ok(()),
-        }
-    }
-
     /// Reserves what it takes to store a computed value of `bytes` under `key`. The replicas compute it too.
     pub fn reserve_result(&mut self, key: &[u8], bytes: usize) -> Result<(), ReplyError> {
         if bytes < WRITE_BYTES_MIN || !self.budgeted {
@@ -165,7 +142,7 @@ impl Locks<'_> {
         key: &[u8],
         bytes: usize,
     ) -> Result<(), ReplyError> {
-        let copies = record_copies(registry, store);
+        let copies = registry.record_copies(store);
         let bytes_here = if copies == 0 { bytes.min(BYTES_MIN) } else { (copies + RESTORE_COPIES) * bytes };
         self.reserve_until_commit(Purpose::Write, bytes_here)?;
         reserve_on_replicas(registry, Place::within(store, key), (1 + REPLICA_COPIES) * bytes)
@@ -184,12 +161,6 @@ impl Locks<'_> {
 pub fn refuse_write(store: &Store, reached: LimitReached) -> ReplyError {
     reached.report_refusal(store);
     error::OUT_OF_MEMORY
-}
-
-/// How many copies of a write exist at the same time on its way to the WAL and the replicas.
-pub fn record_copies(registry: &Registry, store: &Store) -> usize {
-    // The record and the WAL buffer; the entry, the backlog and two send buffers.
-    2 * usize::from(store.wal_policy().is_some()) + 4 * usize::from(registry.streams().is_some())
 }
 
 /// Checks that the replicas of a key have enough memory for a large write.

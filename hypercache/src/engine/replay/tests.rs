@@ -234,7 +234,7 @@ fn check(
     }
     let mut replay = Replay::new(&other, &destinations);
     for (at, record) in world.memory.records.lock().iter().enumerate() {
-        let done = replay.apply(at as Sequence + 1, record);
+        let done = replay.apply(at as Sequence + 1, record, |_, _| false);
         prop_assert!(done.is_ok(), "{:?}: {:?}", done, String::from_utf8_lossy(record));
     }
     let is_persisted = |store| registry.get(store).is_some_and(|store| store.wal_policy().is_some());

@@ -65,7 +65,8 @@ impl OpenParams<'_> {
             // Reset the shards' clocks, because the records are older.
             (0..store.keyspace().shards()).for_each(|shard| store.keyspace().lock(shard).set_time(0));
         }
-        let (directory, mut found) = (wal_directory(self.directory, manifest.log_id), Found::default());
+        let (directory, mut found) =
+            (wal_directory(self.directory, manifest.log_id), Found::nothing(self.registry));
         let destinations = self.load_snapshots(manifest, &mut found)?;
         let segments = read::segments(&*self.disk, &directory)?;
         self.replay_log(manifest, (&directory, segments), &destinations, &mut found)?;

@@ -33,6 +33,7 @@ use crate::persistence::record::Malformed;
 use crate::recovery::startup::Found;
 use crate::recovery::startup::OpenParams;
 use crate::recovery::startup::RecoveryError;
+use crate::recovery::startup::overflow::Overflow;
 use crate::store::recorder::Sequence;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
@@ -41,9 +42,9 @@ use crate::telemetry::events::persistence::DamageFound;
 /// The minimum records per batch. For fewer, dispatching costs more than applying them.
 const RECORDS_MIN: usize = 1024;
 /// A batch of this size is dispatched however few records it has.
-const BYTES_MIN: u64 = 1 << 20;
-/// The batches that may be queued for a thread.
-const AHEAD: usize = 8;
+const BYTES_MIN: u64 = 256 << 10;
+/// The batches that may be queued for a thread. They must fit beside the data of a full node.
+const AHEAD: usize = 4;
 /// A smaller WAL is replayed on one thread, which is faster than starting more.
 const SERIAL_BYTES_MAX: u64 = 64 << 10;
 
@@ -106,7 +107,12 @@ impl OpenParams<'_> {
             found.records += records;
             found.damages += refused;
         }
-        if let Some(past_target) = read? {
+        let past_target = read?;
+        // A new directory may be opened while the node runs.
+        if !destinations.is_empty() {
+            found.overflow.finish()?;
+        }
+        if let Some(past_target) = past_target {
             return Ok(past_target);
         }
         if let Some(Ending::Torn(tail)) = reader.ending() {
@@ -126,7 +132,7 @@ impl OpenParams<'_> {
     ) -> Replayed {
         let (sender, batches) = crossbeam_channel::unbounded();
         let read = self.read_log(reader, &[sender], destinations, found);
-        (read, vec![self.apply_batches(0, &batches, &Barrier::new(1), destinations)])
+        (read, vec![self.apply_batches(0, &batches, &Barrier::new(1), (destinations, &found.overflow))])
     }
 
     /// Applies the WAL on all cores while it is read.
@@ -137,13 +143,12 @@ impl OpenParams<'_> {
         found: &mut Found,
     ) -> Replayed {
         let threads = thread::available_parallelism().map_or(1, usize::from);
-        let barrier = Barrier::new(threads);
+        let (barrier, overflow) = (Barrier::new(threads), Arc::clone(&found.overflow));
         thread::scope(|scope| {
             let start = |number| {
                 let (sender, batches) = crossbeam_channel::bounded(AHEAD);
-                let (telemetry, barrier) = (self.telemetry, &barrier);
-                let work =
-                    move || telemetry.scope(|| self.apply_batches(number, &batches, barrier, destinations));
+                let (telemetry, barrier, target) = (self.telemetry, &barrier, (destinations, &*overflow));
+                let work = move || telemetry.scope(|| self.apply_batches(number, &batches, barrier, target));
                 let trace = TraceContext::current();
                 let traced = move || match trace {
                     Some(trace) => trace.scope(work),
@@ -234,7 +239,7 @@ impl OpenParams<'_> {
         number: usize,
         batches: &Receiver<Arc<Batch>>,
         barrier: &Barrier,
-        destinations: &HashMap<u64, Destination>,
+        (destinations, overflow): (&HashMap<u64, Destination>, &Overflow),
     ) -> Result<Counts, RecoveryError> {
         let mut replay = Replay::new(self.registry, destinations);
         let (mut counts, mut outcome) = (Counts::default(), Ok(()));
@@ -245,7 +250,7 @@ impl OpenParams<'_> {
             // A worker that has failed applies nothing more, but must keep reaching the barriers. A panic would block
             // the others.
             if outcome.is_ok() && (!batch.spans_shards || number == 0) {
-                let make = || self.apply_batch(number, &batch, &mut replay, &mut counts);
+                let make = || self.apply_batch(number, &batch, (&mut replay, overflow), &mut counts);
                 outcome = panic::catch_unwind(AssertUnwindSafe(make)).unwrap_or(Err(RecoveryError::Panicked));
             }
             if batch.spans_shards {
@@ -262,14 +267,17 @@ impl OpenParams<'_> {
         &self,
         number: usize,
         batch: &Batch,
-        replay: &mut Replay<'_>,
+        (replay, overflow): (&mut Replay<'_>, &Overflow),
         counts: &mut Counts,
     ) -> Result<(), RecoveryError> {
         for (block, sequence, record) in batch.records_of(number) {
             // A flush, such as that of a full sync, spans shards.
             let before = batch.spans_shards.then(|| self.registry.held_bytes());
-            let applied = replay.apply(sequence, record);
-            self.registry.compress_loaded();
+            let applied = replay.apply(sequence, record, |store, args| {
+                let is_void = overflow.voids(store, args);
+                overflow.admit();
+                is_void
+            });
             if let Some(before) = before {
                 allocator::purge_after_freeing(before.saturating_sub(self.registry.held_bytes()));
             }

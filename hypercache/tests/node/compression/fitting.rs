@@ -226,7 +226,8 @@ fn a_script_cannot_expand_values_beyond_the_limit_of_the_process() {
         let script = "redis.call('HSET', KEYS[1], 'text', string.rep('abcdefghij', 6000), 'note', 'new')";
         reservations::accept(&mut client, &["EVAL", script, "1", &number.to_string()]);
     }
-    let script = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('HDEL', key, 'note') end";
+    // A hash stays expanded while a field has a TTL.
+    let script = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('HEXPIRE', key, 999, 'FIELDS', 1, 'note') end";
     let reply = text(&client.command(&["EVAL", script, "0"]));
     assert!(reply.contains("OOM"), "{reply}");
     reservations::assert_within_limit(&node, script);

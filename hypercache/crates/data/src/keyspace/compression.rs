@@ -16,6 +16,7 @@ pub use codec::Dictionary;
 pub use codec::Encoder;
 pub use codec::Stopwatch;
 pub use stats::Figures;
+pub use training::Method;
 pub use training::Sample;
 pub use training::Samples;
 pub use training::Trial;

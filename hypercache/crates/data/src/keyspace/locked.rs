@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::ops::DerefMut;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use parking_lot::MutexGuard;
 
@@ -93,6 +94,12 @@ impl<'a> LockedShard<'a> {
         self.shard.note_access(hash);
     }
 
+    /// Publishes all that releasing the lock would, and frees the copies that lookups have decompressed.
+    pub fn publish(&mut self) {
+        self.settle_compression();
+        self.publish_sizes();
+    }
+
     /// Publishes the current sizes to `census` without releasing the lock.
     #[inline(never)]
     pub fn publish_sizes(&self) {
@@ -117,6 +124,28 @@ impl<'a> LockedShard<'a> {
         }
         self.shard.publish_filter(&self.sizes.filter);
         self.shard.publish_key_stats(&self.sizes.key_stats);
+    }
+}
+
+/// The shards that the calling thread has locked, for work that would otherwise have to skip them.
+#[derive(Default)]
+pub struct HeldShards<'a, 'k>(pub Vec<&'a mut LockedShard<'k>>);
+
+impl HeldShards<'_, '_> {
+    /// Runs `work` on a shard, if it is one of these or can be locked within `timeout`.
+    pub fn with<R>(
+        &mut self,
+        (keyspace, index): (&Keyspace, usize),
+        timeout: Duration,
+        work: impl FnOnce(&mut LockedShard<'_>) -> R,
+    ) -> Option<R> {
+        let sizes = &keyspace.shards[index].sizes;
+        let Some(shard) = self.0.iter_mut().find(|shard| std::ptr::eq(shard.sizes, sizes)) else {
+            return keyspace.try_lock_for(index, timeout).map(|mut shard| work(&mut shard));
+        };
+        let result = work(shard);
+        shard.publish();
+        Some(result)
     }
 }
 

@@ -32,6 +32,7 @@ pub mod table;
 pub mod waits;
 pub mod watch;
 
+pub use locked::HeldShards;
 pub use locked::LockedShard;
 pub use partitions::ShardLocked;
 

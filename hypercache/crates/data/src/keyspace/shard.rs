@@ -186,6 +186,11 @@ impl Shard {
         if self.clock.saturating_sub(now) < SET_BACK_MIN { now.max(self.clock) } else { now }
     }
 
+    /// The time of the latest command. During WAL replay and on a replica, that is the leader's time.
+    pub fn clock(&self) -> UnixMillis {
+        self.clock
+    }
+
     /// Sets the shard's time.
     pub fn set_time(&mut self, now: UnixMillis) {
         self.clock = now;
@@ -361,7 +366,8 @@ impl Shard {
         change: impl FnOnce(&mut Entry, P) -> R,
     ) -> Option<Result<R, E>> {
         let spot = self.table.spot_of(key.hash, key.bytes)?;
-        if self.table.at(spot).is_compressed() {
+        let is_expanded = self.table.at(spot).is_compressed();
+        if is_expanded {
             self.expand_for_write(key);
         }
         let plan = match plan(self.table.at(spot)) {
@@ -374,7 +380,7 @@ impl Shard {
         let before = Noted::of(entry);
         let result = change(entry, plan);
         entry.touch(now);
-        if let Some(compressing) = &mut self.compressing {
+        if let Some(compressing) = self.compressing.as_mut().filter(|_| !is_expanded) {
             compressing.written(key.hash, entry, false);
         }
         let after = Noted::of(entry);

@@ -45,8 +45,7 @@ impl Compressor {
                 registry.limit_expansion(store);
             }
             if store.keyspace().compression().goal().compresses() {
-                store.ensure_dictionary();
-                store.retrain_if_due();
+                store.train_if_due();
             } else {
                 store.estimate_if_due();
             }
@@ -80,6 +79,12 @@ fn step(store: &Store, clock: impl Fn() -> UnixMillis, slices: &mut Slices) -> b
 }
 
 impl Registry {
+    /// The stores that are due to compress.
+    pub(crate) fn stores_to_compress(&self) -> impl Iterator<Item = &Store> {
+        let node_share = self.plain_share();
+        self.all().filter(move |store| self.goal_of(store, node_share).compresses())
+    }
+
     fn goal_of(&self, store: &Store, node_share: f64) -> Goal {
         if self.is_compression_forced.load(Relaxed) {
             return Goal::Force;
@@ -87,7 +92,7 @@ impl Registry {
         let is_active = store.keyspace().compression().goal().compresses();
         let share = || node_share.max(store.plain_bytes() as f64 / or_unlimited(store.limit_bytes()) as f64);
         match self.compression_mode(store) {
-            _ if store.compression.shortage.is_rescuing() => Goal::Compress,
+            _ if store.is_rescuing() => Goal::Compress,
             Some(ValueCompression::Yes) => Goal::Compress,
             Some(ValueCompression::Auto) if share() > if is_active { STOP_SHARE } else { START_SHARE } => {
                 Goal::Compress

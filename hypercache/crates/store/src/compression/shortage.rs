@@ -1,92 +1,85 @@
-//! Compresses values on the thread that needs their memory: before a write evicts keys or is refused, and while data
-//! is loaded or replicated.
+//! Compresses values on the thread that needs their memory. `admission` and the evictor decide how much that is.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::clock::unix_millis;
-use hypercache_config::ValueCompression;
+use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::compression::Goal;
+use hypercache_data::keyspace::compression::Method;
 use hypercache_data::keyspace::compression::Pass;
-use hypercache_data::keyspace::entry::UnixMillis;
 
 use crate::Registry;
 use crate::Store;
-use crate::compression::Moment;
-use crate::compression::or_unlimited;
-use crate::compression::stopwatch;
-use crate::registry::LimitReached;
+use crate::clock::Moment;
+use crate::clock::stopwatch;
 
-/// The most steps for one caller, and two more for each shard. Each examines at most about 100 entries.
-const STEPS_MAX: usize = 1024;
+/// The most batches for one caller, and two more for each shard. Each examines at most about 100 entries.
+const BATCHES_MAX: usize = 1024;
 /// A store counts as evicting for this long after nothing was left to compress.
 const EVICTING: Duration = Duration::from_secs(2);
-/// The dense level stays available for this long after data was loaded, and a finished dense walk is not repeated.
-const LOADING: Duration = Duration::from_secs(10);
-/// Loaded data is compressed despite the setting if it exceeds a limit by this fraction, which is more than a replica
-/// does in normal operation.
-const RESCUE_DIVISOR: u64 = 16;
-/// Data may exceed a limit by this fraction after a restart or a failover, until a write needs memory, and through values
-/// that stay expanded.
-const LOADED_DIVISOR: u64 = 64;
+/// How long a load lasts after its latest data, and the least time between two dense walks.
+pub(super) const LOADING: Duration = Duration::from_secs(10);
 
-/// The outcome of compressing for a number of bytes.
+/// The outcome of freeing a number of bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Relief {
-    /// Nothing is left to compress.
+pub enum Relief {
+    /// Nothing more can be freed in this way.
     Exhausted,
-    /// There is more, but its shards are locked or it takes too long to find.
+    /// There is more, but its shards are locked or it takes too long.
     Later,
     Enough,
+}
+
+/// The ways to free memory by compression, from the cheapest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Step {
+    /// The values that were written, however recently.
+    Queued,
+    /// Those that predate the dictionary.
+    Existing,
+    Hot,
+    /// A better dictionary, if the data has changed.
+    Dictionary,
+    /// A slower level. It is a reserve for data that has fitted before, perhaps with a slightly better dictionary.
+    Dense,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     /// The shard to continue with.
     next_shard: AtomicUsize,
-    exhausted: Moment,
+    pub(super) exhausted: Moment,
     /// The keyspace's generation at that time.
     exhausted_generation: AtomicU64,
-    /// When data arrived that has fitted before.
-    loaded: Moment,
-    /// When that data was compressed despite the setting.
-    rescued: Moment,
-    /// When the dense walk was last advanced.
-    dense: Moment,
-}
-
-impl State {
-    pub(super) fn reset(&self) {
-        self.exhausted.forget();
-    }
-
-    pub(super) fn is_rescuing(&self) -> bool {
-        self.rescued.is_within(LOADING)
-    }
+    /// When a client last restored a key.
+    restored: Moment,
+    /// When data was last compressed despite the setting.
+    pub(super) rescued: Moment,
+    /// When the dense walk last began, and a sum of the counters that had made it necessary.
+    dense: (Moment, AtomicU64),
 }
 
 /// The work of one caller.
-struct Effort {
-    wanted: u64,
-    freed: u64,
-    steps: usize,
-    is_blocked: bool,
-    now: UnixMillis,
+pub(crate) struct Demand<'h, 'a, 'k> {
+    pub wanted: u64,
+    /// The last step to take. By default, it is the one that each store allows for a client's write.
+    pub last: Option<Step>,
+    pub held: &'h mut HeldShards<'a, 'k>,
 }
 
-impl Effort {
-    fn is_over(&self) -> bool {
-        self.freed >= self.wanted || self.steps == 0
-    }
+#[derive(Default)]
+struct Progress {
+    freed: u64,
+    batches_left: usize,
+    is_blocked: bool,
 }
 
 impl Store {
-    /// Notes that data is arriving which has fitted into the same limits before. A new dictionary can be a little worse
-    /// than the old one, so the dense level is kept in reserve for such data.
-    pub fn note_loading(&self) {
-        self.compression.shortage.loaded.note();
+    /// Notes that a client is restoring keys. Its writes may then take every step.
+    pub fn note_restore(&self) {
+        self.compression.shortage.restored.note();
     }
 
     /// Whether writes are evicting keys because nothing is left to compress.
@@ -97,226 +90,147 @@ impl Store {
             && self.evicts()
     }
 
-    /// Compresses until `wanted` bytes are freed. Never waits for a shard. Returns the bytes freed too.
-    fn compress_for(&self, registry: &Registry, wanted: u64, now: UnixMillis) -> (Relief, u64) {
-        let (state, control) = (&self.compression.shortage, self.keyspace().compression());
-        let (is_evicting, is_loading) = (self.is_evicting(), state.loaded.is_within(LOADING));
-        if is_evicting && !is_loading && !self.keyspace().has_queued_values() {
-            state.exhausted.note();
-            return (Relief::Exhausted, 0);
+    /// Once writes evict anyway, the slower steps are left to the background.
+    fn last_step_of_write(&self) -> Step {
+        match () {
+            () if self.compression.shortage.restored.is_within(LOADING) => Step::Dense,
+            () if self.is_evicting() => Step::Queued,
+            () => Step::Dictionary,
         }
-        if !control.goal().compresses() {
-            self.set_goal(Goal::Compress);
-            registry.limit_expansion(self);
-        }
-        self.ensure_dictionary();
-        let steps = STEPS_MAX + 2 * self.keyspace().shards();
-        let mut effort = Effort { wanted, freed: 0, steps, is_blocked: false, now };
-        self.run(Pass::Queued, &mut effort);
-        // Once writes evict anyway, the slower passes are left to the background.
-        if !is_evicting || is_loading {
-            self.run(Pass::Existing, &mut effort);
-        }
-        if !is_evicting {
-            self.run(Pass::Hot, &mut effort);
-        }
-        let is_spent = |effort: &Effort| !effort.is_over() && !effort.is_blocked;
-        if is_spent(&effort) && (!is_evicting || is_loading) && self.retrain_for_room() {
-            self.run(Pass::Existing, &mut effort);
-        }
-        if is_spent(&effort) && is_loading {
-            self.run_dense(&mut effort);
-        }
-        if is_spent(&effort) {
-            state.exhausted_generation.store(control.generation(), Relaxed);
-            state.exhausted.note();
-            return (Relief::Exhausted, effort.freed);
-        }
-        (if effort.freed >= wanted { Relief::Enough } else { Relief::Later }, effort.freed)
     }
 
-    fn run_dense(&self, effort: &mut Effort) {
-        let (state, steps) = (&self.compression.shortage, effort.steps);
-        if !state.dense.is_within(LOADING) {
+    fn note_exhausted(&self) {
+        let state = &self.compression.shortage;
+        state.exhausted_generation.store(self.keyspace().compression().generation(), Relaxed);
+        state.exhausted.note();
+    }
+
+    fn restart_dense_if_due(&self) {
+        let (began, seen) = &self.compression.shortage.dense;
+        let changes = || {
+            self.keyspace().compression_figures().written_bytes
+                + self.compression.trainings.count.load(Relaxed)
+        };
+        if !began.is_within(LOADING) && seen.swap(changes(), Relaxed) != changes() {
+            began.note();
             self.keyspace().compression().restart_dense();
         }
-        self.run(Pass::Dense, effort);
-        if effort.steps != steps {
-            state.dense.note();
-            state.loaded.note();
-        }
     }
 
-    fn run(&self, pass: Pass, effort: &mut Effort) {
+    /// Never waits for a shard.
+    fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress) {
         let (keyspace, next_shard) = (self.keyspace(), &self.compression.shortage.next_shard);
         let first = next_shard.load(Relaxed);
         for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
-            while !effort.is_over() && keyspace.has_work(index, pass) {
-                let Some(mut shard) = keyspace.try_lock_for(index, Duration::ZERO) else {
-                    effort.is_blocked = true;
+            let mut has_more = true;
+            while has_more && keyspace.has_work(index, pass) {
+                let done = demand.held.with((keyspace, index), Duration::ZERO, |shard| {
+                    let now = shard.clock();
+                    let mut batch = shard.take_batch(pass, now);
+                    has_more = batch.has_more;
+                    self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
+                    shard.put_batch(batch) as u64
+                });
+                let Some(freed) = done else {
+                    progress.is_blocked = true;
                     break;
                 };
-                let mut batch = shard.take_batch(pass, effort.now);
-                let has_more = batch.has_more;
-                self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
-                effort.freed += shard.put_batch(batch) as u64;
-                effort.steps -= 1;
-                if effort.is_over() && has_more {
+                progress.freed += freed;
+                progress.batches_left -= 1;
+                if progress.is_over(demand) {
                     next_shard.store(index, Relaxed);
-                }
-                if !has_more {
-                    break;
+                    return;
                 }
             }
-            if effort.is_over() {
-                return;
+        }
+    }
+
+    fn take(&self, step: Step, last: Step, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress) {
+        match step {
+            Step::Queued => self.run(Pass::Queued, demand, progress),
+            Step::Existing => self.run(Pass::Existing, demand, progress),
+            Step::Hot => self.run(Pass::Hot, demand, progress),
+            Step::Dictionary => {
+                // Training takes about 0.1 s. That is better than a refusal, but not than an eviction.
+                let may_train = last == Step::Dense || !self.evicts();
+                let method = if last == Step::Dense { Method::Trained } else { Method::Quick };
+                while progress.is_spent(demand) && self.improve_dictionary(method, may_train, demand.held) {
+                    self.run(Pass::Existing, demand, progress);
+                }
             }
+            Step::Dense if progress.is_spent(demand) => {
+                self.restart_dense_if_due();
+                self.run(Pass::Dense, demand, progress);
+            }
+            Step::Dense => {}
         }
     }
 }
 
+impl Progress {
+    fn is_over(&self, demand: &Demand<'_, '_, '_>) -> bool {
+        self.freed >= demand.wanted || self.batches_left == 0
+    }
+
+    /// Whether the steps so far have found all that they can, and it is too little.
+    fn is_spent(&self, demand: &Demand<'_, '_, '_>) -> bool {
+        !self.is_over(demand) && !self.is_blocked
+    }
+}
+
 impl Registry {
-    /// Frees `wanted` bytes by compressing values of those stores whose setting allows it. Returns the bytes freed too.
+    /// Compresses values of these stores, whatever their setting. Each step is taken in all of them before the next.
+    /// Returns the bytes freed too.
+    pub(crate) fn compress<'a>(
+        &self,
+        stores: impl Iterator<Item = &'a Store>,
+        demand: &mut Demand<'_, '_, '_>,
+    ) -> (Relief, u64) {
+        let with_last = |store: &'a Store| (store, demand.last.unwrap_or_else(|| store.last_step_of_write()));
+        let stores: smallvec::SmallVec<[_; 16]> = stores.map(with_last).collect();
+        let mut progress = Progress { batches_left: BATCHES_MAX + 2 * self.shards, ..Progress::default() };
+        for step in [Step::Queued, Step::Existing, Step::Hot, Step::Dictionary, Step::Dense] {
+            for &(store, last) in stores.iter().filter(|(_, last)| step <= *last) {
+                if last == Step::Queued && !store.keyspace().has_queued_values() {
+                    continue;
+                }
+                if step == Step::Queued {
+                    self.start_compressing(store, Method::Quick, demand.held);
+                }
+                store.take(step, last, demand, &mut progress);
+                if progress.is_over(demand) {
+                    let is_enough = progress.freed >= demand.wanted;
+                    return (if is_enough { Relief::Enough } else { Relief::Later }, progress.freed);
+                }
+            }
+        }
+        if progress.is_blocked {
+            return (Relief::Later, progress.freed);
+        }
+        if demand.last.is_none_or(|last| last >= Step::Dictionary) {
+            stores.iter().for_each(|(store, _)| store.note_exhausted());
+        }
+        (Relief::Exhausted, progress.freed)
+    }
+
+    /// Frees `wanted` bytes as a client's write does, in those stores whose setting allows it.
     pub(crate) fn compress_for<'a>(
         &self,
         stores: impl Iterator<Item = &'a Store>,
         wanted: u64,
-        now: UnixMillis,
     ) -> (Relief, u64) {
-        self.compress_stores(stores.filter(|store| self.allows_compression(store)), wanted, now)
+        let demand = &mut Demand { wanted, last: None, held: &mut HeldShards::default() };
+        self.compress(stores.filter(|store| self.allows_compression(store)), demand)
     }
 
-    /// Whether the store's setting and the cluster let it compress for memory.
-    pub fn allows_compression(&self, store: &Store) -> bool {
-        self.compression_mode(store).is_some_and(|mode| mode != ValueCompression::No)
-    }
-
-    fn compress_stores<'a>(
-        &self,
-        stores: impl Iterator<Item = &'a Store>,
-        wanted: u64,
-        now: UnixMillis,
-    ) -> (Relief, u64) {
-        let (mut left, mut best) = (wanted, Relief::Exhausted);
-        for store in stores {
-            let (relief, freed) = store.compress_for(self, left, now);
-            (left, best) = (left.saturating_sub(freed), best.max(relief));
-            if relief == Relief::Enough {
-                break;
-            }
+    pub(crate) fn start_compressing(&self, store: &Store, method: Method, held: &mut HeldShards<'_, '_>) {
+        if !store.keyspace().compression().goal().compresses() {
+            store.set_goal(Goal::Compress);
+            self.limit_expansion(store);
         }
-        (best, wanted - left)
-    }
-
-    /// Compresses if a write that cannot be refused has left the store or the node over its limit. Such a write, like
-    /// `HDEL` or `RENAME`, expands a compressed value. `MOVE` also takes it to another store.
-    #[inline]
-    pub fn compress_excess(&self, store: &Store) {
-        if store.keyspace().compression().goal() != Goal::Keep && self.is_over_limit(store) {
-            for store in std::iter::once(store).chain(self.all().filter(|it| it.index() != store.index())) {
-                self.fit(store, false);
-            }
+        if store.ensure_dictionary(method, held) && method == Method::Quick {
+            // That thread replaces it with a trained one.
+            self.eviction().wake();
         }
-    }
-
-    /// The limit that forbids expanding a value of `store` that might never be compressed again.
-    pub fn expansion_limit(&self, store: &Store) -> Option<LimitReached> {
-        self.limit_reached(store).filter(|it| {
-            it.reason == "memory_pressure" || it.used_bytes > it.limit_bytes + it.limit_bytes / LOADED_DIVISOR
-        })
-    }
-
-    /// Compresses until the node's data takes at most `bytes`, or the remaining shards are locked. Returns false if the
-    /// data takes more and nothing is left to compress.
-    pub fn compress_to(&self, bytes: u64) -> bool {
-        loop {
-            let Some(excess @ 1..) = self.used_bytes().checked_sub(bytes) else { return true };
-            match self.compress_for(self.all(), excess, unix_millis()) {
-                (Relief::Exhausted, 0) => return false,
-                (Relief::Enough, _) | (Relief::Later, 0) => return true,
-                _ => {}
-            }
-        }
-    }
-
-    /// Compresses if data that is loaded or replicated has left a store or the node over its limit.
-    #[inline]
-    pub fn compress_loaded(&self) {
-        for store in self.all().filter(|store| self.is_over_limit(store)) {
-            self.fit(store, true);
-        }
-    }
-
-    /// As `compress_loaded`, until everything fits or nothing is left to compress. No shard may stay locked.
-    pub fn compress_all_loaded(&self) {
-        for store in self.all() {
-            // Compressing by the excess is not enough if it adds a dictionary.
-            let mut before = usize::MAX;
-            while self.fit(store, true) == Relief::Later || store.census().total_bytes() < before {
-                before = store.census().total_bytes();
-            }
-        }
-        self.is_as_loaded.store(self.compression_stats().keys > 0, Relaxed);
-    }
-
-    /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
-    /// the limit before can need slightly more with this node's dictionary, even at the dense level.
-    pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
-        if over > limit / LOADED_DIVISOR {
-            self.end_tolerance();
-        }
-        self.is_as_loaded.load(Relaxed)
-    }
-
-    pub(crate) fn end_tolerance(&self) {
-        if self.is_as_loaded.load(Relaxed) {
-            self.is_as_loaded.store(false, Relaxed);
-        }
-    }
-
-    #[inline]
-    fn is_over_limit(&self, store: &Store) -> bool {
-        store.keyspace().approximate_bytes() as u64 > or_unlimited(store.limit_bytes())
-            || self.held_bytes() > self.data_limit_bytes()
-    }
-
-    /// Compresses a store by as much as it or the node exceeds a limit.
-    #[cold]
-    fn fit(&self, store: &Store, is_loading: bool) -> Relief {
-        let (own, all) = (or_unlimited(store.limit_bytes()), self.data_limit_bytes());
-        let sizes = [(store.approximate_bytes(own), own), (self.approximate_bytes(all), all)];
-        let excess = sizes.iter().map(|(bytes, limit)| bytes.saturating_sub(*limit)).max().unwrap_or(0);
-        if excess == 0 {
-            return Relief::Enough;
-        }
-        if !self.allows_compression(store) {
-            let state = &store.compression.shortage;
-            let is_far =
-                sizes.iter().any(|(bytes, limit)| bytes.saturating_sub(*limit) > limit / RESCUE_DIVISOR);
-            if !(is_far && self.may_rescue(store, is_loading, sizes[0]) || state.is_rescuing()) {
-                return Relief::Exhausted;
-            }
-            if is_far {
-                state.rescued.note();
-            }
-        }
-        if is_loading {
-            store.note_loading();
-        }
-        let relief = self.compress_stores(std::iter::once(store), excess, unix_millis()).0;
-        // A replica can become the leader at any time.
-        if is_loading && !self.is_as_loaded.load(Relaxed) && store.keyspace().compression_figures().keys > 0 {
-            self.is_as_loaded.store(true, Relaxed);
-        }
-        relief
-    }
-
-    /// Whether a store may compress despite its setting. For the node's limit, the other stores come first.
-    fn may_rescue(&self, store: &Store, is_loading: bool, (bytes, limit): (u64, u64)) -> bool {
-        let is_spent = |other: &Store| {
-            !self.allows_compression(other) || other.compression.shortage.exhausted.is_within(EVICTING)
-        };
-        (is_loading || store.keyspace().compression().goal() != Goal::Keep)
-            && (bytes > limit || self.all().all(is_spent))
     }
 }

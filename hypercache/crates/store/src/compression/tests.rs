@@ -2,12 +2,14 @@ use std::sync::atomic::AtomicBool;
 
 use hypercache_config::Config;
 use hypercache_config::Eviction;
+use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::Given;
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::value::string::StrRef;
 
 use super::*;
+use crate::admission::Arrival;
 use crate::events::Listener;
 use crate::events::Notices;
 use crate::eviction::Evictor;
@@ -174,14 +176,56 @@ fn a_write_at_the_limit_compresses_without_the_background_thread() {
 }
 
 #[test]
+fn a_write_makes_a_quick_dictionary_and_the_eviction_thread_trains_a_better_one() {
+    let fixture = Fixture::new(ValueCompression::Auto, Eviction::Lru);
+    let samples = || -> Vec<u64> {
+        let of = |change| if let Change::Trained { samples, .. } = change { Some(samples) } else { None };
+        fixture.store().take_compression_events().into_iter().filter_map(of).collect()
+    };
+    assert_eq!(fixture.write(0..2 * FULL), 0);
+    assert_eq!(fixture.store().census().keys as u64, 2 * FULL);
+    let of_writes = samples();
+    assert!(matches!(of_writes[..], [count] if count < FULL / 2), "{of_writes:?}");
+    for expected in [1, 0] {
+        fixture.evictor.relieve(fixture.now, Duration::ZERO);
+        assert_eq!(samples().iter().filter(|count| **count > FULL).count(), expected);
+    }
+}
+
+#[test]
+fn recovered_values_are_compressed_before_they_fill_the_limit() {
+    let fixture = Fixture::new(ValueCompression::Auto, Eviction::None);
+    fixture.registry.set_limit_bytes(4 * LIMIT);
+    fixture.store().limit_bytes.store(0, Relaxed);
+    let mut peak = 0;
+    for number in 0..8 * FULL {
+        fixture.set(number);
+        peak = peak.max(fixture.used());
+        assert!(fixture.registry.admit(Arrival::Recovered));
+    }
+    assert!(peak < 3 * LIMIT, "{peak}");
+    assert!(fixture.store().compression_stats().keys > 7 * FULL);
+}
+
+#[test]
+fn a_thread_that_holds_every_shard_compresses_them() {
+    let fixture = Fixture::new(ValueCompression::Auto, Eviction::None);
+    (0..2 * FULL).for_each(|number| fixture.set(number));
+    let keyspace = fixture.store().keyspace();
+    let mut shards: Vec<_> = (0..keyspace.shards()).map(|shard| keyspace.lock(shard)).collect();
+    fixture.registry.admit_under(Arrival::Replicated, 0, &mut HeldShards(shards.iter_mut().collect()));
+    assert!(fixture.used() <= LIMIT + LIMIT / 64, "{}", fixture.used());
+}
+
+#[test]
 fn no_compresses_only_loaded_data_that_is_far_over_the_limit() {
     let mut fixture = Fixture::new(ValueCompression::No, Eviction::None);
     assert!(fixture.write(0..2 * FULL) > 0);
     fixture.set(2 * FULL);
-    fixture.registry.compress_all_loaded();
+    fixture.registry.finish_loading();
     assert_eq!(fixture.wait(5).keys, 0);
     (0..2 * FULL).for_each(|number| fixture.set(number));
-    fixture.registry.compress_all_loaded();
+    fixture.registry.finish_loading();
     assert!(fixture.used() <= LIMIT, "{}", fixture.used());
 }
 
@@ -191,7 +235,7 @@ fn a_small_excess_of_loaded_data_is_evicted_only_after_a_write() {
     let evict = || fixture.evictor.relieve(fixture.now, Duration::from_secs(60)).0.keys;
     (0..2 * FULL).for_each(|number| fixture.set(number));
     fixture.registry.set_limit_bytes(1);
-    fixture.registry.compress_all_loaded();
+    fixture.registry.finish_loading();
     fixture.registry.set_limit_bytes(fixture.used() - fixture.used() / 100);
     assert_eq!(evict(), 0);
     assert_eq!(fixture.write(0..1), 0);

@@ -1,19 +1,23 @@
 //! Decides when a store gets a new dictionary, and estimates the saving where compression is off.
+//!
+//! No lock that a command needs is held during a background training. A command that finds no dictionary makes a quick one.
 
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache_data::keyspace::compression::Samples;
+use hypercache_data::keyspace::HeldShards;
+use hypercache_data::keyspace::compression::Method;
 use hypercache_data::keyspace::compression::Trial;
 
 use crate::Store;
+use crate::clock::stopwatch;
 use crate::compression::Change;
-use crate::compression::stopwatch;
 use crate::slices::thread_time;
 
-/// The bytes that are sampled for a dictionary, and for an estimate.
+/// The bytes that are sampled for a trained dictionary, for a quick one, and for an estimate.
 const TRAINING_BYTES: usize = 2 << 20;
+const QUICK_BYTES: usize = 256 << 10;
 const ESTIMATE_BYTES: usize = 512 << 10;
 /// A smaller store gets no estimate.
 const ESTIMATED_BYTES_MIN: u64 = 1 << 20;
@@ -33,8 +37,10 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The state after the last training.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Schedule {
+    /// A quick dictionary was adopted, and no training has followed.
+    is_provisional: bool,
     ended: Option<Instant>,
     pause: Duration,
     rejections: u32,
@@ -86,52 +92,90 @@ impl Estimate {
 }
 
 impl Store {
-    /// Trains a dictionary if the store has none. Waits if another thread is training.
-    pub(super) fn ensure_dictionary(&self) {
-        let is_missing = || self.keyspace().compression().encoder().is_none();
-        if is_missing() {
-            let mut schedule = self.compression.training.lock();
-            if is_missing() {
-                self.train(&mut schedule);
-            }
+    fn schedule(&self) -> Schedule {
+        *self.compression.schedule.lock()
+    }
+
+    fn lacks_dictionary(&self) -> bool {
+        self.keyspace().compression().encoder().is_none()
+    }
+
+    /// Makes a dictionary if the store has none. Returns whether it did.
+    pub(super) fn ensure_dictionary(&self, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
+        self.lacks_dictionary() && {
+            let _training = self.compression.urgent_training.lock();
+            self.lacks_dictionary() && self.train(method, held)
         }
     }
 
-    /// Trains in the background if the data may have changed.
-    pub(super) fn retrain_if_due(&self) {
-        let mut schedule = self.compression.training.lock();
-        if schedule.has_paused() && schedule.is_outdated(self) {
-            self.train(&mut schedule);
+    /// Trains in the background if there is no dictionary, or if the data may have changed.
+    pub(super) fn train_if_due(&self) {
+        let schedule = self.schedule();
+        if self.lacks_dictionary() || schedule.has_paused() && schedule.is_outdated(self) {
+            self.train(Method::Trained, &mut HeldShards::default());
         }
     }
 
-    /// Trains because nothing else frees memory, if the data may have changed. A store that is still filling does not
-    /// pause. Returns whether there is a new dictionary.
-    pub(super) fn retrain_for_room(&self) -> bool {
-        let Some(mut schedule) = self.compression.training.try_lock() else {
-            let before = self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
-            drop(self.compression.training.lock());
-            return before != self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
+    /// Replaces a quick dictionary. The store is short of memory, so this is not for a thread of low priority.
+    pub(crate) fn train_if_provisional(&self) {
+        if self.keyspace().compression().goal().compresses() && self.schedule().is_provisional {
+            self.train(Method::Trained, &mut HeldShards::default());
+        }
+    }
+
+    /// Looks for a better dictionary because nothing else frees memory: by `method` if the data may have changed, and by
+    /// training if the current one is quick and `may_train`. A store that is still filling does not pause. Returns whether
+    /// there is a new one.
+    pub(super) fn improve_dictionary(
+        &self,
+        method: Method,
+        may_train: bool,
+        held: &mut HeldShards<'_, '_>,
+    ) -> bool {
+        let current = || self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
+        let (before, lock) = (current(), &self.compression.urgent_training);
+        let Some(_training) = (if may_train { Some(lock.lock()) } else { lock.try_lock() }) else {
+            return false;
         };
+        let schedule = self.schedule();
         let has_grown = || self.plain_bytes() >= schedule.plain_bytes + schedule.plain_bytes / 8;
-        schedule.is_outdated(self) && (schedule.has_paused() || has_grown()) && self.train(&mut schedule)
+        if current() != before {
+            true
+        } else if schedule.is_provisional && may_train {
+            self.train(Method::Trained, held) || current() != before
+        } else {
+            schedule.is_outdated(self) && (schedule.has_paused() || has_grown()) && self.train(method, held)
+        }
     }
 
     /// Returns whether the new dictionary was adopted.
-    fn train(&self, schedule: &mut Schedule) -> bool {
+    fn train(&self, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
         let (began, used, control) = (Instant::now(), thread_time(), self.keyspace().compression());
-        schedule.written_bytes = self.keyspace().compression_figures().written_bytes;
-        schedule.plain_bytes = self.plain_bytes();
-        let samples = self.samples(TRAINING_BYTES);
-        let (encoder, trial) = samples.train(stopwatch);
+        let (written_bytes, plain_bytes) =
+            (self.keyspace().compression_figures().written_bytes, self.plain_bytes());
+        let bytes = if method == Method::Quick { QUICK_BYTES } else { TRAINING_BYTES };
+        let samples = self.keyspace().sample_values(bytes, stopwatch(), held);
+        let (encoder, trial) = samples.train(method, stopwatch);
         let current = control.encoder().map(|current| samples.try_out(&current).compressed_bytes());
         let is_better =
             current.is_none_or(|current| trial.compressed_bytes() < current - current / GAIN_DIVISOR);
         let is_adopted = is_better && control.adopt(encoder);
         let took = began.elapsed();
-        schedule.candidate_bytes = trial.candidate_bytes;
-        schedule.rejections = if is_adopted { 0 } else { schedule.rejections + 1 };
+        let mut schedule = self.compression.schedule.lock();
+        if is_adopted && schedule.is_provisional {
+            // The gain can be large, so writes compress again before they evict.
+            self.compression.shortage.exhausted.forget();
+        }
+        *schedule = Schedule {
+            is_provisional: method == Method::Quick && (is_adopted || schedule.is_provisional),
+            rejections: if is_adopted { 0 } else { schedule.rejections + 1 },
+            candidate_bytes: trial.candidate_bytes,
+            written_bytes,
+            plain_bytes,
+            ..*schedule
+        };
         schedule.end(took);
+        drop(schedule);
         if samples.count() > 0 {
             self.compression.trainings.add(1, thread_time().saturating_sub(used));
             let (dictionary_bytes, samples) = (trial.dictionary_bytes, samples.count() as u64);
@@ -146,10 +190,6 @@ impl Store {
         is_adopted
     }
 
-    fn samples(&self, bytes: usize) -> Samples {
-        self.keyspace().sample_values(bytes, stopwatch())
-    }
-
     /// The estimate, unless compression is active or the store was flushed since.
     pub(super) fn estimate(&self) -> Option<Estimate> {
         let (control, mut estimate) = (self.keyspace().compression(), self.compression.estimate.lock());
@@ -159,9 +199,9 @@ impl Store {
 
     /// Updates the estimate once the store's size has changed and settled. Its dictionary is discarded.
     pub(super) fn estimate_if_due(&self) {
-        let (mut schedule, plain_bytes) = (self.compression.training.lock(), self.plain_bytes());
-        let has_settled = std::mem::replace(&mut schedule.seen_bytes, plain_bytes).abs_diff(plain_bytes)
-            <= plain_bytes / 16;
+        let (schedule, plain_bytes) = (self.schedule(), self.plain_bytes());
+        self.compression.schedule.lock().seen_bytes = plain_bytes;
+        let has_settled = schedule.seen_bytes.abs_diff(plain_bytes) <= plain_bytes / 16;
         let is_due = self.estimate().is_none_or(|estimate| {
             let change = estimate.plain_bytes.abs_diff(plain_bytes);
             change >= estimate.plain_bytes / WRITTEN_DIVISOR || change > 0 && schedule.is_stale()
@@ -171,9 +211,12 @@ impl Store {
         } else if is_due && has_settled && schedule.has_paused() {
             let (began, generation) = (Instant::now(), self.keyspace().compression().generation());
             let used = thread_time();
-            let trial = Arc::new(self.samples(ESTIMATE_BYTES).train(stopwatch).1);
+            let samples =
+                self.keyspace().sample_values(ESTIMATE_BYTES, stopwatch(), &mut HeldShards::default());
+            let trial = Arc::new(samples.train(Method::Trained, stopwatch).1);
             *self.compression.estimate.lock() = Some(Estimate { trial, plain_bytes, generation });
             self.compression.trainings.add(1, thread_time().saturating_sub(used));
+            let mut schedule = self.compression.schedule.lock();
             schedule.rejections = 0;
             schedule.end(began.elapsed());
         }

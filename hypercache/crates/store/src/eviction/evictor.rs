@@ -1,5 +1,6 @@
 //! Evicts keys before a write, and in the background if that is not enough.
 
+mod process;
 mod replicas;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use crate::events::Listener;
 use crate::events::Notices;
 use crate::eviction::Stripe;
 use crate::eviction::overtime;
+use crate::pressure::Level;
 use crate::registry::LimitReached;
 
 /// What a write evicts in addition to twice its own size, if the excess is that large. This brings usage back under the
@@ -36,6 +38,9 @@ const BATCH_BYTES: u64 = 1 << 20;
 /// While values wait to be compressed in locked shards, a limit may be exceeded by this fraction or the minimum.
 const WAITING_DIVISOR: u64 = 64;
 const WAITING_BYTES_MIN: u64 = 64 << 10;
+/// Beyond that, a write that would be refused waits for those shards for this long.
+const WAITING_TIME_MAX: Duration = Duration::from_millis(100);
+const WAITING_PAUSE: Duration = Duration::from_micros(100);
 /// What the background thread frees by compression between two clock checks.
 const COMPRESSION_STEP_BYTES: u64 = 16 << 10;
 /// Steps between two clock checks.
@@ -88,13 +93,41 @@ type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 pub struct Evictor {
     registry: Arc<Registry>,
-    listener: Arc<dyn Listener>,
+    audience: Audience,
+}
+
+/// Receives the store and the key of each eviction during recovery. The key's shard is locked.
+pub type OnEviction = Box<dyn Fn(&Store, &[u8]) + Send + Sync>;
+
+/// Who learns of evicted keys.
+enum Audience {
+    /// The WAL, the replicas and this listener.
+    Node(Arc<dyn Listener>),
+    Recovery(OnEviction),
 }
 
 impl Evictor {
     /// `listener` is notified of the evicted keys.
     pub fn new(registry: Arc<Registry>, listener: Arc<dyn Listener>) -> Self {
-        Self { registry, listener }
+        Self { registry, audience: Audience::Node(listener) }
+    }
+
+    /// An evictor for data that is being loaded. It also evicts from partitions that this node does not lead.
+    pub fn for_recovery(registry: Arc<Registry>, on_eviction: OnEviction) -> Self {
+        Self { registry, audience: Audience::Recovery(on_eviction) }
+    }
+
+    /// Evicts about `bytes` of single keys, and returns the bytes freed. Those are 0 only if no key is evictable.
+    pub fn evict_loaded(&self, bytes: u64, now: UnixMillis) -> u64 {
+        let (mut freed, has_policy) = (Freed::default(), |store: &Store, _: usize| store.policy().is_some());
+        while freed.bytes < bytes {
+            let left = bytes - freed.bytes;
+            if self.free_among((Scope::All, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later
+            {
+                break;
+            }
+        }
+        freed.bytes
     }
 
     /// Frees memory for a write of `wanted` bytes, under the store's limit and the node's. The work is proportional to
@@ -107,15 +140,16 @@ impl Evictor {
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         match self.exceeded_limits(store, wanted) {
-            (false, false) => (None, self.registry.pressure_limit()),
+            (false, false) if self.registry.pressure().level() == Level::Normal => (None, None),
             exceeded => self.evict_over_limit(store, exceeded, wanted, now),
         }
     }
 
-    /// Whether `evict_for_write` would neither evict nor refuse.
+    /// Whether `evict_for_write` would do nothing.
     #[inline(always)]
     pub fn has_room(&self, store: &Store, wanted: u64) -> bool {
-        self.exceeded_limits(store, wanted) == (false, false) && self.registry.pressure_limit().is_none()
+        self.exceeded_limits(store, wanted) == (false, false)
+            && self.registry.pressure().level() == Level::Normal
     }
 
     /// Whether a write would exceed the store's limit, and the node's.
@@ -137,7 +171,9 @@ impl Evictor {
         wanted: u64,
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
-        self.registry.end_tolerance();
+        if own_over || all_over {
+            self.registry.end_tolerance();
+        }
         let mut freed = Freed::default();
         let began = Instant::now();
         let mut reached = None;
@@ -156,16 +192,18 @@ impl Evictor {
             };
             reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
+        reached = self.clear_process(store, wanted, now, &mut freed).or(reached);
         if freed.keys > 0 {
             freed.took = began.elapsed();
             store.evictions().stripe().tally.worked(nanoseconds(freed.took));
         }
-        (Some(freed), self.registry.pressure_limit().or(reached))
+        (Some(freed), reached)
     }
 
     /// Evicts toward all limits for about `time`. Returns whether more remains.
     pub fn relieve(&self, now: UnixMillis, time: Duration) -> (Freed, bool) {
-        let (mut freed, mut more) = (Freed::default(), false);
+        self.registry.all().for_each(Store::train_if_provisional);
+        let (mut freed, mut more) = (Freed::default(), self.registry.fit_tolerated());
         let until = Instant::now() + time;
         for store in self.registry.all() {
             let limit = store.limit_bytes();
@@ -189,7 +227,7 @@ impl Evictor {
             if over == 0 {
                 break End::Enough;
             }
-            match self.compress(scope, over.min(COMPRESSION_STEP_BYTES), now) {
+            match self.compress(scope, over.min(COMPRESSION_STEP_BYTES)) {
                 (Relief::Exhausted, 0) if self.registry.tolerates_loaded(over, limit) => break End::Enough,
                 (Relief::Exhausted, 0) => {}
                 (_, 1..) if Instant::now() < until => continue,
@@ -212,29 +250,32 @@ impl Evictor {
         end
     }
 
-    fn compress(&self, scope: Scope<'_>, bytes: u64, now: UnixMillis) -> (Relief, u64) {
+    fn compress(&self, scope: Scope<'_>, bytes: u64) -> (Relief, u64) {
         match scope {
-            Scope::One(store) => self.registry.compress_for(std::iter::once(store), bytes, now),
-            Scope::All => self.registry.compress_for(self.registry.all(), bytes, now),
+            Scope::One(store) => self.registry.compress_for(std::iter::once(store), bytes),
+            Scope::All => self.registry.compress_for(self.registry.all(), bytes),
         }
     }
 
     /// Compresses values for a write that would exceed `limit` by `over` bytes. Returns whether the write may then
-    /// proceed without eviction, and the bytes freed.
-    fn compress_for_write(
-        &self,
-        scope: Scope<'_>,
-        (over, limit): (u64, u64),
-        quota: u64,
-        now: UnixMillis,
-    ) -> (bool, u64) {
-        let (relief, freed) = self.compress(scope, quota, now);
-        let may_proceed = match relief {
-            Relief::Enough => true,
-            Relief::Later => over <= WAITING_BYTES_MIN.max(limit / WAITING_DIVISOR).min(limit),
-            Relief::Exhausted => false,
-        };
-        (may_proceed, freed)
+    /// proceed without eviction, and the bytes freed. A `quota` of the whole excess means that the write would be refused.
+    fn compress_for_write(&self, scope: Scope<'_>, (over, limit): (u64, u64), quota: u64) -> (bool, u64) {
+        let (mut freed, mut waited) = (0, Duration::ZERO);
+        let tolerance = WAITING_BYTES_MIN.max(limit / WAITING_DIVISOR).min(limit);
+        loop {
+            let (relief, bytes) = self.compress(scope, quota - freed);
+            freed += bytes;
+            match relief {
+                Relief::Enough => return (true, freed),
+                Relief::Later if over - freed <= tolerance => return (true, freed),
+                Relief::Later if quota == over && bytes > 0 => {}
+                Relief::Later if quota == over && waited < WAITING_TIME_MAX => {
+                    std::thread::sleep(WAITING_PAUSE);
+                    waited += WAITING_PAUSE;
+                }
+                Relief::Later | Relief::Exhausted => return (false, freed),
+            }
+        }
     }
 
     /// The bytes that count against a limit.
@@ -275,7 +316,7 @@ impl Evictor {
         if over > 0 && wanted <= limit_bytes {
             // A write that would be refused has to free all of the excess.
             let quota = if may_evict { over.min(quota) } else { over };
-            let (may_proceed, compressed) = self.compress_for_write(scope, (over, limit_bytes), quota, now);
+            let (may_proceed, compressed) = self.compress_for_write(scope, (over, limit_bytes), quota);
             if may_proceed {
                 if quota < over {
                     self.registry.eviction().wake();
@@ -324,7 +365,7 @@ impl Evictor {
 
     fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
         !self.registry.following().is_active()
-            && self.registry.leads(store, shard)
+            && (self.registry.leads(store, shard) || matches!(self.audience, Audience::Recovery(_)))
             && among.is_none_or(|among| among(store, shard))
     }
 
@@ -554,6 +595,10 @@ impl Evictor {
         is_expired: bool,
         now: UnixMillis,
     ) {
+        let listener = match &self.audience {
+            Audience::Node(listener) => listener,
+            Audience::Recovery(on_eviction) => return on_eviction(store, entry.key()),
+        };
         self.registry.record_departure((store, shard), entry.key(), now);
         if !is_expired {
             store.prefixes().evicted(self.registry.prefix_settings(), entry, now);
@@ -568,7 +613,7 @@ impl Evictor {
         let mut notices = Notices::default();
         notices.add(interest, (store.index(), entry.key()), Some(cause), Some(event));
         if !notices.is_empty() {
-            self.listener.on_changes(notices);
+            listener.on_changes(notices);
         }
     }
 }

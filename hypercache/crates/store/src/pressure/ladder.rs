@@ -16,6 +16,8 @@ pub enum Level {
 
 /// A level ends only when usage is this many percent of the limit below its threshold.
 const GAP_PERCENT: u64 = 5;
+/// The same for `Critical`, which should not outlast the refusals by much.
+const CRITICAL_GAP_PERCENT: u64 = 1;
 /// How long usage must stay that low.
 pub const HOLD: Duration = Duration::from_secs(2);
 
@@ -49,12 +51,8 @@ impl Level {
 
     /// The usage below which the level ends.
     pub fn leave_mark(self, limit_bytes: u64) -> u64 {
-        share(limit_bytes, self.mark_percent().saturating_sub(GAP_PERCENT))
-    }
-
-    /// The resident size from which writes are refused. It is lower at `critical`, so that refusals do not flap.
-    pub(super) fn refusal_mark(self, limit_bytes: u64) -> u64 {
-        if self == Self::Critical { self.leave_mark(limit_bytes) } else { Self::Critical.mark(limit_bytes) }
+        let gap = if self == Self::Critical { CRITICAL_GAP_PERCENT } else { GAP_PERCENT };
+        share(limit_bytes, self.mark_percent().saturating_sub(gap))
     }
 
     fn reached(used_bytes: u64, mark: impl Fn(Self) -> u64) -> Self {

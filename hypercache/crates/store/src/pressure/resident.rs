@@ -6,7 +6,7 @@
 
 use crate::pressure::Level;
 
-/// The share of the limit to aim for. It must be below the share at which `critical` accepts writes again.
+/// The share of the limit to aim for. It is well below the share at which writes are refused.
 const GOAL_PERCENT: u64 = 88;
 /// How long an eviction may take to show, not counting defragmentation passes. These start once per second.
 const SETTLE_MS: u64 = 2000;
@@ -60,7 +60,7 @@ impl ResidentTarget {
         let pending = data_bytes.saturating_sub(excess.target_bytes);
         excess.target_bytes = excess.target_bytes.saturating_sub(growth.saturating_sub(pending));
 
-        let headroom = level.refusal_mark(self.limit_bytes).saturating_sub(resident_bytes);
+        let headroom = Level::Critical.mark(self.limit_bytes).saturating_sub(resident_bytes);
         excess.refused_ms = if headroom == 0 { excess.refused_ms + waited_ms } else { 0 };
         if excess.refused_ms >= SETTLE_MS {
             excess.refused_ms = 0;

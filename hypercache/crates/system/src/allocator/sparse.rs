@@ -19,14 +19,17 @@ const FREE_DIVISOR: usize = 4;
 
 /// Tests addresses for sparse slabs. Use it only on the thread that created it.
 ///
-/// Creating it disables that thread's tcache, which would otherwise hand back the region that was just freed.
+/// While it exists, that thread's tcache is disabled, which would otherwise hand back the region that was just freed.
 #[derive(Debug)]
 pub struct Sparse {
     utilization: Control<3>,
     lookup: Control<2>,
     thread_arena: Control<2>,
+    tcache: Control<3>,
     /// The arena that the thread allocates from.
     arena: u32,
+    /// The thread's arena before, and whether it had a tcache.
+    before: (u32, bool),
 }
 
 /// jemalloc's report on the slab that contains an address. A large allocation appears as a full slab with one region.
@@ -45,16 +48,13 @@ impl Sparse {
             return None;
         }
         let tcache = Control::<3>::new(c"thread.tcache.enabled")?;
-        tcache.exchange::<(), bool>(None, Some(&mut false))?;
         let thread_arena = Control::new(c"thread.arena")?;
-        let mut arena = 0;
+        let utilization = Control::new(c"experimental.utilization.batch_query")?;
+        let lookup = Control::new(c"arenas.lookup")?;
+        let (mut arena, mut had_tcache) = (0, 0);
         thread_arena.exchange::<u32, ()>(Some(&mut arena), None)?;
-        Some(Self {
-            utilization: Control::new(c"experimental.utilization.batch_query")?,
-            lookup: Control::new(c"arenas.lookup")?,
-            thread_arena,
-            arena,
-        })
+        tcache.exchange::<u8, bool>(Some(&mut had_tcache), Some(&mut false))?;
+        Some(Self { utilization, lookup, thread_arena, tcache, arena, before: (arena, had_tcache != 0) })
     }
 
     /// Whether the address is in a sparse slab. If so, the thread switches to that slab's arena, so that its next
@@ -75,6 +75,13 @@ impl Sparse {
             self.arena = arena;
         }
         arena == self.arena
+    }
+}
+
+impl Drop for Sparse {
+    fn drop(&mut self) {
+        self.thread_arena.exchange::<(), u32>(None, Some(&mut self.before.0));
+        self.tcache.exchange::<(), bool>(None, Some(&mut self.before.1));
     }
 }
 

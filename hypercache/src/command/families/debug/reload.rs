@@ -10,6 +10,7 @@ use crate::keyspace::seen::Seen;
 use crate::rdb::payload;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::store::admission::Arrival;
 use crate::value::Value;
 
 /// An entry after the round trip.
@@ -57,7 +58,7 @@ pub fn reload(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
                 }
             }
             drop(data);
-            cx.registry().compress_loaded();
+            cx.registry().admit(Arrival::Copied);
         }
     }
     reply.ok();

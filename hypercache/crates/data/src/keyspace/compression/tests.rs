@@ -98,7 +98,12 @@ impl Bench {
     }
 
     fn train(&self) -> bool {
-        self.keyspace.compression.adopt(self.keyspace.sample_values(1 << 20, self.now).train(|| 0).0)
+        self.keyspace.compression.adopt(self.encoder(Method::Trained))
+    }
+
+    fn encoder(&self, method: Method) -> Encoder {
+        let held = &mut crate::keyspace::HeldShards::default();
+        self.keyspace.sample_values(1 << 20, self.now, held).train(method, || 0).0
     }
 
     fn run(&self, pass: Pass) {
@@ -268,7 +273,7 @@ fn an_old_dictionary_is_freed_and_a_flush_frees_all() {
     assert!(first.upgrade().unwrap().bytes() > 0 && bench.train() && first.strong_count() > 0);
     bench.pass_seconds(1);
     assert_eq!((first.strong_count(), bench.keyspace.compression_figures().keys), (0, 2000));
-    let (second, late) = (current(&bench), bench.keyspace.sample_values(1 << 20, 1).train(|| 0).0);
+    let (second, late) = (current(&bench), bench.encoder(Method::Trained));
     bench.flush();
     assert_eq!(second.strong_count(), 0);
     assert!(!bench.keyspace.compression.adopt(late), "it has fragments of the flushed values");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use zstd::zstd_safe::zstd_sys;
 
+use crate::keyspace::HeldShards;
 use crate::keyspace::Keyspace;
 use crate::keyspace::compression::codec::Encoder;
 use crate::keyspace::compression::codec::LEVEL;
@@ -28,8 +29,16 @@ const MEASURED_DIVISOR: usize = 16;
 /// One sample in this many is left out of the training, up to `TRIED_MAX`.
 const TRIED_DIVISOR: usize = 6;
 const TRIED_MAX: usize = 256;
-/// The caller may hold the lock itself.
+/// A script can hold a shard for long.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// How a dictionary is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    /// It consists of whole samples. That takes no training, but saves less.
+    Quick,
+    Trained,
+}
 
 /// One value of a `Trial`, with the memory of its entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,14 +98,14 @@ pub struct Samples {
 
 impl Keyspace {
     /// Copies about `bytes` of the values that may be compressed. Skips shards that stay locked.
-    pub fn sample_values(&self, bytes: usize, mut random: u64) -> Samples {
+    pub fn sample_values(&self, bytes: usize, mut random: u64, held: &mut HeldShards<'_, '_>) -> Samples {
         let (keys, generation) = (self.census().keys.max(1), self.compression.generation());
         let mut samples = Samples { generation, values: Vec::new(), candidate_bytes: 0 };
         for index in (0..self.shards()).filter(|index| self.census_of(*index).keys > 0) {
-            if let Some(shard) = self.try_lock_for(index, LOCK_TIMEOUT) {
+            held.with((self, index), LOCK_TIMEOUT, |shard| {
                 let share = |total: usize| (total as f64 * shard.len() as f64 / keys as f64) as usize + 1;
-                samples.add(&shard, split_mix::next(&mut random), share(bytes), share(ENTRIES_MAX));
-            }
+                samples.add(shard, split_mix::next(&mut random), share(bytes), share(ENTRIES_MAX));
+            });
         }
         samples.values.sort_by_cached_key(|_| split_mix::next(&mut random));
         samples
@@ -137,14 +146,19 @@ impl Samples {
         self.values.split_at(self.values.len().div_ceil(TRIED_DIVISOR).min(TRIED_MAX))
     }
 
-    /// Trains a dictionary. It is empty if there is too little data, or if it does not save its own size.
-    pub fn train(&self, stopwatch: Stopwatch) -> (Encoder, Trial) {
+    /// Makes a dictionary. It is empty if there is too little data, or if it does not save its own size.
+    pub fn train(&self, method: Method, stopwatch: Stopwatch) -> (Encoder, Trial) {
         let values = self.split().1.iter().map(|sampled| &*sampled.value.bytes);
         let (bytes, lengths): (Vec<&[u8]>, Vec<usize>) = values.map(|bytes| (bytes, bytes.len())).unzip();
         let bytes = bytes.concat();
         let size =
             DICTIONARY_BYTES_MAX.min(self.candidate_bytes / DATA_DIVISOR).min(bytes.len() / TRAINING_DIVISOR);
-        let trained = (size >= DICTIONARY_BYTES_MIN).then(|| train(&bytes, &lengths, size)).flatten();
+        let trained = match method {
+            _ if size < DICTIONARY_BYTES_MIN => None,
+            // zstd would parse a sample that begins with the magic number of a dictionary.
+            Method::Quick => Some([&[0], &bytes[1..size]].concat()),
+            Method::Trained => train(&bytes, &lengths, size),
+        };
         let with = |content| {
             let encoder = Encoder::new(content, self.generation, stopwatch);
             let trial = self.try_out(&encoder);

@@ -227,14 +227,16 @@ impl Shard {
         true
     }
 
-    /// Makes the value of `key` raw, if it is compressed and intact, and queues it again.
+    /// Makes the value of `key` raw, if it is compressed and intact, and queues it again. It counts as rewritten if it was
+    /// in use.
     #[cold]
     pub fn expand_for_write(&mut self, key: HashedKey<'_>) {
         if self.expand(key.hash, |entry| entry.key() == key.bytes)
             && let Some((state, entry)) =
                 self.compressing.as_mut().zip(self.table.find_mut(key.hash, key.bytes))
         {
-            state.written(key.hash, entry, true);
+            let was_in_use = entry.idle_ticks(self.clock) < selection::COLD;
+            state.written(key.hash, entry, was_in_use);
         }
     }
 

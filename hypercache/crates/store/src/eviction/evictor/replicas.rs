@@ -60,8 +60,7 @@ impl Evictor {
                     };
                     if over > 0 && wanted <= holder.capacity && load.bytes < holder.ceiling {
                         let limit = (over, holder.capacity);
-                        let (may_proceed, compressed) =
-                            self.compress_for_write(Scope::All, limit, quota, now);
+                        let (may_proceed, compressed) = self.compress_for_write(Scope::All, limit, quota);
                         if may_proceed {
                             credit = 0;
                             continue;
@@ -103,7 +102,7 @@ impl Evictor {
         let (mut sizes, mut more) = (layout.sizes(&self.registry), false);
         for holder in &layout.holders {
             while let excess @ 1.. = holder.own_excess(&layout.load(holder, &sizes), 0) {
-                let end = match self.compress(Scope::All, excess.min(COMPRESSION_STEP_BYTES), now) {
+                let end = match self.compress(Scope::All, excess.min(COMPRESSION_STEP_BYTES)) {
                     (Relief::Exhausted, 0) if self.registry.tolerates_loaded(excess, holder.capacity) => {
                         End::Nothing
                     }

@@ -32,7 +32,7 @@ const REWRITTEN: u8 = 2;
 const HOT: u8 = 3;
 
 /// A value is cold when it has not been used for this long.
-const COLD: Ticks = TICKS_PER_SECOND;
+pub(super) const COLD: Ticks = TICKS_PER_SECOND;
 /// The same for a value that was read repeatedly, unless memory is short. Reads within this time are in quick succession.
 const COLD_AFTER_READS: Ticks = 10 * TICKS_PER_SECOND;
 /// A compressed value is expanded by the read that follows this many, so that a scan or two expand nothing. A second read
@@ -331,7 +331,10 @@ impl Shard {
             Pass::Background if !orders.is_evicting => {
                 idle < if was_reread { COLD_AFTER_READS } else { COLD }
             }
-            _ => idle < COLD && (was_reread || entry.mark() >= REWRITTEN) && self.may_keep_hot(),
+            _ if idle >= COLD => false,
+            // Each change of a compressed hash or document would expand it again.
+            _ if entry.mark() >= REWRITTEN && !entry.is_string() && (orders.has_room)(0) => true,
+            _ => (was_reread || entry.mark() >= REWRITTEN) && self.may_keep_hot(),
         }
     }
 

@@ -1,0 +1,237 @@
+//! Keeps the data and the process within their limits, however the data arrives.
+//!
+//! Every path calls `Registry::admit` between two units of work. The calling thread compresses values and reclaims pages
+//! itself, so a load is slowed down and never depends on a background thread. Only the evictor removes keys or refuses.
+
+use std::cell::Cell;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hypercache_data::keyspace::HeldShards;
+use hypercache_data::keyspace::compression::Goal;
+use hypercache_data::keyspace::compression::Method;
+
+use crate::Registry;
+use crate::Store;
+use crate::compression::Demand;
+use crate::compression::Relief;
+use crate::compression::Step;
+use crate::compression::or_unlimited;
+use crate::pressure::Level;
+use crate::reclaim::Urgency;
+use crate::registry::LimitReached;
+
+/// A thread measures the process when the data has changed by this much. Each call counts as a change of `CALL_BYTES`,
+/// because replacing values changes the process's size but not the data's.
+const CHECK_BYTES: u64 = 256 << 10;
+const CALL_BYTES: u64 = 256;
+/// The CPU time for reclaiming pages per check, below the critical level.
+const RECLAIM_TIME: Duration = Duration::from_millis(5);
+/// Data is compressed despite the setting if it exceeds a limit by this fraction, which is more than a replica does in
+/// normal operation.
+const RESCUE_DIVISOR: u64 = 16;
+/// Data that cannot be refused may exceed a limit by this fraction before the slow steps of compression are taken, and
+/// until a write needs memory.
+const TOLERANCE_DIVISOR: u64 = 64;
+/// Recovery may take the process to this share of its limit. It is above the share at which writes are refused, so that
+/// acknowledged data fits beside the buffers of the load.
+const RECOVERY_PERCENT: u64 = 99;
+
+thread_local! {
+    /// The data size at this thread's last call, and the sum of the changes since its last check.
+    static UNCHECKED: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
+}
+
+/// How data reaches a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Arrival {
+    /// A client's command.
+    Write,
+    /// A command that a leader has accepted.
+    Replicated,
+    /// A full sync or a restore.
+    Copied,
+    /// A snapshot, the WAL or an import, while no background thread runs.
+    Recovered,
+}
+
+impl Registry {
+    /// Makes room after data has arrived. The caller holds no lock. Returns false if a recovery is out of memory, and
+    /// only eviction can help.
+    #[inline]
+    pub fn admit(&self, arrival: Arrival) -> bool {
+        let (held, (before, changed)) = (self.held_bytes(), UNCHECKED.get());
+        let changed = changed + held.abs_diff(before) + CALL_BYTES;
+        if changed >= CHECK_BYTES {
+            let fits = self.check(arrival, changed.min(64 * CHECK_BYTES));
+            UNCHECKED.set((self.held_bytes(), 0));
+            return fits;
+        }
+        UNCHECKED.set((held, changed));
+        if arrival != Arrival::Write && self.is_over_a_limit() {
+            self.fit(arrival, true, &mut HeldShards::default());
+        }
+        true
+    }
+
+    #[cold]
+    fn check(&self, arrival: Arrival, changed: u64) -> bool {
+        if arrival >= Arrival::Copied {
+            self.compress_loaded(arrival, 2 * changed);
+        }
+        if arrival != Arrival::Write {
+            self.fit(arrival, true, &mut HeldShards::default());
+        }
+        let limit = self.pressure().limit().bytes;
+        let time = if arrival == Arrival::Recovered { Duration::MAX } else { RECLAIM_TIME };
+        limit == 0
+            || self.reclaim(Level::High.mark(limit), Urgency::Early, time) == Relief::Enough
+            || arrival != Arrival::Recovered
+            || self.reclaim_for_recovery()
+    }
+
+    /// Returns false if the process has no room to load more, whatever it compresses and reclaims.
+    pub fn reclaim_for_recovery(&self) -> bool {
+        let goal = self.pressure().limit().bytes / 100 * RECOVERY_PERCENT;
+        self.reclaim(goal, Urgency::Full, Duration::MAX) == Relief::Enough
+    }
+
+    /// Compresses loaded values as they arrive. If they first filled the limit, they would leave sparse pages behind.
+    fn compress_loaded(&self, arrival: Arrival, wanted: u64) {
+        let held = &mut HeldShards::default();
+        if arrival == Arrival::Recovered {
+            self.stores_to_compress().for_each(|store| self.start_compressing(store, Method::Trained, held));
+        }
+        let stores = self.all().filter(|store| store.keyspace().compression().encoder().is_some());
+        self.compress(stores, &mut Demand { wanted, last: Some(Step::Existing), held });
+    }
+
+    /// Compresses if a write that cannot be refused has left the store or the node over its limit. Such a write, like
+    /// `HDEL` or `RENAME`, expands a compressed value. `MOVE` also takes it to another store.
+    #[inline]
+    pub fn admit_expanding_write(&self, store: &Store) {
+        if store.keyspace().compression().goal() != Goal::Keep && self.is_over_a_limit() {
+            self.fit(Arrival::Write, true, &mut HeldShards::default());
+        }
+    }
+
+    /// As `admit`, between two commands of a transaction, a script or a replicated entry. First compresses as many bytes
+    /// as those have `expanded`. Returns how many of them remain.
+    #[cold]
+    pub fn admit_under(&self, arrival: Arrival, expanded: u64, held: &mut HeldShards<'_, '_>) -> u64 {
+        held.0.iter_mut().for_each(|shard| shard.publish());
+        let mut freed = 0;
+        if expanded > 0 {
+            let stores = self.all().filter(|store| store.keyspace().compression().goal().compresses());
+            freed = self.compress(stores, &mut Demand { wanted: expanded, last: Some(Step::Hot), held }).1;
+        }
+        if self.is_over_a_limit() {
+            self.fit(arrival, true, held);
+        }
+        expanded.saturating_sub(freed)
+    }
+
+    /// Ends a recovery or an import: compresses until everything fits or nothing is left, and reclaims pages. Returns
+    /// what `admit` does.
+    pub fn finish_loading(&self) -> bool {
+        self.compress_loaded(Arrival::Recovered, CHECK_BYTES);
+        // Compressing by the excess is not enough if it adds a dictionary.
+        let mut before = u64::MAX;
+        while self.fit(Arrival::Recovered, false, &mut HeldShards::default()) == Relief::Later
+            || self.used_bytes() < before
+        {
+            before = self.used_bytes();
+        }
+        self.check(Arrival::Recovered, CHECK_BYTES)
+    }
+
+    /// For the eviction thread: works off the excess that `admit` has tolerated. Returns whether more remains.
+    pub(crate) fn fit_tolerated(&self) -> bool {
+        self.is_as_loaded.load(Relaxed)
+            && self.is_over_a_limit()
+            && self.fit(Arrival::Replicated, false, &mut HeldShards::default()) == Relief::Later
+    }
+
+    #[inline]
+    fn is_over_a_limit(&self) -> bool {
+        self.held_bytes() > self.data_limit_bytes()
+            || self.all().any(|it| it.keyspace().approximate_bytes() as u64 > or_unlimited(it.limit_bytes()))
+    }
+
+    /// Compresses by as much as the stores and the node exceed their limits.
+    #[cold]
+    fn fit(&self, arrival: Arrival, is_tolerant: bool, held: &mut HeldShards<'_, '_>) -> Relief {
+        let mut result = Relief::Enough;
+        for only in self.all().filter(|store| store.limit_bytes() != 0).map(Some).chain([None]) {
+            let limit = only.map_or_else(|| self.data_limit_bytes(), Store::limit_bytes);
+            let bytes = only.map_or_else(|| self.approximate_bytes(limit), |it| it.approximate_bytes(limit));
+            let Some(excess @ 1..) = bytes.checked_sub(limit) else { continue };
+            let is_tolerated =
+                arrival == Arrival::Write || is_tolerant && excess <= limit / TOLERANCE_DIVISOR;
+            let last = (!is_tolerated).then_some(Step::Dense);
+            let stores = || self.all().filter(|store| only.is_none_or(|only| only.index() == store.index()));
+            let allowed = stores().filter(|store| self.allows_compression(store) || store.is_rescuing());
+            let (mut relief, freed) = self.compress(allowed, &mut Demand { wanted: excess, last, held });
+            if relief == Relief::Exhausted && excess - freed > limit / RESCUE_DIVISOR {
+                let rescued = stores().filter(|store| {
+                    let has_expanded = store.keyspace().compression().goal() != Goal::Keep;
+                    !self.allows_compression(store) && (arrival != Arrival::Write || has_expanded)
+                });
+                let rescued = rescued.inspect(|store| store.note_rescue());
+                relief = self.compress(rescued, &mut Demand { wanted: excess - freed, last, held }).0;
+            }
+            // A replica can become the leader at any time.
+            if arrival != Arrival::Write
+                && !self.is_as_loaded.load(Relaxed)
+                && stores().any(|store| store.keyspace().compression_figures().keys > 0)
+            {
+                self.is_as_loaded.store(true, Relaxed);
+            }
+            if result != Relief::Later && relief != Relief::Enough {
+                result = relief;
+            }
+        }
+        result
+    }
+
+    /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
+    /// the limit before can need slightly more with this node's dictionary, even at the dense level.
+    pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
+        if over > limit / TOLERANCE_DIVISOR {
+            self.end_tolerance();
+        }
+        self.is_as_loaded.load(Relaxed)
+    }
+
+    pub(crate) fn end_tolerance(&self) {
+        if self.is_as_loaded.load(Relaxed) {
+            self.is_as_loaded.store(false, Relaxed);
+        }
+    }
+
+    /// The limit that forbids expanding a value of `store` that might never be compressed again.
+    pub fn expansion_limit(&self, store: &Store) -> Option<LimitReached> {
+        let is_beyond =
+            |it: &LimitReached| it.used_bytes > it.limit_bytes + it.limit_bytes / TOLERANCE_DIVISOR;
+        self.pressure_limit().or_else(|| self.limit_reached(store).filter(is_beyond))
+    }
+
+    /// Compresses until the node's data takes at most `bytes`, or the remaining shards are locked. Returns false if the
+    /// data takes more and nothing is left to compress.
+    pub fn compress_to(&self, bytes: u64) -> bool {
+        loop {
+            let Some(excess @ 1..) = self.used_bytes().checked_sub(bytes) else { return true };
+            match self.compress_for(self.all(), excess) {
+                (Relief::Exhausted, 0) => return false,
+                (Relief::Enough, _) | (Relief::Later, 0) => return true,
+                _ => {}
+            }
+        }
+    }
+
+    /// How many copies of a write exist at the same time on its way to the WAL and the replicas.
+    pub fn record_copies(&self, store: &Store) -> usize {
+        // The record and the WAL buffer; the entry, the backlog and two send buffers.
+        2 * usize::from(store.wal_policy().is_some()) + 4 * usize::from(self.streams().is_some())
+    }
+}

@@ -1,0 +1,86 @@
+//! Makes room for a write in a process that is near its memory limit.
+
+use std::time::Duration;
+
+use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_telemetry::process;
+
+use super::Evictor;
+use super::Freed;
+use super::Scope;
+use crate::Store;
+use crate::admission::Arrival;
+use crate::compression::Relief;
+use crate::pressure::Level;
+use crate::reclaim::Urgency;
+use crate::registry::LimitReached;
+
+/// From this size on, a write also needs room for its copies, and for the step in which those are reserved.
+const LARGE_BYTES: u64 = 16 << 10;
+/// How much may be written between two attempts that have run out of time, and the step of a reservation.
+const CREDIT_BYTES: u64 = 512 << 10;
+/// The CPU time of an attempt, after which a small write proceeds, and that after which any write is refused.
+const SLICE: Duration = Duration::from_millis(20);
+const TIME_MAX: Duration = Duration::from_secs(1);
+/// A small write proceeds in that way only below this share of the limit.
+const PROCEED_PERCENT: u64 = 97;
+/// An eviction frees at least this fraction of the limit, because scattered keys release few pages.
+const EVICTION_DIVISOR: u64 = 50;
+/// After an attempt has found nothing to free, writes are refused for this long without another.
+const PAUSE: Duration = Duration::from_millis(100);
+
+impl Evictor {
+    /// Reclaims pages, compresses values and evicts keys, in this order, until the process has room for a write. Returns
+    /// the limit if it refuses the write.
+    pub(super) fn clear_process(
+        &self,
+        store: &Store,
+        wanted: u64,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> Option<LimitReached> {
+        let (registry, pressure) = (&*self.registry, self.registry.pressure());
+        if pressure.level() >= Level::High {
+            registry.admit(Arrival::Write);
+        }
+        let copies = || 1 + registry.record_copies(store) as u64;
+        let peak = if wanted < LARGE_BYTES { 0 } else { wanted * copies() + CREDIT_BYTES };
+        pressure.refuses(|| registry.used_bytes() + peak)?;
+        if pressure.exhausted.is_within(PAUSE) {
+            return registry.pressure_limit();
+        }
+        let (limit, resident) = (pressure.limit().bytes, || process::resident_bytes().unwrap_or(0));
+        let goal = Level::Critical.mark(limit).saturating_sub(peak + limit / 256);
+        let (mut quota, mut time) = (limit / EVICTION_DIVISOR, Duration::ZERO);
+        let mut credit = 0;
+        loop {
+            match registry.reclaim(goal, Urgency::Full, SLICE) {
+                Relief::Enough => break,
+                Relief::Later if peak == 0 && resident() < limit / 100 * PROCEED_PERCENT => {
+                    credit = CREDIT_BYTES;
+                    break;
+                }
+                Relief::Later if time < TIME_MAX => time += SLICE,
+                Relief::Later => break,
+                Relief::Exhausted => {
+                    let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
+                    // If not even all keys would make room, none is evicted.
+                    if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
+                        self.free(Scope::All, quota.max(excess), u32::MAX, now, freed);
+                    }
+                    if freed.bytes == before {
+                        if peak == 0 {
+                            pressure.exhausted.note();
+                        }
+                        break;
+                    }
+                    freed.garbage.clear();
+                    quota *= 2;
+                }
+            }
+        }
+        pressure.note_resident(resident(), registry.used_bytes(), credit);
+        registry.note_memory_change();
+        registry.pressure_limit()
+    }
+}

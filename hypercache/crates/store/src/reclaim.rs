@@ -1,0 +1,121 @@
+//! Lowers resident memory without removing a key, on the thread that needs the memory.
+//!
+//! Compression and deletion leave unused and sparse pages, which a background thread releases slowly. Near the process's
+//! limit, the threads that add data share a pass of their own.
+
+use std::time::Duration;
+use std::time::Instant;
+
+use hypercache_data::keyspace::relocation::Extent;
+use hypercache_system::allocator;
+use hypercache_system::allocator::sparse::Sparse;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::memory::MemoryPurged;
+use hypercache_telemetry::nanoseconds;
+use hypercache_telemetry::operation;
+use hypercache_telemetry::process;
+use parking_lot::Mutex;
+
+use crate::Registry;
+use crate::compression::Relief;
+use crate::defragmentation::Pass;
+use crate::slices::thread_time;
+
+/// The table segments that are defragmented between two measurements, in about 2 ms.
+const STEP_SEGMENTS: usize = 64;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Urgency {
+    /// There is still room. Work is done only if it can release 1/64 of the limit.
+    Early,
+    /// The alternative is to evict keys, to refuse a write or to exit. 1/256 is worth it, and values are compressed too.
+    Full,
+}
+
+#[derive(Default)]
+pub(crate) struct Reclaim(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The open pass, and the free bytes in sparse pages before it.
+    pass: Option<(Pass, u64)>,
+    /// Those that the last pass could not release.
+    unreclaimed: u64,
+}
+
+impl std::fmt::Debug for Reclaim {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Reclaim").finish_non_exhaustive()
+    }
+}
+
+impl Registry {
+    /// Works until the process takes at most `goal_bytes`, for about `cpu_time` at most. The caller holds no lock.
+    pub fn reclaim(&self, goal_bytes: u64, urgency: Urgency, cpu_time: Duration) -> Relief {
+        let excess = || process::resident_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
+        let worthwhile = self.pressure().limit().bytes / if urgency == Urgency::Full { 256 } else { 64 };
+        let mut began = None;
+        while excess().is_some() {
+            let began = *began.get_or_insert_with(thread_time);
+            let mut state = self.reclaim.0.lock();
+            let sparse_bytes = purge_and_measure(worthwhile);
+            let Some(excess) = excess() else { break };
+            if !self.defragment(&mut state, sparse_bytes, worthwhile) {
+                drop(state);
+                let compress = || self.compress_for(self.all(), excess.max(worthwhile));
+                if urgency == Urgency::Early || compress() == (Relief::Exhausted, 0) {
+                    return Relief::Exhausted;
+                }
+            }
+            if thread_time().saturating_sub(began) >= cpu_time {
+                return Relief::Later;
+            }
+        }
+        Relief::Enough
+    }
+
+    /// Whether `reclaim` has reached its goal in the middle of a pass, or has run out of time.
+    pub fn has_open_pass(&self) -> bool {
+        self.reclaim.0.try_lock().is_none_or(|state| state.pass.is_some())
+    }
+
+    /// Advances the pass, or starts one if that could release `worthwhile` bytes. Returns whether it did.
+    fn defragment(&self, state: &mut State, sparse_bytes: u64, worthwhile: u64) -> bool {
+        state.unreclaimed = state.unreclaimed.min(sparse_bytes);
+        let is_due = state.pass.is_some() || sparse_bytes - state.unreclaimed > worthwhile;
+        let Some(mut sparse) = is_due.then(Sparse::finder).flatten() else { return false };
+        let (mut pass, before) =
+            state.pass.take().unwrap_or_else(|| (Pass::begin(self, Extent::Everything), sparse_bytes));
+        if (0..STEP_SEGMENTS).all(|_| pass.step(self, &mut sparse)) {
+            state.pass = Some((pass, before));
+        } else {
+            pass.end(self);
+            // A productive pass may be repeated.
+            let left = purge_and_measure(worthwhile);
+            state.unreclaimed = if left + worthwhile <= before { 0 } else { left };
+        }
+        true
+    }
+}
+
+/// Returns the allocator's unused pages to the OS.
+pub fn purge() {
+    let (began, running) = (Instant::now(), operation::MEMORY_PURGE.start());
+    let before = process::resident_bytes().unwrap_or(0);
+    if !allocator::purge() {
+        return running.fail("purge_failed", "the allocator could not release unused pages");
+    }
+    running.succeed();
+    let bytes = before.saturating_sub(process::resident_bytes().unwrap_or(before));
+    MemoryPurged { bytes, duration_ns: nanoseconds(began.elapsed()) }.emit();
+}
+
+/// Purges if that releases half of `worthwhile`. Returns the free bytes in pages that are partly in use.
+fn purge_and_measure(worthwhile: u64) -> u64 {
+    let states = allocator::States::read();
+    let of = |state| states.of(state).unwrap_or(0);
+    if of("resident").saturating_sub(of("active") + of("metadata")) > worthwhile / 2 {
+        purge();
+    }
+    of("active").saturating_sub(of("allocated"))
+}

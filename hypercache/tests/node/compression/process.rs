@@ -1,0 +1,202 @@
+//! The process stays within `node.memory_limit` with compressed data, and starts again.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use hypercache_test_support::Cluster;
+
+use super::*;
+use crate::memory::IDLE_BYTES;
+
+const MB: u64 = 1 << 20;
+/// The memory beyond that of an idle node.
+const ROOM: u64 = 48 * MB;
+const PAGE_BYTES: u64 = 48_000;
+/// The number of pages that takes twice `ROOM` without compression.
+const PAGES: u64 = 2 * ROOM / PAGE_BYTES;
+
+fn yaml(policy: &str, room: u64) -> String {
+    let limit = *IDLE_BYTES + room;
+    format!("node: {{memory_limit: {limit}}}\ncache: {{max_memory: 0, eviction_policy: {policy}}}")
+}
+
+/// It compresses to a small fraction, and quickly in a debug build.
+fn large_page(number: u64) -> String {
+    let row = page(number).1;
+    row.chars().cycle().take(PAGE_BYTES as usize).collect()
+}
+
+fn noise(number: u64) -> Vec<u8> {
+    let mut bytes = vec![0; 10_000];
+    StdRng::seed_from_u64(number).fill(&mut bytes[..]);
+    bytes
+}
+
+#[track_caller]
+fn all_succeed(node: &TestNode, commands: impl Iterator<Item = Vec<u8>>) {
+    let replies = pipelined(&mut node.client(), commands);
+    assert_eq!(replies.iter().find(|reply| matches!(reply, Frame::Error(_))).map(text), None);
+}
+
+fn write_pages(node: &TestNode) {
+    let hset =
+        |number: u64| wire(&["HSET", &format!("page:{number}"), "html", &large_page(number), "views", "0"]);
+    all_succeed(node, (0..PAGES).map(hset));
+    wait_for_compressed_keys(node, PAGES);
+}
+
+/// Adds 1 to the views of every page in a transaction, and again in a script.
+fn view_all_pages_twice(node: &TestNode) {
+    let changes = (0..PAGES).map(|number| wire(&["HINCRBY", &format!("page:{number}"), "views", "1"]));
+    let commands = std::iter::once(wire(&["MULTI"])).chain(changes).chain([wire(&["EXEC"])]);
+    let replies = pipelined(&mut node.client(), commands);
+    assert_eq!(replies.last(), Some(&Frame::Array(vec![Frame::Integer(1); PAGES as usize])));
+    let script = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('HINCRBY', key, 'views', 1) end return 1";
+    assert_eq!(text(&node.client().command(&["EVAL", script, "0"])), "1");
+}
+
+#[track_caller]
+fn assert_holds_pages(node: &TestNode, room: u64) {
+    let mut client = node.client();
+    let replies =
+        pipelined(&mut client, (0..PAGES).map(|it| wire(&["HGET", &format!("page:{it}"), "views"])));
+    assert_eq!(replies.iter().filter(|reply| text(reply) == "2").count() as u64, PAGES);
+    assert_eq!(client.text("HGET page:7 html"), large_page(7));
+    assert_eq!(info(node, "evicted_keys"), 0);
+    assert!(node.resident_bytes_max() < *IDLE_BYTES + room, "a peak of {} bytes", node.resident_bytes_max());
+}
+
+#[test]
+fn a_transaction_and_a_script_over_cold_values_fit_and_are_replayed() {
+    let mut cluster = standalone(&yaml("none", ROOM))
+        .env("HYPERCACHE_VALUE_COMPRESSION", "yes")
+        .persistence("aof_only")
+        .start();
+    write_pages(&cluster[0]);
+    view_all_pages_twice(&cluster[0]);
+    assert_holds_pages(&cluster[0], ROOM);
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_holds_pages(&cluster[0], ROOM);
+}
+
+#[test]
+fn a_transaction_and_a_script_over_cold_values_fit_on_the_replicas() {
+    // A member also has backlogs, and more of its code is resident.
+    let room = ROOM + ROOM / 2;
+    let yaml = for_tests(&format!("cluster: {{election_timeout: 10s}}\n{}", yaml("none", room)));
+    let builder = Cluster::builder().factor(3).sharded(false).env("HYPERCACHE_VALUE_COMPRESSION", "yes");
+    let cluster = builder.yaml(&yaml).start();
+    cluster.wait_until_settled();
+    let leader = &cluster[cluster.leader_of("default", 0)];
+    write_pages(leader);
+    view_all_pages_twice(leader);
+    cluster.wait_until_in_sync();
+    cluster.running().for_each(|node| assert_holds_pages(node, room));
+}
+
+/// Twice `ROOM` of data that does not compress. The snapshot has the hashes, and the WAL changes and renames them.
+fn large_directory(policy: &str) -> (Cluster, u64) {
+    let mut cluster = standalone(&yaml(policy, 8 * ROOM)).persistence("aof+snapshot").start();
+    let (node, count) = (&cluster[0], 2 * ROOM / 10_000);
+    let key = |number: u64| format!("key:{number}");
+    let hset = |it| wire(&[&b"HSET"[..], key(it).as_bytes(), b"blob", &noise(it), b"count", b"5"]);
+    all_succeed(node, (0..count).map(hset));
+    assert_eq!(node.query("SAVE"), "OK");
+    all_succeed(node, (0..count).map(|it| wire(&["HINCRBY", &key(it), "count", "1"])));
+    all_succeed(node, (0..count).map(|it| wire(&["RENAME", &key(it), &format!("new:{it}")])));
+    cluster.kill(0);
+    cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, ROOM))));
+    (cluster, count)
+}
+
+/// Returns how many of the hashes exist. Each must be whole, and there must be no other key.
+#[track_caller]
+fn whole_hashes(node: &TestNode, count: u64) -> u64 {
+    node.wait_until_ready();
+    let reads = (0..count).map(|it| wire(&["HMGET", &format!("new:{it}"), "blob", "count"]));
+    let mut found = 0;
+    for (number, reply) in (0..).zip(pipelined(&mut node.client(), reads)) {
+        if reply != Frame::Array(vec![Frame::Null; 2]) {
+            let whole = [noise(number), b"6".to_vec()].map(|field| Frame::Bulk(field.into()));
+            assert!(reply == Frame::Array(whole.into()), "new:{number} is wrong");
+            found += 1;
+        }
+    }
+    assert!(keys(node) <= found, "{} keys, {found} of them expected", keys(node));
+    found
+}
+
+#[test]
+fn a_cache_starts_under_a_lower_limit_with_whole_values() {
+    let (mut cluster, count) = large_directory("lru");
+    cluster.start(0);
+    let found = whole_hashes(&cluster[0], count);
+    assert!((1..count).contains(&found), "{found} of {count}");
+    assert!(cluster[0].resident_bytes_max() < *IDLE_BYTES + ROOM + ROOM / 8);
+
+    // The evicted keys do not return.
+    cluster.kill(0);
+    cluster.configure(|options| options.yaml(&for_tests(&yaml("lru", 8 * ROOM))));
+    cluster.start(0);
+    assert!((1..=found).contains(&whole_hashes(&cluster[0], count)));
+}
+
+fn files_below(directory: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) {
+    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            files_below(&path, files);
+        } else if !path.to_string_lossy().to_lowercase().ends_with("lock") {
+            files.insert(path.clone(), std::fs::read(path).unwrap());
+        }
+    }
+}
+
+/// Under `volatile-lru`, no key here is evictable.
+#[test]
+fn a_store_that_cannot_evict_exits_with_the_size_that_it_needs() {
+    for policy in ["none", "volatile-lru"] {
+        let (mut cluster, count) = large_directory(policy);
+        let (mut before, mut after) = Default::default();
+        files_below(&cluster.data_dir(0), &mut before);
+        let error = Outcome::of(&mut cluster.command(0)).failure();
+        files_below(&cluster.data_dir(0), &mut after);
+        assert!(before == after, "the files have changed");
+
+        let needed = error.split_once("needs about ").and_then(|(_, rest)| rest.split_once("MB"));
+        let needed = needed.unwrap_or_else(|| panic!("{error}")).0.parse::<u64>().unwrap() * MB;
+        assert!(needed < *IDLE_BYTES + 4 * ROOM, "{error}");
+        cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, needed - *IDLE_BYTES))));
+        cluster.start(0);
+        assert_eq!(whole_hashes(&cluster[0], count), count);
+    }
+}
+
+#[test]
+fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
+    let node = configured(&yaml("none", ROOM));
+    let (mut client, limit) = (node.client(), *IDLE_BYTES + ROOM);
+    let mut set =
+        |number: u64| text(&client.command(&[&b"SET"[..], number.to_string().as_bytes(), &noise(number)]));
+    let count = (0..).find(|number| set(*number) != "OK").unwrap();
+    wait_until("the level is critical", || {
+        set(count) != "OK" && node.query("INFO memory").contains("memory_pressure:critical")
+    });
+    // The process stays above 90 % of its limit.
+    all_succeed(&node, (count - limit / 30 / 10_000..count).map(|it| wire(&["DEL", &it.to_string()])));
+    wait_until("writes are accepted", || node.query("INCR counter") == "1");
+}
+
+#[test]
+fn a_cache_refuses_no_write_at_the_limit_of_its_process() {
+    let node = configured(&yaml("lru", ROOM));
+    // Each size leaves pages behind that the next cannot use. The last needs room for several copies.
+    for (round, bytes) in (0..).zip([900, 2500, 6000, 2 * MB as usize]) {
+        let value = |it: u64| noise(it).into_iter().cycle().take(bytes).collect::<Vec<_>>();
+        let set = |it: u64| wire(&[&b"SET"[..], format!("{round}:{it}").as_bytes(), &value(it % 16)]);
+        all_succeed(&node, (0..ROOM / bytes as u64).map(set));
+    }
+    assert!(info(&node, "evicted_keys") > 0);
+    assert!(node.resident_bytes_max() < *IDLE_BYTES + ROOM, "a peak of {} bytes", node.resident_bytes_max());
+}
