@@ -7,9 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::sync::oneshot;
 
-use crate::background;
 use crate::background::Courtesy;
 use crate::backup::ImageError;
 use crate::backup::Pages;
@@ -77,12 +75,7 @@ impl Source {
         let mut outbox = Outbox::new(sender.clone(), self.registry.bulk().clone(), self.data_dir.clone());
         capture.courtesy = (priority == Priority::Background).then(Courtesy::begin);
         let send = move || capture.send_to(&mut outbox).and_then(|()| outbox.finish());
-        if priority == Priority::Normal {
-            return tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?;
-        }
-        let (report, result) = oneshot::channel();
-        background::spawn("backup-capture", move || drop(report.send(send()))).map_err(ImageError::failed)?;
-        result.await.map_err(ImageError::failed)?
+        tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?
     }
 
     /// The keys that a capture of this partition has to claim.

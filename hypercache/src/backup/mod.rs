@@ -71,6 +71,7 @@ pub enum Priority {
     /// An operator waits for it.
     #[default]
     Normal,
+    /// It yields between steps.
     Background,
 }
 

@@ -62,7 +62,7 @@ pub struct Dependencies {
     pub cluster: Option<Arc<Cluster>>,
     pub telemetry: Telemetry,
     pub status: Arc<Status>,
-    /// Runs the start of a capture, which holds shard locks and so must not have a low priority.
+    /// Runs a capture, which holds shard locks and so must not have a low priority.
     pub runtime: Handle,
 }
 

@@ -21,7 +21,6 @@ pub use run::Task;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::background;
 use crate::bulk_jobs::job::Stop;
 use crate::bulk_jobs::table::Table;
 use crate::client::Clients;
@@ -126,12 +125,14 @@ impl BulkJobs {
         let task = self.prepare(request, session)?;
         self.table.add_own(task.job.clone())?;
         let id = task.job.id.clone();
-        background::spawn("bulk", move || drop(task.run())).map_err(|error| {
-            let text = format!("cannot start a thread: {error}");
-            self.table.update(&id, |job| job.end(Err(Stop::Failed(text.clone()))));
-            self.table.release();
-            ReplyError { prefix: "TRYAGAIN", text: text.into() }
-        })?;
+        std::thread::Builder::new().name("bulk".to_owned()).spawn(move || drop(task.run())).map_err(
+            |error| {
+                let text = format!("cannot start a thread: {error}");
+                self.table.update(&id, |job| job.end(Err(Stop::Failed(text.clone()))));
+                self.table.release();
+                ReplyError { prefix: "TRYAGAIN", text: text.into() }
+            },
+        )?;
         Ok(id)
     }
 

@@ -136,13 +136,13 @@ impl Diagnoser {
             vitals: self.vitals(),
             cluster_fault: sources.cluster.as_ref().and_then(|it| it.status().fault).map(str::to_owned),
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
-            queues: self.queue_evidence(),
+            queues: self.queue_summary().evidence.clone(),
             traces: self.traces(now),
             changes: self.changes(),
             mutes: self.mutes(),
             ..Evidence::default()
         };
-        let (readings, settings) = (self.readings.lock(), sources.registry.prefix_settings());
+        let (readings, settings) = (self.readings.lock().clone(), sources.registry.prefix_settings());
         for store in self.stores() {
             let snapshot = if settings.samples() > 0 {
                 store.prefixes().snapshot(settings)

@@ -19,6 +19,8 @@ pub mod queues;
 pub mod recording;
 mod role;
 mod rules;
+#[cfg(test)]
+mod tests;
 pub mod top_keys;
 mod viewer;
 pub mod vitals;
@@ -71,7 +73,9 @@ pub struct Diagnoser {
     probe: OnceLock<Box<dyn vitals::Probe>>,
     /// Only on a standalone node.
     mutes: Mutex<Vec<mutes::Mute>>,
+    /// Held while the keys of a store are read.
     queues: Mutex<queues::Watches>,
+    queue_summary: Mutex<Arc<queues::Summary>>,
     /// Set when the node has stopped, for the last export of its metrics.
     last_series: Arc<OnceLock<Series>>,
 }
@@ -87,6 +91,7 @@ impl Diagnoser {
             probe: OnceLock::new(),
             mutes: Mutex::default(),
             queues: Mutex::default(),
+            queue_summary: Mutex::default(),
             last_series: Arc::default(),
         });
         metrics::export(&diagnosis);

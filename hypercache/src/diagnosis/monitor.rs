@@ -27,7 +27,7 @@ const HOT_PERIOD: Duration = Duration::from_secs(8);
 const HOT_KEYS: usize = 8;
 
 /// What the recent ticks have seen.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Readings {
     /// The WAL's counters, the oldest first.
     pub wal: VecDeque<Tally>,

@@ -25,6 +25,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::MutexGuard;
 use serde::Deserialize;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -50,6 +51,8 @@ use crate::survey::Survey;
 
 /// The problems of each kind in one node's evidence.
 const PROBLEMS_MAX: usize = 64;
+/// The queues whose depths are offered to the history.
+const DEPTHS_MAX: usize = 12;
 /// The consumer groups of one store that are watched.
 const GROUPS_MAX: usize = 1024;
 /// A key is forgotten after this time without a command, unless it is a queue that has entries or waiters.
@@ -150,8 +153,17 @@ struct StoreWatches {
     locks: BTreeMap<Arc<[u8]>, LockWatch>,
 }
 
+/// What `DIAGNOSE`, the history and the metrics need from the watches.
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    pub evidence: QueueEvidence,
+    /// The store, key and depth of the queues with the largest backlogs.
+    pub depths: Vec<(String, Box<[u8]>, u64)>,
+    series: Vec<metrics::Series>,
+}
+
 /// One node's part of the evidence.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct QueueEvidence {
     pub problems: Vec<Problem>,
@@ -243,6 +255,24 @@ impl Watches {
     }
 }
 
+impl Summary {
+    fn of(watches: &Watches) -> Self {
+        let (queues, now) = (watches.queues(), watches.now());
+        let problems = queues.iter().filter_map(|(store, watch)| watch.problem(store, now));
+        let locks = watches.stores.values().flat_map(|store| {
+            store.locks.iter().filter_map(move |(key, watch)| watch.stuck(&store.name, key, now))
+        });
+        let evidence = QueueEvidence {
+            problems: problems.take(PROBLEMS_MAX).collect(),
+            locks: locks.take(PROBLEMS_MAX).collect(),
+        };
+        let depths = queues.iter().take(DEPTHS_MAX).map(|(store, watch)| {
+            ((*store).to_owned(), (*watch.reading.activity.key).into(), watch.reading.depth)
+        });
+        Self { evidence, depths: depths.collect(), series: metrics::series(queues, now) }
+    }
+}
+
 impl Diagnoser {
     /// Call it once per second.
     pub(super) fn tick_queues(&self) {
@@ -251,36 +281,27 @@ impl Diagnoser {
         watches.seconds += elapsed.min(TICK_SECONDS_MAX);
         let indexes: Vec<_> = self.stores().map(Store::index).collect();
         watches.stores.retain(|index, _| indexes.contains(index));
-        let now = watches.now();
         for store in self.stores() {
+            // Lets a waiting `QUEUES` go first.
+            MutexGuard::bump(&mut watches);
+            let now = watches.now();
             let watches = watches.of(store);
             reading::search(store, registry, &mut watches.searched, now.unix);
             watches.read(store, registry, now.unix);
             watches.advance(now);
             LockWatch::tick(&mut watches.locks, store, registry, now);
         }
+        self.summarize_queues(&watches);
     }
 
-    pub(super) fn queue_evidence(&self) -> QueueEvidence {
-        let watches = self.queues.lock();
-        let now = watches.now();
-        let problems = watches.queues().into_iter().filter_map(|(store, watch)| watch.problem(store, now));
-        let locks = watches.stores.values().flat_map(|store| {
-            store.locks.iter().filter_map(move |(key, watch)| watch.stuck(&store.name, key, now))
-        });
-        QueueEvidence {
-            problems: problems.take(PROBLEMS_MAX).collect(),
-            locks: locks.take(PROBLEMS_MAX).collect(),
-        }
+    fn summarize_queues(&self, watches: &Watches) {
+        let summary = Arc::new(Summary::of(watches));
+        *self.queue_summary.lock() = summary;
     }
 
-    /// The store, key and depth of the `count` queues with the largest backlogs on this node, as of the last tick.
-    pub fn queue_depths(&self, count: usize) -> Vec<(String, Box<[u8]>, u64)> {
-        let watches = self.queues.lock();
-        let queues = watches.queues().into_iter().take(count);
-        queues
-            .map(|(store, it)| (store.to_owned(), (*it.reading.activity.key).into(), it.reading.depth))
-            .collect()
+    /// The result of the last reading. It does not wait for one that is in progress.
+    pub(super) fn queue_summary(&self) -> Arc<Summary> {
+        Arc::clone(&self.queue_summary.lock())
     }
 }
 
@@ -297,6 +318,7 @@ impl Query for Request {
         for store in diagnosis.stores().filter(|store| is_wanted(&store.name())) {
             watches.of(store).read(store, &sources.registry, now.unix);
         }
+        diagnosis.summarize_queues(&watches);
         let queues = watches.queues().into_iter().filter(|(store, _)| is_wanted(store));
         let row = |(store, watch): (&str, &Watch)| {
             let key = &*watch.reading.activity.key;

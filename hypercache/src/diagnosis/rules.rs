@@ -205,6 +205,7 @@ pub(super) fn findings(survey: &Survey<Evidence>) -> Vec<Finding> {
     if found.is_empty() {
         found = nodes::slow_commands(&survey.replies);
     }
+    nodes::stalls(&survey.replies, &mut found);
     pubsub::judge(&survey.replies, &mut found);
     found.extend(patterns::judge(&survey.replies));
     found.extend(keys::judge(&survey.replies));

@@ -27,6 +27,7 @@ use crate::diagnosis::vitals::connections::Hosts;
 use crate::diagnosis::vitals::events::Logged;
 use crate::diagnosis::vitals::events::Problems;
 use crate::keyspace::entry::UnixMillis;
+use crate::profiler::stalls::Stall;
 use crate::pubsub::audience::Channel;
 use crate::telemetry::buckets::latency_bucket;
 
@@ -120,6 +121,8 @@ pub(super) struct Vitals {
     pub running_script: Option<(Owner, String, Lasting)>,
     /// For each recent period, the oldest first: the data commands, and those that missed the latency objective.
     pub latency: Vec<(u64, u64)>,
+    /// The longest recent stalls of commands, the longest first.
+    pub stalls: Vec<Stall>,
     pub logged: Vec<Logged>,
     pub map_version: u64,
     pub shortage: Option<Shortage>,
@@ -177,6 +180,9 @@ impl Diagnoser {
         } else {
             Vec::new()
         };
+        // Visiting all clients and meters takes too long for the lock, which `DIAGNOSE` needs.
+        let ends_period = self.watch.lock().ticks.is_multiple_of(PERIOD_TICKS);
+        let period = ends_period.then(|| (Hosts::measure(&sources.clients), self.latency_totals()));
         let mut watch = self.watch.lock();
         watch.problems.read(&sources.telemetry, now);
         watch.note_shortage(shortage, now);
@@ -188,9 +194,9 @@ impl Diagnoser {
                 watch.monitors.push((client.id, Owner::of(&client), Onset::now()));
             }
         }
-        if watch.ticks.is_multiple_of(PERIOD_TICKS) {
-            watch.hosts.sample(&sources.clients);
-            watch.latency.push_back(self.latency_totals());
+        if let Some((hosts, latency)) = period {
+            watch.hosts.add_sample(hosts);
+            watch.latency.push_back(latency);
             if watch.latency.len() > LATENCY_PERIODS + 1 {
                 watch.latency.pop_front();
             }
@@ -229,6 +235,7 @@ impl Diagnoser {
             latency: periods
                 .map(|(then, now)| (now.0.saturating_sub(then.0), now.1.saturating_sub(then.1)))
                 .collect(),
+            stalls: sources.profiler.stalls.recent(now),
             logged: watch.problems.current(now),
             map_version: sources.cluster.as_ref().map_or(0, |cluster| cluster.view().map().version),
             shortage: watch

@@ -6,6 +6,8 @@
 mod failure;
 pub mod fault;
 mod recorder;
+#[cfg(test)]
+mod tests;
 
 pub use recorder::Recorder;
 
@@ -21,6 +23,7 @@ use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
+use crate::command::context::Effects;
 use crate::command::error::OUT_OF_MEMORY;
 use crate::command::spec::Flags;
 use crate::command::spec::NodeCommand;
@@ -28,6 +31,7 @@ use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::engine::Executor;
 use crate::engine::observed::recorder::Arguments;
+use crate::profiler::EXPENSIVE_NS;
 use crate::profiler::Measured;
 use crate::profiler::Profiler;
 use crate::resp::ReplyWriter;
@@ -57,6 +61,11 @@ impl Took {
     fn new(service_ns: u64, execution_ns: u64, result: &Result<Execution, ReplyError>) -> Self {
         let own_ns = result.as_ref().map_or(execution_ns, |done| done.effects.own_ns(execution_ns));
         Self { service_ns, execution_ns, own_ns }
+    }
+
+    #[inline(always)]
+    fn measured(&self, reply_bytes: usize) -> Measured {
+        Measured { execution_ns: self.own_ns, elapsed_ns: self.execution_ns, reply_bytes }
     }
 }
 
@@ -95,7 +104,9 @@ impl<E: Executor> Executor for Observed<E> {
         }
         // A parked or forwarded command is measured when it ends.
         if !matches!(result, Ok(Execution { flow: Flow::Wait | Flow::Later | Flow::Hold, .. })) {
-            self.profiler.costs.judge(call, session, took.own_ns);
+            if execution_ns >= EXPENSIVE_NS {
+                self.judge(call, session, &result, execution_ns);
+            }
             self.measure(call, session, &result, &took, reply.len() - mark);
         } else if matches!(result, Ok(Execution { flow: Flow::Later, .. })) {
             self.defer_forwarded(call, session, service_ns);
@@ -116,6 +127,11 @@ impl<E: Executor> Executor for Observed<E> {
         session.called &= !refused;
         let execution_ns = nanoseconds(took);
         let took = Took::new(latency_after_wait(call, session, execution_ns), execution_ns, result);
+        if let Ok(done) = result {
+            // It ran on another thread, so all of its time may have been CPU time.
+            self.profiler.stalls.judge(call.command, &done.effects, execution_ns, execution_ns);
+        }
+        self.profiler.log.note_stalled(call, session, result, execution_ns);
         self.measure(call, session, result, &took, reply_bytes);
     }
 
@@ -132,6 +148,9 @@ impl<E: Executor> Executor for Observed<E> {
         let stage = if session.called { Stage::Executed } else { Stage::Refused };
         let own_ns = Took::new(0, remote.execution_ns, result).own_ns;
         session.client.meter.executed(own_ns);
+        if remote.execution_ns >= EXPENSIVE_NS {
+            self.profiler.log.note_stalled(call, session, result, remote.execution_ns);
+        }
         let (deferred, execution_ns) = (session.defer(), remote.execution_ns);
         deferred.waited.extend(remote.waited);
         if let Some(observed) = deferred.next_forwarded() {
@@ -141,7 +160,7 @@ impl<E: Executor> Executor for Observed<E> {
                 Ok(done) => observed.effects = done.effects,
                 Err(error) => observed.error = Some(Box::new(error.clone())),
             }
-            return self.profiler.forwarded(call, session, Measured { execution_ns: own_ns, reply_bytes });
+            return self.profiler.forwarded(call, session, Measured::new(own_ns, reply_bytes));
         }
         // It was parked and forwarded alone.
         let took = Took {
@@ -154,7 +173,7 @@ impl<E: Executor> Executor for Observed<E> {
             self.recorder().forwarded_nested(&inner, session, nested.clone());
         }
         if session.called {
-            self.profiler.forwarded(call, session, Measured { execution_ns: own_ns, reply_bytes });
+            self.profiler.forwarded(call, session, took.measured(reply_bytes));
         }
         self.defer_report(call, session, result, &took, reply_bytes);
     }
@@ -166,6 +185,30 @@ impl<E: Executor> Executor for Observed<E> {
 }
 
 impl<E> Observed<E> {
+    /// Finds out why a command on this thread took long: it was expensive, or it stalled.
+    #[cold]
+    #[inline(never)]
+    fn judge(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        result: &Result<Execution, ReplyError>,
+        elapsed_ns: u64,
+    ) {
+        let effects = match result {
+            Ok(done) => done.effects,
+            // An error has no effects, but this one follows only the attempt to free memory.
+            Err(error) if *error == OUT_OF_MEMORY => {
+                Effects { eviction_ns: elapsed_ns, ..Effects::default() }
+            }
+            Err(_) => Effects::default(),
+        };
+        // Neither another client's lock nor the node's lack of memory is this client's cost.
+        let cpu_ns = self.profiler.costs.judge(call, session, elapsed_ns.saturating_sub(effects.delay_ns()));
+        self.profiler.stalls.judge(call.command, &effects, elapsed_ns, cpu_ns);
+        self.profiler.log.note_stalled(call, session, result, elapsed_ns);
+    }
+
     #[inline(always)]
     fn measure(
         &self,
@@ -199,8 +242,7 @@ impl<E> Observed<E> {
         }
         // A rejected or queued command has not executed.
         if session.called {
-            let measured = Measured { execution_ns: took.own_ns, reply_bytes };
-            self.profiler.executed(call, session, measured);
+            self.profiler.executed(call, session, took.measured(reply_bytes));
         }
         let parent = session.use_trace();
         let (failed, service_ns) = (result.is_err(), took.service_ns);
@@ -248,7 +290,7 @@ impl<E> Observed<E> {
         reply_bytes: usize,
     ) {
         if session.called {
-            self.profiler.executed(call, session, Measured { execution_ns: took.own_ns, reply_bytes });
+            self.profiler.executed(call, session, took.measured(reply_bytes));
         }
         self.defer_report(call, session, result, took, reply_bytes);
     }

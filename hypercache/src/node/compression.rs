@@ -15,7 +15,7 @@ pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
         state.registry.force_compression();
     }
     let compressor = Compressor::new(Arc::clone(&state.registry));
-    StoppableThread::start_in_background("compression", move |stop| {
+    StoppableThread::start("compression", move |stop| {
         allocator::disable_thread_cache();
         while stop.sleep(compressor.run_round(unix_millis)) {}
     })

@@ -38,7 +38,7 @@ const PRODUCTIVE_TABLES_DIVISOR: u64 = 512;
 const PRODUCTIVE_TABLES_BYTES_MIN: u64 = 256 << 10;
 
 pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
-    StoppableThread::start_in_background("defragmentation", move |stop| {
+    StoppableThread::start("defragmentation", move |stop| {
         let Some(mut sparse) = Sparse::finder() else { return };
         let mut unreclaimed = Unreclaimed::default();
         // The compressed keys and the written bytes of the stores that compress.

@@ -33,12 +33,12 @@ pub fn set_at_each_scrape(state: &Arc<NodeState>, http: &Arc<HttpState>) {
         }
     }));
     // The export at shutdown follows the end of the node, and repeats the last figures.
-    let (registry, last) = (Arc::downgrade(&state.registry), parking_lot::Mutex::new(Vec::new()));
+    let (registry, last) = (Arc::downgrade(&state.registry), parking_lot::Mutex::new(Arc::new(Vec::new())));
     state.telemetry.collect_on_scrape(Box::new(move |page| {
-        let mut stores = last.lock();
-        if let Some(registry) = registry.upgrade() {
-            *stores = compression::read(&registry);
+        if let Some(current) = registry.upgrade().map(|registry| compression::read(&registry)) {
+            *last.lock() = Arc::new(current);
         }
+        let stores = Arc::clone(&last.lock());
         compression::write(&stores, page);
     }));
 }

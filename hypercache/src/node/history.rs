@@ -38,7 +38,7 @@ impl HistoryThreads {
             });
             runtime.shutdown_background();
         };
-        background::spawn("history", record).map_err(NodeError::Thread)?;
+        std::thread::Builder::new().name("history".to_owned()).spawn(record).map_err(NodeError::Thread)?;
         let diagnoser = Arc::clone(diagnoser);
         let persist = move || {
             diagnoser.persist(&queued);

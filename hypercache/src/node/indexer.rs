@@ -13,7 +13,7 @@ const WHILE_LOADING: Duration = Duration::from_millis(100);
 
 pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
     search::export_metrics(&state.telemetry, &state.registry);
-    StoppableThread::start_in_background("indexer", move |stop| {
+    StoppableThread::start("indexer", move |stop| {
         let mut indexer = Indexer::default();
         let mut round = || {
             if state.durability.loading.is_active() {

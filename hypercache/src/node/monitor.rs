@@ -8,7 +8,7 @@ use crate::node::NodeError;
 use crate::node::stoppable::StoppableThread;
 
 pub fn start(diagnosis: Arc<Diagnoser>) -> Result<StoppableThread, NodeError> {
-    StoppableThread::start_in_background("insight", move |stop| {
+    StoppableThread::start("insight", move |stop| {
         while stop.sleep(Duration::from_secs(1)) {
             diagnosis.tick();
         }

@@ -8,7 +8,6 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use crate::admin::NodeState;
-use crate::background;
 use crate::clock::unix_millis;
 use crate::config::Config;
 use crate::config::PersistenceMode;
@@ -91,7 +90,8 @@ impl SnapshotThread {
                 end(&state, storage, positions);
             }
         };
-        let thread = background::spawn("archive", run).map_err(NodeError::Thread)?;
+        let thread =
+            std::thread::Builder::new().name("archive".to_owned()).spawn(run).map_err(NodeError::Thread)?;
         Ok(Self { stop, thread, bulk })
     }
 

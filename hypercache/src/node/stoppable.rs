@@ -4,7 +4,6 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::background;
 use crate::node::NodeError;
 
 /// The running thread. Dropping it also requests the stop, but does not wait.
@@ -21,16 +20,6 @@ impl StoppableThread {
     pub fn start(name: &str, work: impl FnOnce(Stop) + Send + 'static) -> Result<Self, NodeError> {
         let (stop, stopped) = mpsc::channel();
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || work(Stop(stopped)));
-        Ok(Self { stop, thread: thread.map_err(NodeError::Thread)? })
-    }
-
-    /// Starts a thread with a lower priority.
-    pub fn start_in_background(
-        name: &str,
-        work: impl FnOnce(Stop) + Send + 'static,
-    ) -> Result<Self, NodeError> {
-        let (stop, stopped) = mpsc::channel();
-        let thread = background::spawn(name, move || work(Stop(stopped)));
         Ok(Self { stop, thread: thread.map_err(NodeError::Thread)? })
     }
 

@@ -16,7 +16,7 @@ pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
     let (unblocker, pause) = (Arc::clone(&engine), Arc::clone(&state.pause));
     let (profiler, settings) = (Arc::clone(&state.profiler), Arc::clone(&state.settings));
     let mut sweeper = Sweeper::new(Arc::clone(&registry), state.telemetry.clone(), listener, unblocker);
-    StoppableThread::start_in_background("expiry", move |stop| {
+    StoppableThread::start("expiry", move |stop| {
         let mut wait = registry.sweep_interval();
         while stop.sleep(wait) {
             wait = registry.sweep_interval();

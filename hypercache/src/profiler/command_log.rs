@@ -13,6 +13,9 @@ use crate::client::deferred::Observation;
 use crate::clock::unix_millis;
 use crate::command::Call;
 use crate::command::Command;
+use crate::command::Execution;
+use crate::command::ReplyError;
+use crate::command::error::OUT_OF_MEMORY;
 use crate::command::spec::Flags;
 use crate::keyspace::entry::UnixMillis;
 use crate::profiler::Measured;
@@ -26,6 +29,8 @@ const ARGUMENT_BYTES_MAX: usize = 128;
 const ENTRIES_DEFAULT: usize = 128;
 /// The default threshold for a large request or reply.
 const LARGE_BYTES_DEFAULT: u64 = 1 << 20;
+/// As in Redis, a lower threshold logs neither `EXEC` nor rejected commands.
+const STALL_NS_MIN: u64 = 10_000_000;
 /// The threshold of a disabled log.
 const OFF: u64 = u64::MAX;
 
@@ -89,7 +94,7 @@ impl CommandLog {
     /// Whether a command reaches the threshold of any log.
     #[inline]
     pub fn wants(&self, request_bytes: usize, measured: Measured) -> bool {
-        self.slow.wants(measured.execution_ns / 1000)
+        self.slow.wants(measured.elapsed_ns / 1000)
             | self.large_request.wants(request_bytes as u64)
             | self.large_reply.wants(measured.reply_bytes as u64)
     }
@@ -102,18 +107,40 @@ impl CommandLog {
             return;
         }
         // A deferred command reaches the slow log through `note_slow`, when its waits are known.
-        let slow =
-            (!session.defers || session.in_script).then_some((&self.slow, measured.execution_ns / 1000));
-        if !session.in_script && slow.is_some_and(|(log, micros)| log.wants(micros)) {
-            session.client.meter.was_slow();
+        if (!session.defers || session.in_script) && self.is_long(measured.elapsed_ns) {
+            let has_only_waited = !self.is_long(measured.execution_ns);
+            if !session.in_script && !has_only_waited {
+                session.client.meter.was_slow();
+            }
+            self.slow.push(measured.elapsed_ns / 1000, (measured.elapsed_ns, has_only_waited), call, session);
         }
-        for (log, value) in slow.into_iter().chain([
+        for (log, value) in [
             (&self.large_request, call.args.extent() as u64),
             (&self.large_reply, measured.reply_bytes as u64),
-        ]) {
+        ] {
             if log.wants(value) {
-                log.push(value, measured.execution_ns, call, session);
+                log.push(value, (measured.execution_ns, false), call, session);
             }
+        }
+    }
+
+    /// Adds a command that the slow log otherwise omits, if it has stalled: one that was rejected after it had tried to
+    /// free memory, or an `EXEC` that had to wait before its commands could run.
+    #[cold]
+    pub fn note_stalled(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        result: &Result<Execution, ReplyError>,
+        elapsed_ns: u64,
+    ) {
+        let stalled_ns = match result {
+            Ok(done) if call.command.spec.flags.has(Flags::SKIP_SLOWLOG) => done.effects.delay_ns(),
+            Err(error) if *error == OUT_OF_MEMORY && !session.called => elapsed_ns,
+            _ => return,
+        };
+        if stalled_ns >= STALL_NS_MIN && self.is_long(stalled_ns) && !session.for_peer {
+            self.slow.push(stalled_ns / 1000, (elapsed_ns, true), call, session);
         }
     }
 
@@ -172,14 +199,20 @@ impl Log {
         value >= self.threshold.load(Relaxed)
     }
 
-    fn push(&self, value: u64, execution_ns: u64, call: &Call<'_>, session: &Session) {
+    fn push(
+        &self,
+        value: u64,
+        (execution_ns, has_only_waited): (u64, bool),
+        call: &Call<'_>,
+        session: &Session,
+    ) {
         self.insert(LogEntry {
             id: 0,
             time: unix_millis(),
             value,
             args: excerpt(call.command, call.args),
             execution_ns,
-            has_only_waited: false,
+            has_only_waited,
             client_id: session.client.id,
             client: session.client.address.to_string(),
             client_name: session.client.labels().name.as_deref().unwrap_or_default().to_owned(),
@@ -315,11 +348,11 @@ mod tests {
     #[test]
     fn no_threshold_logs_nothing_and_zero_logs_everything() {
         let log = CommandLog::new(Duration::MAX);
-        let measured = Measured { execution_ns: u64::MAX - 1, reply_bytes: 0 };
+        let measured = Measured::new(u64::MAX - 1, 0);
         assert!(!log.wants(0, measured));
         assert!(log.wants(1 << 20, measured));
         log.of(LogKind::Slow).set_threshold(Some(0));
-        assert!(log.wants(0, Measured { execution_ns: 0, reply_bytes: 0 }));
+        assert!(log.wants(0, Measured::new(0, 0)));
         assert_eq!(log.of(LogKind::LargeReply).threshold(), Some(1 << 20));
     }
 }

@@ -31,7 +31,7 @@ use crate::store::prefixes::Sampler;
 use crate::telemetry::nanoseconds;
 
 /// A command that uses this much CPU time is expensive, in nanoseconds.
-const EXPENSIVE_NS: u64 = 1_000_000;
+pub const EXPENSIVE_NS: u64 = 1_000_000;
 /// A command with more keys is represented by its first ones.
 const KEYS_MAX: usize = 32;
 
@@ -101,14 +101,6 @@ impl Costs {
         }
     }
 
-    /// Notes a command that this thread has just run for `ns`, if it was expensive.
-    #[inline(always)]
-    pub fn judge(&self, call: &Call<'_>, session: &Session, ns: u64) {
-        if ns >= EXPENSIVE_NS {
-            self.note_expensive(call, session, ns);
-        }
-    }
-
     /// Remembers a script that `EXEC` has just run for `ns`, so that it is named if the transaction is expensive.
     #[inline(always)]
     pub fn judge_nested(&self, call: &Call<'_>, ns: u64) {
@@ -128,7 +120,9 @@ impl Costs {
     /// As `judge`, after `begin_script`.
     pub fn end_script(&self, call: &Call<'_>, session: &Session, ns: u64) {
         *self.script.lock() = None;
-        self.judge(call, session, ns);
+        if ns >= EXPENSIVE_NS {
+            self.judge(call, session, ns);
+        }
     }
 
     /// The client and the name of the script that the script thread has run for at least `duration`, and that time.
@@ -138,10 +132,12 @@ impl Costs {
         Some((Owner::of(&client), script_name(call.command, call.args)?, began.elapsed()))
     }
 
+    /// Notes a command that this thread has just run for `ns`, if it was expensive. Returns an upper bound of its CPU time.
+    ///
     /// A command also takes long if its thread is preempted or waits for a lock, so only CPU time counts here.
     #[cold]
     #[inline(never)]
-    fn note_expensive(&self, call: &Call<'_>, session: &Session, ns: u64) {
+    pub fn judge(&self, call: &Call<'_>, session: &Session, ns: u64) -> u64 {
         let ns = ns.min(cpu_ns_since_mark(session.now()));
         let nested = TRANSACTION_SCRIPT.take().map(|(_, script)| script);
         if let Some(clients) = self.clients.get().filter(|_| ns >= EXPENSIVE_NS) {
@@ -150,6 +146,7 @@ impl Costs {
             let holds_locks = is_exec || script.is_some() || matches!(call.command.spec.run, Run::Data(_));
             clients.ledger().note_expensive(&session.client, (&call.command.name, script), ns, holds_locks);
         }
+        ns
     }
 }
 

@@ -239,7 +239,7 @@ mod tests {
         let args = OwnedArgs::new(parts);
         let command = table().resolve(args.view());
         let call = Call { command, args: args.view(), received: Instant::now(), position: 0 };
-        hot.note(&call, Measured { execution_ns, reply_bytes: 10 });
+        hot.note(&call, Measured::new(execution_ns, 10));
     }
 
     fn named(counted: Option<Vec<Counted>>) -> Vec<(String, u64)> {

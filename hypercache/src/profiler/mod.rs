@@ -10,9 +10,11 @@ pub mod latency;
 pub mod monitors;
 mod observers;
 pub mod slots;
+pub mod stalls;
 
 pub use command_log::CommandLog;
 pub use costs::Costs;
+pub use costs::EXPENSIVE_NS;
 pub use costs::script_name;
 pub use hot_keys::HotKeys;
 pub use latency::LatencyMonitor;
@@ -40,6 +42,7 @@ pub struct Profiler {
     pub slots: SlotUsage,
     pub latency: LatencyMonitor,
     pub monitors: Monitors,
+    pub stalls: stalls::Stalls,
     pub sweeps: Sweeps,
 }
 
@@ -68,7 +71,17 @@ impl Sweeps {
 pub struct Measured {
     /// Duration of the execution alone.
     pub execution_ns: u64,
+    /// The same, including long waits for locks.
+    pub elapsed_ns: u64,
     pub reply_bytes: usize,
+}
+
+impl Measured {
+    /// For a command that has not waited for a lock.
+    #[inline]
+    pub fn new(execution_ns: u64, reply_bytes: usize) -> Self {
+        Self { execution_ns, elapsed_ns: execution_ns, reply_bytes }
+    }
 }
 
 impl Profiler {
@@ -81,6 +94,7 @@ impl Profiler {
             slots: SlotUsage::default(),
             latency: LatencyMonitor::default(),
             monitors: Monitors::default(),
+            stalls: stalls::Stalls::default(),
             sweeps: Sweeps::default(),
         }
     }

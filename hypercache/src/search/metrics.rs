@@ -49,12 +49,12 @@ struct Series {
 
 /// Adds the metrics to every scrape. The reference is weak, because telemetry outlives the node.
 pub fn export_metrics(telemetry: &Telemetry, registry: &Arc<Registry>) {
-    let (registry, last) = (Arc::downgrade(registry), parking_lot::Mutex::new(Vec::new()));
+    let (registry, last) = (Arc::downgrade(registry), parking_lot::Mutex::new(Arc::new(Vec::new())));
     telemetry.collect_on_scrape(Box::new(move |page| {
-        let mut series = last.lock();
-        if let Some(registry) = registry.upgrade() {
-            *series = read(&registry);
+        if let Some(current) = registry.upgrade().map(|registry| read(&registry)) {
+            *last.lock() = Arc::new(current);
         }
+        let series = Arc::clone(&last.lock());
         write(&series, page);
     }));
 }

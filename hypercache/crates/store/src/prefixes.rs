@@ -65,6 +65,8 @@ pub struct Prefixes {
     table: Mutex<Option<Box<Table>>>,
     /// Held during a census.
     schedule: Mutex<Schedule>,
+    /// The number of censuses that have begun.
+    censuses: AtomicU64,
     /// When the store was last flushed; 0 for never.
     flushed: AtomicU64,
 }
@@ -172,10 +174,14 @@ pub fn tick(store: &Store, registry: &Registry, now: UnixMillis) {
 
 /// Takes a census now if the store has changed and is small enough for a client to wait.
 pub fn refresh_if_small(store: &Store, registry: &Registry, now: UnixMillis) {
-    if registry.own_census(store).keys <= census::ON_DEMAND_KEYS_MAX
-        && let Some(mut schedule) = store.prefixes().schedule.try_lock_for(census::LOCK_TIMEOUT)
-    {
+    if registry.own_census(store).keys > census::ON_DEMAND_KEYS_MAX {
+        return;
+    }
+    if let Some(mut schedule) = store.prefixes().schedule.try_lock() {
         schedule.expedite();
         schedule.refresh(store, registry, now);
+    } else {
+        // The census that is in progress may have missed the client's writes.
+        Schedule::default().refresh(store, registry, now);
     }
 }

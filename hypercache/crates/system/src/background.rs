@@ -7,11 +7,13 @@ use std::time::Instant;
 use crossbeam_channel::Receiver;
 use crossbeam_channel::RecvTimeoutError;
 
-/// Gives a background thread about a tenth of a contended core. These threads hold shard locks for tens of
-/// microseconds, so a lower priority would delay the commands that wait for those locks.
+/// Gives a background thread about a tenth of a contended core.
 const NICENESS: i32 = 10;
 
 /// Starts a low-priority thread. Threads that it starts inherit the priority.
+///
+/// It must not lock a shard or the WAL. On a saturated host it can be preempted for 100 ms or more, and every command that
+/// needs its lock would wait as long.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<thread::JoinHandle<()>> {
     let run = move || {
         crate::os::lower_thread_priority(NICENESS);

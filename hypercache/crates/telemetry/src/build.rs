@@ -21,6 +21,7 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::Sampler as SdkSampler;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tracing::Dispatch;
 use tracing::Level;
 use tracing_subscriber::EnvFilter;
@@ -170,8 +171,8 @@ impl<'a> Builder<'a> {
             dispatch,
             set_filter,
             level: Mutex::new(config.log.level.clone()),
-            sources: Mutex::new(Vec::new()),
-            collected: Mutex::new(Vec::new()),
+            sources: RwLock::default(),
+            collected: RwLock::default(),
         };
         set_capacities(&inner);
         start_worker(worker, inner, exports)

@@ -23,7 +23,6 @@ use crossbeam_channel::RecvTimeoutError;
 use crossbeam_channel::Sender;
 use hypercache_config as config;
 use hypercache_config::otlp::Signal;
-use hypercache_system::background;
 use opentelemetry::InstrumentationScope;
 use opentelemetry_sdk::Resource;
 
@@ -72,7 +71,8 @@ impl Exports {
         let (telemetry, interval, started) = (telemetry.clone(), self.metrics_interval, SystemTime::now());
         let (stop, stopped) = crossbeam_channel::bounded(1);
         self.stop_metrics = Some(stop);
-        background::spawn("hc-metrics", move || {
+        // Rendering takes locks that commands need, so this thread has normal priority.
+        std::thread::Builder::new().name("hc-metrics".to_owned()).spawn(move || {
             loop {
                 let asked = stopped.recv_timeout(interval);
                 let page = telemetry.render_as(Format::OpenMetrics);

@@ -89,6 +89,7 @@ use hypercache_config as config;
 use hypercache_system::background::Courtesy;
 use metrics_exporter_prometheus::PrometheusHandle;
 use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tracing::Dispatch;
 
 use crate::changes::ChangeEvents;
@@ -144,8 +145,9 @@ struct Inner {
     dispatch: Dispatch,
     set_filter: build::SetFilter,
     level: Mutex<String>,
-    sources: Mutex<Vec<ScrapeSource>>,
-    collected: Mutex<Vec<CollectedSource>>,
+    /// Only read once the node runs, so that a scrape does not wait for the page of an export.
+    sources: RwLock<Vec<ScrapeSource>>,
+    collected: RwLock<Vec<CollectedSource>>,
 }
 
 impl Telemetry {
@@ -191,12 +193,12 @@ impl Telemetry {
 
     /// Adds a function that sets gauges before each scrape.
     pub fn on_scrape(&self, source: Box<dyn Fn() + Send + Sync>) {
-        self.inner.sources.lock().push(source);
+        self.inner.sources.write().push(source);
     }
 
     /// Adds a function that writes the metrics of `Source::Collected` into each page.
     pub fn collect_on_scrape(&self, source: CollectedSource) {
-        self.inner.collected.lock().push(source);
+        self.inner.collected.write().push(source);
     }
 
     /// The recent lines of the node's log after number `after`, including audit lines if `audit` is set.
@@ -229,7 +231,7 @@ impl Telemetry {
     pub fn render_as(&self, format: Format) -> String {
         let began = Instant::now();
         let (inner, mut courtesy) = (&self.inner, Courtesy::begin());
-        inner.emitter.measure(|| inner.sources.lock().iter().for_each(|source| source()));
+        inner.emitter.measure(|| inner.sources.read().iter().for_each(|source| source()));
         inner.own.command_queue.set(inner.inbox.waiting() as f64);
         inner.own.span_queue.set(inner.spans.as_ref().map_or(0, |spans| spans.waiting()) as f64);
         inner.own.log_queue.set(inner.writer.waiting() as f64);
@@ -240,7 +242,7 @@ impl Telemetry {
         courtesy.step();
         let mut page = Page::after(&exported, &stores, format);
         page.meters(&inner.meters, &inner.exemplars);
-        inner.collected.lock().iter().for_each(|source| source(&mut Collector(&mut page)));
+        inner.collected.read().iter().for_each(|source| source(&mut Collector(&mut page)));
         page.process(&ProcessStats::read());
         let (text, series) = page.finish();
         inner.own.series.set(series as f64);

@@ -9,6 +9,7 @@ use crate::meters::Meters;
 use crate::own::OwnMeters;
 use crate::writer::LogWriter;
 use parking_lot::Mutex;
+use parking_lot::MutexGuard;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -66,21 +67,24 @@ impl LineBuffers {
         let mut lines = self.buffers[own % BUFFERS].0.lock();
         write(&mut lines);
         if lines.is_full() {
-            self.flush(&mut lines);
+            self.flush(lines);
         }
     }
 
     /// Flushes all buffers to the writer.
     pub(super) fn flush_all(&self) {
-        self.buffers.iter().for_each(|buffer| self.flush(&mut buffer.0.lock()));
+        self.buffers.iter().for_each(|buffer| self.flush(buffer.0.lock()));
     }
 
     pub(super) fn held_bytes(&self) -> usize {
         self.buffers.iter().map(|buffer| buffer.0.lock().held_bytes()).sum()
     }
 
-    fn flush(&self, lines: &mut Lines) {
-        if let Some((count, bytes)) = lines.take(&self.own) {
+    fn flush(&self, mut lines: MutexGuard<'_, Lines>) {
+        let taken = lines.take(&self.own);
+        // Waking the writer's thread can preempt this one.
+        drop(lines);
+        if let Some((count, bytes)) = taken {
             self.writer.write(Stream::Command, count, bytes);
         }
     }

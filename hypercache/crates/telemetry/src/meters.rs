@@ -118,7 +118,8 @@ pub struct Meters {
     id: u64,
     this: Weak<Meters>,
     commands: Vec<String>,
-    stores: Mutex<Names>,
+    /// Copied on write, so that nothing waits while a reader sums the cells.
+    stores: Mutex<Arc<Names>>,
     names_version: AtomicU32,
     /// The highest queue time reported so far. It is a difference of racing sums, and a counter must not fall.
     queue_ns: AtomicU64,
@@ -163,7 +164,7 @@ impl Meters {
             commands.len() - 1
         });
         let stores = if stores.is_empty() { vec!["default".to_owned()] } else { stores };
-        let stores = Mutex::new(Names::new(stores));
+        let stores = Mutex::new(Arc::new(Names::new(stores)));
         let id = NEXT.fetch_add(1, Relaxed);
         Arc::new_cyclic(|this| Self {
             id,
@@ -194,7 +195,7 @@ impl Meters {
     pub fn name_store(&self, store: usize, name: Option<&str>) {
         let mut names = self.stores.lock();
         let base = totals::Base::of(self, store);
-        names.rename(store, name, base);
+        Arc::make_mut(&mut names).rename(store, name, base);
         self.names_version.fetch_add(1, Release);
     }
 

@@ -42,6 +42,11 @@ impl Effects {
         }
     }
 
+    /// The time before it could run: waiting for locks, and freeing memory.
+    pub fn delay_ns(&self) -> u64 {
+        self.lock_wait_ns.saturating_add(self.eviction_ns)
+    }
+
     /// Adds the effects of another command.
     pub fn add(&mut self, other: Self) {
         self.changes = self.changes.saturating_add(other.changes);

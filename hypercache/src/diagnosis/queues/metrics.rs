@@ -1,21 +1,26 @@
 //! Exports the queues that this node leads.
 
+use std::sync::Arc;
+
 use crate::diagnosis::Diagnoser;
+use crate::diagnosis::queues::Moment;
+use crate::diagnosis::queues::watch::Watch;
 use crate::telemetry::Collector;
 use crate::telemetry::catalogue::costs;
 
 /// The queues with series, per node.
 const SERIES_MAX: usize = 100;
 
-/// Exports stalled queues first, and then those that have had the most entries, so that the set rarely changes.
-pub(in crate::diagnosis) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
-    let watches = diagnosis.queues.lock();
-    let (mut queues, now) = (watches.queues(), watches.now());
+/// A queue's store and key, and its value in each metric.
+pub(super) type Series = (String, Arc<[u8]>, [Option<f64>; 8]);
+
+/// Selects stalled queues first, and then those that have had the most entries, so that the set rarely changes.
+pub(super) fn series(mut queues: Vec<(&str, &Watch)>, now: Moment) -> Vec<Series> {
     queues.sort_by_key(|(_, watch)| {
         let entries = watch.reading.activity.added.max(watch.reading.depth);
         std::cmp::Reverse((watch.stalled_seconds(now) > 0.0, entries))
     });
-    let rows = queues.into_iter().take(SERIES_MAX).filter_map(|(store, watch)| {
+    let rows = queues.into_iter().take(SERIES_MAX).map(|(store, watch)| {
         let (activity, queue) = (&watch.reading.activity, watch.queue(now));
         let groups = || Some(queue.groups.iter()).filter(|groups| groups.len() > 0);
         let values = [
@@ -28,10 +33,16 @@ pub(in crate::diagnosis) fn write_metrics(diagnosis: &Diagnoser, page: &mut Coll
             groups().map(|groups| groups.filter_map(|it| it.oldest_pending_seconds).fold(0.0, f64::max)),
             Some(watch.stalled_seconds(now).round()),
         ];
-        Some((store.to_owned(), diagnosis.sources.telemetry.commands().key_label(&activity.key)?, values))
+        (store.to_owned(), Arc::clone(&activity.key), values)
     });
-    let rows: Vec<_> = rows.collect();
-    drop(watches);
+    rows.collect()
+}
+
+pub(in crate::diagnosis) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
+    let (summary, redaction) = (diagnosis.queue_summary(), diagnosis.sources.telemetry.commands());
+    let rows = summary.series.iter();
+    let rows: Vec<_> =
+        rows.filter_map(|(store, key, values)| Some((store, redaction.key_label(key)?, values))).collect();
     let metrics = [
         costs::QUEUE_DEPTH.info(),
         costs::QUEUE_BACKLOG.info(),
@@ -43,6 +54,9 @@ pub(in crate::diagnosis) fn write_metrics(diagnosis: &Diagnoser, page: &mut Coll
         costs::QUEUE_STALLED.info(),
     ];
     for (at, info) in metrics.into_iter().enumerate() {
-        page.metric(info, rows.iter().filter_map(|(store, label, it)| Some(([&**store, &**label], it[at]?))));
+        page.metric(
+            info,
+            rows.iter().filter_map(|(store, label, it)| Some(([store.as_str(), &**label], it[at]?))),
+        );
     }
 }

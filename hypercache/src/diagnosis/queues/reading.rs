@@ -135,7 +135,7 @@ pub(super) fn search(store: &Store, registry: &Registry, searched: &mut HashSet<
         if !leads(store, registry, at) {
             searched.remove(&at);
         } else if !searched.contains(&at)
-            && let Some(shard) = keyspace.try_lock_for(at, LOCK_TIMEOUT)
+            && let Some(shard) = keyspace.try_lock_for(at, Duration::ZERO)
         {
             searched.insert(at);
             let kinds = TYPE_NAMES.into_iter().enumerate();

@@ -131,7 +131,7 @@ fn subjects(diagnoser: &Diagnoser, evidence: &Evidence) -> Vec<(Name, f64)> {
         ),
         (Measure::ClientCpu, clients(evidence, meter::Measure::Execution, 1e-9)),
         (Measure::ClientCommands, clients(evidence, meter::Measure::Commands, 1.0)),
-        (Measure::QueueDepth, diagnoser.queue_depths(SUBJECTS).iter().map(queue).collect()),
+        (Measure::QueueDepth, diagnoser.queue_summary().depths.iter().map(queue).collect()),
     ];
     let top = measures.into_iter().flat_map(|(measure, mut values)| {
         values.sort_by(|left, right| right.1.total_cmp(&left.1));

@@ -79,10 +79,12 @@ pub(in crate::diagnosis) fn export(diagnoser: &Diagnoser) {
         let active = recording.active.lock();
         // Redaction can give two culprits the same label.
         let series: BTreeSet<_> =
-            active.iter().flat_map(|active| active.problems.values().flatten()).collect();
-        let series = series.into_iter().map(|labels| (labels.each_ref().map(String::as_str), 1.0));
+            active.iter().flat_map(|active| active.problems.values().flatten()).cloned().collect();
+        let muted = active.as_ref().map(|active| active.muted);
+        drop(active);
+        let series = series.iter().map(|labels| (labels.each_ref().map(String::as_str), 1.0));
         page.metric(catalogue::FINDING_ACTIVE.info(), series);
-        page.metric(catalogue::FINDINGS_MUTED.info(), active.iter().map(|active| ([], active.muted as f64)));
+        page.metric(catalogue::FINDINGS_MUTED.info(), muted.map(|muted| ([], muted as f64)));
     }));
 }
 

@@ -9,12 +9,14 @@ use crate::diagnosis::monitor::LATE;
 use crate::diagnosis::rules::Culprit;
 use crate::diagnosis::rules::Finding;
 use crate::diagnosis::rules::Nodes;
+use crate::diagnosis::rules::add;
 use crate::diagnosis::rules::patterns::memory_advice;
 use crate::diagnosis::vitals::LATENCY_PERIODS;
 use crate::diagnosis::vitals::OBJECTIVE;
 use crate::human::bytes;
 use crate::human::duration;
 use crate::human::percent;
+use crate::profiler::stalls::Stall;
 use crate::survey::Missing;
 use crate::survey::Survey;
 
@@ -27,6 +29,8 @@ const LATE_PROBES_MIN: usize = 4;
 /// The share of commands that may miss the latency objective, in a period with enough of them.
 const LATE_SHARE_MAX: f64 = 0.144;
 const LATENCY_COMMANDS_MIN: u64 = 24;
+/// The findings that explain why commands wait for locks or are blocked.
+const BLOCKERS: &[&str] = &["expensive-client", "expensive-script", "slow-disk"];
 
 pub(super) fn judge(Survey { replies, missing }: &Survey<Evidence>) -> Vec<Finding> {
     let mut found: Vec<_> = missing.iter().map(missing_node).collect();
@@ -65,6 +69,36 @@ pub(super) fn slow_commands(nodes: &Nodes) -> Vec<Finding> {
         Finding::warning("commands-slow", Culprit::Node(name.clone()), share, evidence, action)
     });
     findings.collect()
+}
+
+/// Adds each node's longest stall of a command that no other finding explains.
+pub(super) fn stalls(nodes: &Nodes, found: &mut Vec<Finding>) {
+    let has_blocker = found.iter().any(|finding| BLOCKERS.contains(&finding.kind));
+    let lacked_memory = |stall: &Stall| stall.memory_seconds * 2.0 >= stall.seconds;
+    for (name, node) in nodes {
+        let Some(stall) = node.vitals.stalls.iter().find(|it| lacked_memory(it) || !has_blocker) else {
+            continue;
+        };
+        let (cause, action) = if lacked_memory(stall) {
+            (
+                "The node was compressing, evicting or reclaiming memory for it",
+                "Raise the memory limit, or give the node more CPU. SLOWLOG GET lists the commands.",
+            )
+        } else if stall.lock_seconds * 2.0 >= stall.seconds {
+            (
+                "It was waiting for a lock",
+                "Check the node's CPU, and look in SLOWLOG GET for the command that held the lock.",
+            )
+        } else {
+            (
+                "Its thread was blocked or got no CPU time",
+                "Check the host for swapping, CPU limits and pauses. SLOWLOG GET lists the commands.",
+            )
+        };
+        let evidence = format!("{} stalled for {}. {cause}.", stall.command, duration(stall.seconds));
+        let (culprit, impact) = (Culprit::Node(name.clone()), (stall.seconds / 60.0).min(1.0));
+        add(found, Finding::warning("commands-slow", culprit, impact, evidence, action).since(stall.began));
+    }
 }
 
 fn missing_node(Missing { node, reason }: &Missing) -> Finding {

@@ -10,6 +10,7 @@ use crate::diagnosis::vitals::BrokenLink;
 use crate::diagnosis::vitals::Lasting;
 use crate::diagnosis::vitals::Shortage;
 use crate::diagnosis::vitals::connections::Holder;
+use crate::profiler::stalls::Stall;
 use crate::survey::Missing;
 
 #[track_caller]
@@ -48,6 +49,25 @@ fn rare_stalls_and_shared_scripts_are_named() {
     expect(&["expensive-client"], |it| it.expensive.extend([spender(1, 0.2, &[]), spender(2, 0.01, &[])]));
     expect(&["expensive-client"], |it| {
         it.vitals.running_script = Some((Owner::default(), "1f".into(), lasting(9)))
+    });
+}
+
+#[test]
+fn a_stall_is_reported_unless_a_client_explains_it() {
+    let for_lock = Stall { seconds: 2.0, lock_seconds: 2.0, ..Stall::default() };
+    let for_memory = Stall { seconds: 2.0, memory_seconds: 2.0, ..Stall::default() };
+    expect(&["commands-slow"], |it| it.vitals.stalls.push(for_lock.clone()));
+    for (kinds, stall) in
+        [(&["expensive-client"][..], &for_lock), (&["expensive-client", "commands-slow"], &for_memory)]
+    {
+        expect(kinds, |it| {
+            it.expensive.push(spender(1, 0.2, &[]));
+            it.vitals.stalls.push(stall.clone());
+        });
+    }
+    expect(&["memory-pressure", "commands-slow"], |it| {
+        it.pressure = Some("high".into());
+        it.vitals.stalls.push(for_lock.clone());
     });
 }
 

@@ -83,10 +83,17 @@ pub(super) struct Hosts {
     largest: Option<(Holder, Instant)>,
 }
 
+/// The hosts with the most idle connections, and those with the most subscriptions.
+type Sample = [Vec<(IpAddr, Holder)>; 2];
+
 impl Hosts {
-    pub(super) fn sample(&mut self, clients: &Clients) {
-        follow(&mut self.followed, clients, |holder| holder.idle);
-        follow(&mut self.subscribers, clients, |holder| holder.subscriptions);
+    pub(super) fn measure(clients: &Clients) -> Sample {
+        [largest(clients, |holder| holder.idle), largest(clients, |holder| holder.subscriptions)]
+    }
+
+    pub(super) fn add_sample(&mut self, [idle, subscribers]: Sample) {
+        follow(&mut self.followed, idle, |holder| holder.idle);
+        follow(&mut self.subscribers, subscribers, |holder| holder.subscriptions);
     }
 
     pub(super) fn connections(
@@ -119,9 +126,9 @@ impl Hosts {
     }
 }
 
-fn follow(followed: &mut Followed, clients: &Clients, amount: fn(&Holder) -> usize) {
+fn follow(followed: &mut Followed, hosts: Vec<(IpAddr, Holder)>, amount: fn(&Holder) -> usize) {
     let mut before = std::mem::take(followed);
-    for (host, holder) in largest(clients, amount) {
+    for (host, holder) in hosts {
         let mut samples = before.remove(&host).map_or_else(|| VecDeque::from([0]), |(_, samples)| samples);
         samples.push_front(amount(&holder));
         samples.truncate(PERIODS * SCALES[SCALES.len() - 1] + 1);

@@ -74,14 +74,14 @@ impl Recorder<'_> {
     pub fn nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
         let Nested { execution_ns, reply_bytes, .. } = nested;
         self.profiler.costs.judge_nested(call, execution_ns);
-        self.profiler.executed(call, session, Measured { execution_ns, reply_bytes });
+        self.profiler.executed(call, session, Measured::new(execution_ns, reply_bytes));
         self.report_nested(call, session, nested);
     }
 
     /// As `nested`, for a command of a transaction that this node has forwarded.
     pub(super) fn forwarded_nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
         let Nested { execution_ns, reply_bytes, .. } = nested;
-        self.profiler.forwarded(call, session, Measured { execution_ns, reply_bytes });
+        self.profiler.forwarded(call, session, Measured::new(execution_ns, reply_bytes));
         self.report_nested(call, session, nested);
     }
 
@@ -198,17 +198,20 @@ impl Recorder<'_> {
         if let Some(error) = &observed.error {
             self.count_error((command, args), error, stage == Stage::Refused, session);
         }
-        // Without the time of other commands: one slow command must not fill the log with those that wait for it.
-        let own_ns =
-            observed.effects.own_ns(execution_ns) + waited.total_ns() - waited.forward_ns.min(others_ns);
-        if !matches!(stage, Stage::Refused | Stage::Queued) && self.profiler.log.is_slow(command, own_ns) {
+        // Without the other commands of its batch: one slow command must not make its whole pipeline look slow.
+        let waited_ns = waited.total_ns() - waited.forward_ns.min(others_ns);
+        let elapsed_ns = execution_ns + waited_ns;
+        if !matches!(stage, Stage::Refused | Stage::Queued) && self.profiler.log.is_slow(command, elapsed_ns)
+        {
             let args = match args {
                 Arguments::Whole(args) => excerpt(command, args),
                 Arguments::Excerpt(excerpt) => excerpt.args.clone(),
             };
             let peer = observed.peer.clone().unwrap_or_else(|| session.peer());
-            session.client.meter.was_slow();
-            self.profiler.log.note_slow(observed, own_ns, args, &peer);
+            if self.profiler.log.is_long(observed.effects.own_ns(execution_ns) + waited_ns) {
+                session.client.meter.was_slow();
+            }
+            self.profiler.log.note_slow(observed, elapsed_ns, args, &peer);
         }
         let parent = observed.parent.as_deref();
         let keep = match stage {

@@ -39,7 +39,7 @@ fn note(fixture: &Fixture, line: &str, trace: Option<TraceContext>) {
     let mut session =
         Session::new(client, session::Frontend::Resp, fixture.state.authenticator.anonymous(), 1);
     session.set_trace(trace);
-    let measured = Measured { execution_ns: 2_500_000, reply_bytes: 0 };
+    let measured = Measured::new(2_500_000, 0);
     fixture.state.profiler.log.note(&call, &session, measured);
 }
 

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -127,7 +128,8 @@ impl Schedule {
         if !is_new && !has_doubled && elapsed < self.pause_ms {
             return;
         }
-        // The table's lock must not be held by this thread, which has a low priority, so it learns on a clone.
+        let number = prefixes.censuses.fetch_add(1, Relaxed) + 1;
+        // Commands need the table's lock, so the census learns on a clone.
         let classifier = prefixes.with_table(settings, |table| table.classifier.clone());
         let (version, sample) = (classifier.vocabulary.version(), SAMPLE_MIN << self.doublings);
         let share = sample as f64 / sizes.keys.max(1) as f64;
@@ -152,6 +154,10 @@ impl Schedule {
         self.pause_ms = PAUSE_MIN_MS.max((visited / KEYS_PER_MS) as u64);
         if store.selected() == selected {
             prefixes.with_table(settings, |table| {
+                if number < table.census {
+                    return;
+                }
+                table.census = number;
                 if has_learned {
                     table.classifier.vocabulary.adopt(&count.classifier.vocabulary);
                 }

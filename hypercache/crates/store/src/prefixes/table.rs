@@ -108,6 +108,8 @@ pub(super) struct Table {
     vocabulary_version: u64,
     ticked: UnixMillis,
     big_keys: Vec<BigKey>,
+    /// The number of the census that measured the stored keys. One that began earlier must not replace its result.
+    pub(super) census: u64,
     /// When the figures about stored keys were last known to be current.
     pub(super) measured: Option<UnixMillis>,
 }

@@ -310,3 +310,14 @@ fn growth_shows_as_a_trend_and_ends_with_the_writes() {
     (0..20).for_each(|_| bench.pass(1));
     assert_eq!(bench.rows()["leak:*:*"].trends()[0].unwrap().slopes[Size::KeysWithoutTtl as usize][2], 0.0);
 }
+
+#[test]
+fn a_client_takes_its_own_census_while_another_is_in_progress() {
+    let mut bench = Bench::new();
+    bench.set("user:1", 10, None);
+    bench.pass(1);
+    bench.set("user:2", 10, None);
+    let _in_progress = bench.store().prefixes().schedule.lock();
+    refresh_if_small(bench.store(), &bench.registry, bench.now);
+    assert_eq!(bench.values(Figure::Keys).iter().map(|(_, keys)| keys).sum::<u64>(), 2);
+}

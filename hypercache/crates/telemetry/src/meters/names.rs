@@ -6,10 +6,10 @@ use hypercache_config::STORES_MAX;
 
 use crate::meters::totals::Base;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Names(Vec<Slot>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Slot {
     /// The name of the current store, or else of the last one.
     name: Arc<str>,

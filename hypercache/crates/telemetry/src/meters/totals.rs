@@ -201,7 +201,7 @@ impl Totals {
             by_command: meters.command_names().iter().map(named).collect(),
             ..Self::default()
         };
-        let names = meters.stores.lock();
+        let names = Arc::clone(&meters.stores.lock());
         let shards = meters.all();
         let mut series = BTreeMap::new();
         let mut errors = vec![[0; ERROR_TYPES.len()]; totals.by_command.len()];
@@ -392,7 +392,7 @@ impl StoreTotals {
 }
 
 pub(super) fn changes(meters: &Meters, store: usize) -> u64 {
-    let names = meters.stores.lock();
+    let names = Arc::clone(&meters.stores.lock());
     let Some((_, base)) = names.get(store) else { return 0 };
     let ever: u64 = meters.all().iter().map(|shard| load(&shard.stores[store].changes)).sum();
     ever.saturating_sub(base.store.changes)
