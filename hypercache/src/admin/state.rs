@@ -43,6 +43,7 @@ use crate::security::Authenticator;
 use crate::store::Registry;
 use crate::store::Store;
 use crate::store::compression;
+use crate::store::diagnostics;
 use crate::store::prediction;
 use crate::store::traffic;
 use crate::telemetry::Telemetry;
@@ -113,6 +114,7 @@ impl NodeState {
         courtesy.step();
         self.statistics.memory_peak(process::memory().map_or(0, |memory| memory.allocated_bytes));
         courtesy.step();
+        diagnostics::tick(&self.registry);
         prediction::tick(&self.registry);
         courtesy.step();
         traffic::tick(&self.registry, &self.telemetry);

@@ -11,6 +11,7 @@ pub mod clock;
 pub mod compression;
 mod databases;
 pub mod defragmentation;
+pub mod diagnostics;
 pub mod events;
 pub mod eviction;
 pub mod feed;

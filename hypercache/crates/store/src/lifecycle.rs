@@ -115,6 +115,7 @@ impl Registry {
         self.fill(slot, rules, &mut held);
         drop(held);
         slot.count_usage();
+        self.share_diagnostics();
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Counts what clients do with keys that may be queues or locks. `diagnosis::queues` decides which of them are.
 //!
-//! The table is set-associative: a key's hash selects one of 64 stripes, each with its own mutex and 16 records.
+//! The table is set-associative: a key's hash selects one of 64 stripes, each with its own mutex and up to 16 records.
 //! Commands lock a stripe while they hold shard locks, so the reverse order is not allowed.
 //!
 //! A key gets a free record immediately. In a full stripe it must come back first, and then replaces a record of lower
@@ -19,6 +19,8 @@ pub use names::Hint;
 pub use names::Name;
 
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::Author;
@@ -27,6 +29,8 @@ use parking_lot::Mutex;
 
 const STRIPES: usize = 64;
 const RECORDS: usize = 16;
+/// The records of a stripe in a store with a small share of the memory for diagnostics.
+const RECORDS_MIN: usize = 4;
 const SIGHTINGS: usize = 64;
 /// A sighting is protected from other keys for this long.
 const SIGHTING_SECONDS: u8 = 2;
@@ -39,7 +43,11 @@ const IDLE_MS: u64 = 5_000;
 
 /// A bounded table of the keys of one store.
 #[derive(Debug, Default)]
-pub struct Tracker(OnceLock<Box<[Mutex<Stripe>]>>);
+pub struct Tracker {
+    stripes: OnceLock<Box<[Mutex<Stripe>]>>,
+    /// How often `RECORDS` is halved.
+    halvings: AtomicU32,
+}
 
 #[derive(Debug, Default)]
 #[repr(align(64))]
@@ -72,9 +80,10 @@ impl Tracker {
         if !event.discovers() {
             return self.update(key.hash, |activity| activity.note(event, client, now));
         }
-        let stripes = self.0.get_or_init(|| (0..STRIPES).map(|_| Mutex::default()).collect());
+        let stripes = self.stripes.get_or_init(|| (0..STRIPES).map(|_| Mutex::default()).collect());
         let mut stripe = stripes[key.hash as usize % STRIPES].lock();
-        if let Some(at) = stripe.find(key.hash).or_else(|| stripe.admit(key, event, now)) {
+        if let Some(at) = stripe.find(key.hash).or_else(|| stripe.admit(key, event, self.records_max(), now))
+        {
             stripe.records[at].kind = kind;
             stripe.records[at].note(event, client, now);
         }
@@ -82,7 +91,7 @@ impl Tracker {
 
     /// Changes the record of a key, if it has one.
     pub fn update(&self, hash: u64, change: impl FnOnce(&mut Activity)) {
-        let Some(stripes) = self.0.get() else { return };
+        let Some(stripes) = self.stripes.get() else { return };
         let mut stripe = stripes[hash as usize % STRIPES].lock();
         if let Some(at) = stripe.find(hash) {
             change(&mut stripe.records[at]);
@@ -91,19 +100,31 @@ impl Tracker {
 
     /// Drops the records that `keep` rejects. It gets each key's hash, and must not lock a shard.
     pub fn retain(&self, mut keep: impl FnMut(u64, &Activity) -> bool) {
-        for stripe in self.0.get().into_iter().flatten() {
+        let records_max = self.records_max();
+        for stripe in self.stripes.get().into_iter().flatten() {
             let stripe = &mut *stripe.lock();
             for at in (0..stripe.records.len()).rev() {
-                if !keep(stripe.hashes[at], &stripe.records[at]) {
+                let is_surplus = stripe.records.len() > records_max && !stripe.records[at].is_pinned;
+                if is_surplus || !keep(stripe.hashes[at], &stripe.records[at]) {
                     stripe.tags[at] = stripe.tags[stripe.hashes.len() - 1];
                     stripe.hashes.swap_remove(at);
                     stripe.records.swap_remove(at);
                 }
             }
+            stripe.records.shrink_to(records_max);
             if stripe.records.is_empty() {
                 *stripe = Stripe::default();
             }
         }
+    }
+
+    /// Halves the default number of records this often. The next `retain` drops the surplus.
+    pub(crate) fn limit(&self, halvings: u32) {
+        self.halvings.store(halvings, Relaxed);
+    }
+
+    fn records_max(&self) -> usize {
+        (RECORDS >> self.halvings.load(Relaxed)).max(RECORDS_MIN)
     }
 
     pub(crate) fn clear(&self) {
@@ -122,17 +143,29 @@ impl Stripe {
     }
 
     /// Creates a record and returns its index.
-    fn admit(&mut self, key: HashedKey<'_>, event: Event<'_>, now: UnixMillis) -> Option<usize> {
-        let has_room = self.records.len() < RECORDS;
+    fn admit(
+        &mut self,
+        key: HashedKey<'_>,
+        event: Event<'_>,
+        records_max: usize,
+        now: UnixMillis,
+    ) -> Option<usize> {
+        let has_room = self.records.len() < records_max;
         let is_candidate =
             key.bytes.len() <= KEY_BYTES_MAX && (has_room || self.has_come_back(key.hash, now));
-        is_candidate.then(|| self.insert(key, event, now))?
+        is_candidate.then(|| self.insert(key, event, has_room, now))?
     }
 
     /// Uses a free record, or replaces one of lower rank.
     #[cold]
-    fn insert(&mut self, key: HashedKey<'_>, event: Event<'_>, now: UnixMillis) -> Option<usize> {
-        if self.records.len() < RECORDS {
+    fn insert(
+        &mut self,
+        key: HashedKey<'_>,
+        event: Event<'_>,
+        has_room: bool,
+        now: UnixMillis,
+    ) -> Option<usize> {
+        if has_room {
             self.tags[self.hashes.len()] = tag_of(key.hash);
             self.hashes.push(key.hash);
             self.records.push(Activity::new(key.bytes, event.name_of(key.bytes), now));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
@@ -64,6 +65,8 @@ pub struct Registry {
     pub(super) shards: usize,
     /// Whether keys are sampled for miss-ratio curves.
     sampled: bool,
+    /// How often the sizes of all stores' `diagnostics` have been halved.
+    pub(super) diagnostics_halvings: AtomicU32,
     seed: HashSeed,
     /// The number of leading hash bits that select a key's partition; 0 on a standalone node.
     partition_bits: u32,
@@ -128,6 +131,7 @@ impl Registry {
             databases: cache.databases,
             shards: cache.shards.max(partitions),
             sampled: cache.miss_ratio_curves,
+            diagnostics_halvings: AtomicU32::new(0),
             seed,
             partition_bits: partitions.trailing_zeros(),
             wal_partition_bits: partitions.trailing_zeros(),
@@ -162,12 +166,14 @@ impl Registry {
     }
 
     pub(super) fn setup(&self, rules: &config::Store) -> Setup {
-        super::setup(rules, self.seed, self.partition_bits)
+        self.within_share(super::setup(rules, self.seed, self.partition_bits))
     }
 
-    /// Sets the process's memory limit, which determines memory pressure.
+    /// Sets the process's memory limit, which determines memory pressure and the budget for diagnostics.
     pub fn with_process_limit(self, limit: config::ProcessLimit) -> Self {
-        Self { pressure: Pressure::new(limit), ..self }
+        let registry = Self { pressure: Pressure::new(limit), ..self };
+        registry.share_diagnostics();
+        registry
     }
 
     /// For a node whose WAL may come from a cluster with this many partitions, a power of two.

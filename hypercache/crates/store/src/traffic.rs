@@ -12,6 +12,8 @@ use crate::Store;
 
 /// The counters per measure. A count is too low by at most 1/256 of the total.
 const COUNTERS: usize = 256;
+/// The counters of a store with a small share of the memory for diagnostics.
+const COUNTERS_MIN: usize = 32;
 /// The noise floor: a key with fewer samples is not reported.
 const SAMPLES_MIN: u64 = 4;
 /// Longer keys are not counted.
@@ -56,6 +58,7 @@ pub struct Traffic {
 
 #[derive(Debug)]
 struct State {
+    counters: usize,
     by_count: HeavyHitters,
     by_bytes: HeavyHitters,
     seconds: u64,
@@ -67,7 +70,13 @@ impl Default for Traffic {
     fn default() -> Self {
         let hitters = || HeavyHitters::new(COUNTERS);
         Self {
-            state: Mutex::new(State { by_count: hitters(), by_bytes: hitters(), seconds: 0, quiet_until: 0 }),
+            state: Mutex::new(State {
+                counters: COUNTERS,
+                by_count: hitters(),
+                by_bytes: hitters(),
+                seconds: 0,
+                quiet_until: 0,
+            }),
         }
     }
 }
@@ -107,6 +116,14 @@ impl Traffic {
             total: hitters.total(),
             halvings: state.seconds / HALF_LIFE_SECONDS,
             keys: found.map(|(key, count)| Counted { key: key.into(), count }).collect(),
+        }
+    }
+
+    /// Halves the default number of counters this often. A change resets the counts.
+    pub(super) fn limit(&self, halvings: u32) {
+        let (mut state, counters) = (self.state.lock(), (COUNTERS >> halvings).max(COUNTERS_MIN));
+        if std::mem::replace(&mut state.counters, counters) != counters {
+            (state.by_count, state.by_bytes) = (HeavyHitters::new(counters), HeavyHitters::new(counters));
         }
     }
 

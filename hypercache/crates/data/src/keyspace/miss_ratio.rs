@@ -28,7 +28,7 @@ use crate::keyspace::miss_ratio::distances::Distances;
 use crate::keyspace::miss_ratio::stack::Stack;
 use crate::keyspace::miss_ratio::touches::Touch;
 
-/// Maximum number of tracked keys: about 0.5 MB per sampled store.
+/// The default maximum number of tracked keys: about 0.5 MB per sampled store.
 const KEYS_MAX: usize = 8192;
 /// The fraction of keys retained when the sample is full.
 const KEPT: f64 = 7.0 / 8.0;
@@ -57,6 +57,7 @@ pub struct Sampler {
 struct State {
     /// See `Touches`.
     threshold: u64,
+    keys_max: usize,
     stack: Stack,
     distances: Distances,
     /// Sampled lookups, including those of keys not in the stack, weighted by the inverse sampling rate.
@@ -95,6 +96,16 @@ impl Sampler {
     /// Starts or restarts sampling. Each shard joins when its accesses are next collected.
     pub fn start(&self) {
         *self.state.lock() = State::new(EVERY_KEY);
+    }
+
+    /// Halves the default maximum of tracked keys this often, until the next `start`.
+    pub fn limit(&self, halvings: u32) {
+        let (mut state, keys_max) = (self.state.lock(), (KEYS_MAX >> halvings).max(2 * KEYS_MIN));
+        if keys_max < std::mem::replace(&mut state.keys_max, keys_max) {
+            let share = KEPT * keys_max as f64 / state.stack.len().max(1) as f64;
+            state.lower(share);
+            state.stack.shrink();
+        }
     }
 
     /// Collects a shard's pending accesses. If the sampler is busy, the shard keeps them until its next
@@ -148,6 +159,7 @@ impl State {
     fn new(threshold: u64) -> Self {
         Self {
             threshold,
+            keys_max: KEYS_MAX,
             stack: Stack::new(),
             distances: Distances::new(),
             seen: 0.0,
@@ -220,7 +232,7 @@ impl State {
 
     fn put(&mut self, hash: u64, bytes: u64, deadline: Option<u64>) {
         self.stack.put(hash, bytes, deadline);
-        if self.stack.len() > KEYS_MAX {
+        if self.stack.len() > self.keys_max {
             self.lower(KEPT);
         }
     }
@@ -251,7 +263,7 @@ impl State {
         }
         // Keys beyond the horizon do not affect the sizes of interest and would otherwise never be freed.
         self.stack.trim((horizon as f64 * self.ratio()) as u64);
-        if self.stack.len() < KEYS_MAX / 4 && self.touches < TOUCHES_MAX / 4 {
+        if self.stack.len() < self.keys_max / 4 && self.touches < TOUCHES_MAX / 4 {
             self.threshold = (self.threshold * 2).min(EVERY_KEY);
         }
         self.touches = 0;

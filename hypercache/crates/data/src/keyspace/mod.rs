@@ -199,7 +199,7 @@ impl Keyspace {
         self.by_session.load(Relaxed)
     }
 
-    /// The configuration of the shards. It cannot change while a shard is locked.
+    /// The configuration of the shards. Only its limits for diagnostics can change while a shard is locked.
     pub fn setup(&self) -> Setup {
         let bits = self.filter.load(Relaxed);
         let filter = (bits != 0).then(|| f64::from_bits(bits));
@@ -239,6 +239,22 @@ impl Keyspace {
             shard.set_filter(setup.filter);
         }
         Ok(())
+    }
+
+    /// Applies the history and journal limits of `setup`, and halves the default size of the miss-ratio sample this often.
+    /// Returns false if it has skipped a locked shard. It must not run concurrently with `reconfigure`.
+    pub fn limit_diagnostics(&self, setup: Setup, halvings: u32) -> bool {
+        self.sampler.limit(halvings);
+        self.miss_history.store(setup.miss_history, Relaxed);
+        self.key_journal.store(setup.key_journal, Relaxed);
+        let mut is_complete = true;
+        for shard in 0..self.shards.len() {
+            match self.try_lock_for(shard, Duration::ZERO) {
+                Some(mut shard) => shard.limit_memory(setup, self.shard_bits),
+                None => is_complete = false,
+            }
+        }
+        is_complete
     }
 
     /// How its keys are hashed. It stays the same while a shard is locked.

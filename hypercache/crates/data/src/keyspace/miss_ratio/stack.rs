@@ -102,6 +102,15 @@ impl Stack {
         surplus.into_iter().for_each(|hash| self.remove(hash));
     }
 
+    /// Frees the memory of the keys that were removed.
+    pub(super) fn shrink(&mut self) {
+        let before = std::mem::replace(self, Self::new());
+        for hash in before.order.oldest_first() {
+            let Sampled { bytes, deadline, .. } = before.keys[&hash];
+            self.lay_on_top(hash, bytes, deadline);
+        }
+    }
+
     pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
         self.keys.keys().copied()
     }
