@@ -8,15 +8,19 @@ usage() {
 Usage: fault-generator.sh [OPTION ...]
 
 For each seed, draws a deployment and two or three overlapping operations, runs them on real nodes
-under load and checks the guarantees. Prints one line per run, and exits with status 1 if any failed.
+under load and checks the guarantees. Then restarts every node and compares its data. Prints one line
+per run, and exits with status 1 if any failed.
 
   --seeds LIST       seeds and ranges, such as 1-300 or 4,9,20-22 (default: 1)
-  --jobs N           concurrent runs (default: 4, or 1 with --size compose)
-  --size SIZE        small, or compose for max_memory 320MB in a 512MB cgroup (default: small)
+  --jobs N           concurrent runs (default: 4, or 2 with --size large, or 1 with --size compose)
+  --size SIZE        small: max_memory 6MB (the default)
+                     large: cgroups of 128 to 512MB with the default limits; needs a release build
+                     compose: max_memory 320MB in a 512MB cgroup
   --shape LIST       force parts of the shape, such as unsharded,factor=3,fill=100; --print shows all
   --operations LIST  force the schedule. Each item is NAME[:ROLE][@START_MS][+DURATION_MS], and the
                      roles are leader, replica, other and raft.
-  --cases LIST       run these pinned cases, or all, with each seed
+  --cases LIST       run these pinned cases with each seed. With --size large, "all" means the large
+                     cases, and otherwise the others.
   --old PROGRAM      the build that upgrade starts from (default: the last release, built from Git)
   --keep DIR         where failed runs leave their logs (default: target/fault-generator)
   --keep-all         also keep the logs of runs that pass
@@ -27,7 +31,7 @@ Environment:
   BINARY             the server to test (default: a debug build)
   REDIS_SERVER       Redis 7.0 (default: redis-server)
 
-Requires Linux, cc and permission to create memory cgroups.
+Requires Linux, cc, cksum and permission to create memory cgroups.
 HELP
 }
 

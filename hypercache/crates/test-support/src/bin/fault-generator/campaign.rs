@@ -13,10 +13,12 @@ use hypercache_test_support::program;
 use parking_lot::Mutex;
 
 use crate::cases::CASES;
+use crate::cases::LARGE_CASES;
 use crate::operations::Trait;
 use crate::options::Options;
 use crate::run;
 use crate::scenario::Scenario;
+use crate::shape::Size;
 
 /// Returns whether all runs passed.
 pub fn execute(options: &Options) -> Result<bool, String> {
@@ -36,7 +38,7 @@ pub fn execute(options: &Options) -> Result<bool, String> {
     let (queue, failed, began) = (Mutex::new(scenarios.iter()), Mutex::new(Vec::new()), Instant::now());
     let next = || queue.lock().next();
     thread::scope(|scope| {
-        for _ in 0..options.jobs.unwrap_or(if options.is_compose { 1 } else { 4 }) {
+        for _ in 0..options.jobs.unwrap_or(options.size.choose(4, 2, 1)) {
             scope.spawn(|| {
                 while let Some((name, scenario)) = next() {
                     if !report(options, name, scenario) {
@@ -58,21 +60,29 @@ pub fn execute(options: &Options) -> Result<bool, String> {
 fn scenarios(options: &Options) -> Result<Vec<(String, Scenario)>, String> {
     let mut templates = Vec::new();
     for name in options.cases.split(',').filter(|name| !name.is_empty()) {
-        let cases: Vec<_> = CASES.iter().filter(|case| name == "all" || name == case.name).collect();
+        let sized = CASES.iter().map(|case| (case, options.size));
+        let (is_large, large) =
+            (options.size == Size::Large, LARGE_CASES.iter().map(|case| (case, Size::Large)));
+        let cases: Vec<_> = match name {
+            "all" if is_large => large.collect(),
+            "all" => sized.collect(),
+            _ => sized.chain(large).filter(|(case, _)| case.name == name).collect(),
+        };
         if cases.is_empty() {
             return Err(format!("unknown case {name}"));
         }
-        templates.extend(cases.into_iter().map(|case| (case.name, case.shape, case.operations)));
+        templates
+            .extend(cases.into_iter().map(|(case, size)| (case.name, size, case.shape, case.operations)));
     }
     if templates.is_empty() {
-        templates.push(("seed", "", ""));
+        templates.push(("seed", options.size, "", ""));
     }
     let mut scenarios = Vec::new();
-    for (name, shape, operations) in templates {
+    for (name, size, shape, operations) in templates {
         let shape = format!("{shape},{}", options.shape);
         let operations = if options.operations.is_empty() { operations } else { &options.operations };
         for seed in &options.seeds {
-            let scenario = Scenario::draw(*seed, options.is_compose, &shape, operations)?;
+            let scenario = Scenario::draw(*seed, size, &shape, operations)?;
             scenarios.push((format!("{name}-{seed}"), scenario));
         }
     }
@@ -85,13 +95,14 @@ fn report(options: &Options, name: &str, scenario: &Scenario) -> bool {
     let outcome = run_worker(options, scenario, &directory);
     let shape = &scenario.shape;
     let summary = format!(
-        "{name} {:.1} s: {} x{} {} {} {}% {}",
+        "{name} {:.1} s: {} x{} {} {} {}% of {}MB {}",
         began.elapsed().as_secs_f64(),
         shape.topology,
         shape.factor,
         shape.persistence,
         shape.eviction,
         shape.fill,
+        shape.memory_mb,
         scenario.schedule()
     );
     let mut failures = match outcome {

@@ -122,3 +122,62 @@ pub const CASES: &[Case] = &[
     ),
     case("index-restore", "sharded,factor=2,fill=10,burst=0", "indexes:leader@0+3000,restore:other@1000+0"),
 ];
+
+/// These always run at the large size.
+pub const LARGE_CASES: &[Case] = &[
+    case(
+        "full-of-records",
+        "standalone,limit=256,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=100,value=800,burst=0",
+        "idle@0+0",
+    ),
+    case(
+        "replayed-transaction",
+        "standalone,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=90,value=28000,ratio=5,burst=0",
+        "cold-transaction:leader@0+0",
+    ),
+    case(
+        "many-databases",
+        "standalone,limit=128,persistence=disabled,eviction=lru,fill=100,value=400,values=random,databases=16,rate=1600,burst=0",
+        "idle@0+3000",
+    ),
+    case(
+        "refusal-ends",
+        "standalone,limit=128,memory=128,persistence=disabled,eviction=none,fill=100,value=800,values=random,burst=0",
+        "expiring-burst:leader@0+3000",
+    ),
+    case(
+        "swap-then-uncompress",
+        "standalone,limit=128,persistence=disabled,eviction=lru,fill=90,value=800,databases=2,burst=0",
+        "swap-uncompressed:leader@0+2000",
+    ),
+    case(
+        "load-and-full-sync",
+        "unsharded,factor=3,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=90,value=800,burst=0",
+        "wipe:replica@0+200",
+    ),
+    case(
+        "replicated-script",
+        "unsharded,factor=3,limit=128,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=5,burst=0",
+        "cold-script:leader@0+0",
+    ),
+    case(
+        "compressed-restore",
+        "standalone,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=lru,fill=90,value=800,burst=0",
+        "restore:leader@0+0",
+    ),
+    case(
+        "expanding-transaction",
+        "standalone,limit=128,persistence=aof_only,fsync=periodic,eviction=none,fill=100,value=28000,ratio=5,burst=0",
+        "cold-expand:leader@0+0",
+    ),
+    case(
+        "lowered-limit-evicts",
+        "standalone,limit=256,lowered=96,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=2,burst=0",
+        "cold-transaction:leader@0+0",
+    ),
+    case(
+        "lowered-limit-exits",
+        "standalone,limit=256,lowered=96,persistence=aof_only,fsync=periodic,eviction=none,fill=90,value=28000,ratio=2,burst=0",
+        "idle@0+0",
+    ),
+];

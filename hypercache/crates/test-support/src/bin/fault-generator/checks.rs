@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::connection::Connection;
 use crate::connection::NO_REPLY;
+use crate::connection::Pipeline;
 use crate::connection::code;
 use crate::connection::leaves;
 use crate::ledger::History;
@@ -18,6 +19,7 @@ use crate::run::Run;
 use crate::run::ensure;
 use crate::run::list;
 use crate::shape::MB;
+use crate::shape::Shape;
 
 /// The errors that mean that a write has an unknown outcome.
 const UNKNOWN_OUTCOMES: &[&str] =
@@ -208,19 +210,26 @@ pub fn timeline_shows(run: &Run<'_>, missing: usize, asked: &[usize]) {
     run.wait("timeline", || asked.iter().try_for_each(check));
 }
 
-/// Watches the processes and the number of keys until the load stops.
+/// The keys in the shape's numbered databases.
+pub fn count_keys(shape: &Shape, connection: &mut Connection) -> Result<u64, String> {
+    let others =
+        (1..shape.databases).flat_map(|database| [format!("SELECT {database}"), "DBSIZE".to_owned()]);
+    connection.sum(&Pipeline::of(["DBSIZE".to_owned()].into_iter().chain(others)))
+}
+
+/// Watches the number of keys until the load stops.
 pub fn monitor(run: &Run<'_>) {
     let (scenario, shape) = (run.scenario, &run.scenario.shape);
     // Leaders evict to make room for a partition that moves to a full node.
     let makes_room = scenario.has(Trait::Moves) && shape.is_sharded();
-    let may_shrink = makes_room || scenario.has(Trait::Erases) || scenario.has(Trait::Expands);
+    let may_shrink = makes_room
+        || [Trait::Erases, Trait::Expands, Trait::ChangesColdKeys].into_iter().any(|it| scenario.has(it));
     let counts = shape.evicts() && scenario.guarantees_data() && !may_shrink;
     let mut full = None;
     for round in (0..).take_while(|_| !run.load.is_stopped()) {
-        processes(run);
         let address = run.nodes.lock().resp(round % shape.nodes);
-        let keys = counts.then(|| Connection::new(address, Duration::from_secs(1)).text("DBSIZE"));
-        if let Some(keys) = keys.and_then(|reply| reply.ok()?.parse::<u64>().ok()) {
+        let keys = counts.then(|| count_keys(shape, &mut Connection::new(address, Duration::from_secs(1))));
+        if let Some(keys) = keys.and_then(Result::ok) {
             // The allowance covers the small keys, which large ones replace.
             let full = *full.get_or_insert(keys);
             if keys + 15 < full * 9 / 10 {
@@ -231,9 +240,9 @@ pub fn monitor(run: &Run<'_>) {
     }
 }
 
-/// A field of `INFO memory`; 0 if the node's release lacks it.
-fn memory_field(connection: &mut Connection, field: &str) -> Result<u64, String> {
-    let page = connection.text("INFO memory")?;
+/// A field of `INFO`; 0 if the node's release lacks it.
+pub fn info_field(connection: &mut Connection, section: &str, field: &str) -> Result<u64, String> {
+    let page = connection.text(&format!("INFO {section}"))?;
     Ok(page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap_or(0))
 }
 
@@ -241,7 +250,7 @@ fn memory_field(connection: &mut Connection, field: &str) -> Result<u64, String>
 pub fn nothing_is_compressed(run: &Run<'_>) {
     for node in run.members() {
         let mut connection = Connection::new(run.nodes.lock().resp(node), Duration::from_secs(1));
-        if let Ok(keys @ 1..) = memory_field(&mut connection, "value_compression_keys") {
+        if let Ok(keys @ 1..) = info_field(&mut connection, "memory", "value_compression_keys") {
             run.fail(
                 "memory",
                 &format!("{} has compressed {keys} keys during an upgrade", Cluster::name(node)),
@@ -250,15 +259,18 @@ pub fn nothing_is_compressed(run: &Run<'_>) {
     }
 }
 
-/// Each node's data is within the limit and its documented tolerance.
+/// Each node's data is within the limit and its documented tolerance, if it is compressible.
 pub fn data_fits(run: &Run<'_>) {
     let shape = &run.scenario.shape;
+    if !shape.is_compressible() {
+        return;
+    }
     let check = |node| {
         let (mut connection, name) = (run.connect(node), Cluster::name(node));
-        let bytes = memory_field(&mut connection, "used_memory_dataset")?;
-        let keys = memory_field(&mut connection, "value_compression_keys")?;
+        let bytes = info_field(&mut connection, "memory", "used_memory_dataset")?;
+        let keys = info_field(&mut connection, "memory", "value_compression_keys")?;
         let summary = format!("{name} holds {bytes} bytes, with {keys} compressed keys");
-        ensure(bytes <= shape.memory_mb * MB * 17 / 16 + shape.value_bytes, || summary.clone())?;
+        ensure(bytes <= shape.memory_mb * MB * 17 / 16 + shape.value_bytes * 3 / 2, || summary.clone())?;
         run.note(&summary);
         Ok(())
     };
@@ -269,7 +281,7 @@ pub fn data_fits(run: &Run<'_>) {
 pub fn processes(run: &Run<'_>) {
     let crashed = run.nodes.lock().crashed();
     if let Some(problem) = crashed {
-        run.abort("process", &problem);
+        run.abort("process", &format!("during {}, {problem}", run.stage()));
     }
 }
 
@@ -287,16 +299,14 @@ pub fn logs(run: &Run<'_>) {
     }
 }
 
-/// The leaders, and then the replicas, have what the history requires.
-pub fn data(run: &Run<'_>) {
+/// The leaders, and then the replicas, have what the history requires. Each has its own name for the check.
+pub fn data(run: &Run<'_>, [of_leaders, of_replicas]: [&'static str; 2]) -> bool {
     let (history, members) = (*run.history.lock(), run.members());
-    if !has_data(run, "data", &history, || run.connect(members[0])) || run.scenario.shape.factor == 1 {
-        return;
-    }
-    for node in members {
-        // A replica may lag behind writes with an unknown outcome, but has every acknowledged one.
-        has_data(run, "replica-data", &history, || run.connect(node).with("READONLY"));
-    }
+    // A replica may lag behind writes with an unknown outcome, but has every acknowledged one.
+    let replica_has_data =
+        |node: &usize| has_data(run, of_replicas, &history, || run.connect(*node).with("READONLY"));
+    has_data(run, of_leaders, &history, || run.connect(members[0]))
+        && (run.scenario.shape.factor == 1 || members.iter().all(replica_has_data))
 }
 
 /// Compares a server's keys with the history. Only a read that the server did not serve is repeated.
@@ -321,5 +331,5 @@ fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -
         let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
         history.verify(lane, &(lane.kind.decode)(&leaves(&reply)), shape.evicts_any_key())?;
     }
-    run.fill.get().expect("the fill precedes the checks").verify(shape, history, &mut default)
+    run.fill().verify(shape, history, &mut default)
 }

@@ -1,5 +1,6 @@
 //! A RESP connection to a node that may be down, slow or cut off.
 
+use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -15,6 +16,40 @@ pub const NO_REPLY: &str = "NOREPLY";
 
 /// A reply, or the text of an error.
 pub type Reply = Result<Frame, String>;
+
+/// Encoded commands.
+#[derive(Default)]
+pub struct Pipeline {
+    pub bytes: Vec<u8>,
+    commands: usize,
+}
+
+impl Pipeline {
+    pub fn of(commands: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let mut pipeline = Self::default();
+        commands.into_iter().for_each(|command| pipeline.push(command.as_ref()));
+        pipeline
+    }
+
+    /// Adds a command of words.
+    pub fn push(&mut self, command: &str) {
+        self.bytes.extend_from_slice(&encode(command));
+        self.commands += 1;
+    }
+
+    /// Adds the start of a command, which this many arguments must follow.
+    pub fn begin(&mut self, name: &str, arguments: usize) {
+        write!(self.bytes, "*{}\r\n", arguments + 1).expect("a vector accepts all bytes");
+        self.argument(name.as_bytes());
+        self.commands += 1;
+    }
+
+    pub fn argument(&mut self, argument: &[u8]) {
+        write!(self.bytes, "${}\r\n", argument.len()).expect("a vector accepts all bytes");
+        self.bytes.extend_from_slice(argument);
+        self.bytes.extend_from_slice(b"\r\n");
+    }
+}
 
 /// Connects on demand, and again after a failure.
 pub struct Connection {
@@ -52,20 +87,41 @@ impl Connection {
 
     /// As `run`, for encoded commands.
     pub fn send(&mut self, bytes: &[u8], commands: usize) -> Reply {
+        without_errors(self.exchange(bytes, commands)?)
+            .map(|mut replies| replies.pop().unwrap_or(Frame::Null))
+    }
+
+    /// All replies, including errors. It fails only if the connection does.
+    pub fn replies(&mut self, pipeline: &Pipeline) -> Result<Vec<Frame>, String> {
+        self.exchange(&pipeline.bytes, pipeline.commands)
+    }
+
+    /// All replies, or the first error.
+    pub fn all_succeed(&mut self, pipeline: &Pipeline) -> Result<Vec<Frame>, String> {
+        without_errors(self.replies(pipeline)?)
+    }
+
+    /// The sum of the replies that are integers.
+    pub fn sum(&mut self, pipeline: &Pipeline) -> Result<u64, String> {
+        let number = |reply: &Frame| if let Frame::Integer(number) = reply { *number as u64 } else { 0 };
+        Ok(self.all_succeed(pipeline)?.iter().map(number).sum())
+    }
+
+    fn exchange(&mut self, bytes: &[u8], commands: usize) -> Result<Vec<Frame>, String> {
         let mut client = match self.client.take() {
             Some(client) => client,
             None => self.connect().map_err(|error| format!("{UNREACHABLE} {error}"))?,
         };
-        let reply = exchange(&mut client, bytes, commands)?;
+        let replies = exchange(&mut client, bytes, commands)?;
         self.client = Some(client);
-        reply
+        Ok(replies)
     }
 
     fn connect(&self) -> Result<Client, String> {
         let mut client = Client::try_connect(self.address).map_err(|error| error.to_string())?;
         client.set_timeout(self.timeout);
         for command in &self.setup {
-            exchange(&mut client, &encode(command), 1)??;
+            without_errors(exchange(&mut client, &encode(command), 1)?)?;
         }
         Ok(client)
     }
@@ -75,20 +131,19 @@ pub fn encode(command: &str) -> Vec<u8> {
     wire(&command.split_whitespace().collect::<Vec<_>>())
 }
 
-/// The outer error means that the connection is unusable.
-fn exchange(client: &mut Client, bytes: &[u8], commands: usize) -> Result<Reply, String> {
+/// An error means that the connection is unusable.
+fn exchange(client: &mut Client, bytes: &[u8], commands: usize) -> Result<Vec<Frame>, String> {
     if !client.try_send(bytes) {
         return Err(format!("{NO_REPLY} the request could not be sent"));
     }
-    let mut result = Ok(Frame::Null);
-    for _ in 0..commands {
-        let reply = client.read_reply().map_err(|error| format!("{NO_REPLY} {error}"))?;
-        result = result.and_then(|_| error_in(&reply).map_or(Ok(reply), Err));
-    }
-    Ok(result)
+    (0..commands).map(|_| client.read_reply().map_err(|error| format!("{NO_REPLY} {error}"))).collect()
 }
 
-fn error_in(reply: &Frame) -> Option<String> {
+fn without_errors(replies: Vec<Frame>) -> Result<Vec<Frame>, String> {
+    replies.iter().find_map(error_in).map_or(Ok(replies), Err)
+}
+
+pub fn error_in(reply: &Frame) -> Option<String> {
     match reply {
         Frame::Error(_) => Some(text(reply).replace("EXECABORT Transaction discarded because of: ", "")),
         Frame::Array(items) => items.iter().find_map(error_in),

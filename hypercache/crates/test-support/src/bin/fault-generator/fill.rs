@@ -1,11 +1,11 @@
-//! The data that a run starts with: a sample of each data type, and strings up to the fill level.
-
-use std::ops::Range;
+//! The data that a run starts with: a sample of each data type, any cold keys, and strings up to the fill level.
 
 use hypercache_protocol::resp::frame::Frame;
-use hypercache_test_support::wire;
 
+use crate::checks;
+use crate::cold::ColdKeys;
 use crate::connection::Connection;
+use crate::connection::Pipeline;
 use crate::connection::code;
 use crate::data_types::SAMPLES;
 use crate::data_types::Sample;
@@ -15,81 +15,67 @@ use crate::ledger::Outcome;
 use crate::ledger::Span;
 use crate::ledger::Write;
 use crate::operations::Trait;
-use crate::random::Random;
 use crate::run::Run;
 use crate::run::ensure;
 use crate::shape::MB;
 use crate::shape::Shape;
+use crate::shape::Size;
+use crate::strings::OVERWRITTEN;
+use crate::strings::Strings;
+use crate::strings::chunks;
 
-/// The load overwrites the strings below this number. The others never change.
-pub const OVERWRITTEN: u64 = 16;
-
-/// A compressible value alternates between random bytes and this text.
-const TEXT: &[u8; 56] = br#"","state":"shipped","warehouse":"north","gift":0},{"id":"#;
-const NOISE_BYTES: u64 = 24;
+/// The room that the fill leaves for the dictionaries and tables of each further database.
+const DATABASE_BYTES: u64 = MB / 2;
 
 pub struct Fill {
     pub strings: Strings,
     /// The number of strings that were written.
     pub count: u64,
+    pub cold: ColdKeys,
     samples: Vec<(&'static Sample, Frame)>,
+    /// `EXISTS` for the strings that never change. Encoding it takes longer than running it.
+    counting: Vec<Pipeline>,
     span: Span,
-}
-
-/// Derives each string's value from its number.
-pub struct Strings {
-    seed: u64,
-    is_compressible: bool,
-    length: usize,
-    has_ttl: bool,
-}
-
-impl Strings {
-    fn new(seed: u64, shape: &Shape) -> Self {
-        let (length, is_compressible) = (shape.value_bytes as usize, shape.is_compressible());
-        Self { seed, is_compressible, length, has_ttl: shape.eviction.starts_with("volatile") }
-    }
-
-    fn value(&self, number: u64) -> Vec<u8> {
-        let (mut random, mut value) = (Random(Random(self.seed << 32 | number).number()), Vec::new());
-        while value.len() < self.length {
-            (0..NOISE_BYTES / 8).for_each(|_| value.extend_from_slice(&random.number().to_le_bytes()));
-            if self.is_compressible {
-                value.extend_from_slice(TEXT);
-            }
-        }
-        value.truncate(self.length);
-        value
-    }
-
-    pub fn set(&self, number: u64) -> Vec<u8> {
-        let (key, value) = (format!("fill:{number}"), self.value(number));
-        let command: [&[u8]; 5] = [b"SET", key.as_bytes(), &value, b"EX", b"86400"];
-        wire(&command[..if self.has_ttl { 5 } else { 3 }])
-    }
-
-    /// The number of strings in one pipeline.
-    pub fn batch(&self) -> u64 {
-        (128_000 / self.length as u64).clamp(1, 100)
-    }
 }
 
 impl Fill {
     pub fn write(run: &Run<'_>) -> Result<Self, String> {
-        let (shape, start) = (&run.scenario.shape, run.now());
+        let (scenario, shape, start) = (run.scenario, &run.scenario.shape, run.now());
         let mut connection = run.connect(run.leader().unwrap_or(0));
         let mut samples = Vec::new();
-        for sample in
-            SAMPLES.iter().filter(|sample| sample.is_core || !run.scenario.has(Trait::NeedsCoreTypes))
-        {
+        for sample in SAMPLES.iter().filter(|sample| sample.is_core || !scenario.has(Trait::NeedsCoreTypes)) {
             let [write, read] = [sample.write, sample.read].map(|command| command.replace("KEY", sample.key));
             let reply = run.wait("fill", || connection.run(&format!("DEL {}; {write}; {read}", sample.key)));
             samples.push((sample, reply.ok_or("a sample was not written")?));
         }
-        let strings = Strings::new(run.scenario.seed, shape);
-        let count = write_strings(run, &mut connection, &strings)?;
-        run.note(&format!("filled with {count} strings"));
-        Ok(Self { strings, count, samples, span: Span { start, end: run.now() } })
+        for database in 1..shape.databases {
+            run.wait("fill", || connection.run(&format!("SELECT {database}; SELECT 0")));
+        }
+        let strings = Strings::new(scenario.seed, shape);
+        let is_compressed = !scenario.has(Trait::Upgrades) && !scenario.has(Trait::Expands);
+        // Any node can hold this much, wherever the partitions move.
+        let room =
+            (shape.memory_mb * MB).saturating_sub((shape.databases - 1) * DATABASE_BYTES) * shape.fill / 100;
+        let cold_room = if scenario.has(Trait::ChangesColdKeys) { room * 3 / 4 } else { 0 };
+        let (cold, cold_bytes) = ColdKeys::within(cold_room, &strings.values, is_compressed);
+        let fitting = (room - cold_bytes) / strings.values.stored_bytes_max(shape.value_bytes, is_compressed);
+
+        let write_cold = |connection: &mut Connection| {
+            cold.writes(&strings.values, shape)
+                .try_for_each(|it| store(run, connection, &it, false).map(drop))
+        };
+        // The strings would evict the cold keys, or else leave no room for them.
+        if !shape.evicts() {
+            write_cold(&mut connection)?;
+        }
+        let count = write_strings(run, &mut connection, &strings, fitting)?;
+        if shape.evicts() {
+            write_cold(&mut connection)?;
+        }
+        run.note(&format!("filled with {count} strings and {} cold keys", cold.count));
+        let counting = chunks(OVERWRITTEN..count, 100 * strings.block());
+        let counting = counting.map(|numbers| strings.command("EXISTS", numbers)).collect();
+        Ok(Self { strings, count, cold, samples, counting, span: Span { start, end: run.now() } })
     }
 
     pub fn verify(
@@ -105,7 +91,8 @@ impl Fill {
             Expected::Either => true,
         };
         for (sample, reply) in &self.samples {
-            let (key, exists) = (sample.key, count(connection, [sample.key.to_owned()])?);
+            let key = sample.key;
+            let exists = connection.sum(&Pipeline::of([format!("EXISTS {key}")]))?;
             let is_evictable = shape.evicts_any_key() || shape.evicts() && key == "ttl";
             ensure(allows(exists, 1, is_evictable), || {
                 format!("EXISTS {key} is {exists}, not {expected:?}")
@@ -116,66 +103,74 @@ impl Fill {
                 ensure(found == *reply, || format!("{key} was {reply:?} and is {found:?}"))?;
             }
         }
-        let (stable, mut found) = (OVERWRITTEN..self.count, 0);
-        for first in stable.clone().step_by(1000) {
-            found += count(connection, keys(first..self.count.min(first + 1000)))?;
-        }
+        let found = self.counting.iter().map(|it| connection.sum(it)).sum::<Result<u64, _>>()?;
         let all = self.count.saturating_sub(OVERWRITTEN);
         ensure(allows(found, all, shape.evicts()), || {
             format!("{found} of {all} strings exist, not {expected:?}")
         })?;
-        for number in stable.step_by(all as usize / if shape.is_compressible() { 128 } else { 16 } + 1) {
-            if let Frame::Bulk(value) = connection.run(&format!("GET fill:{number}"))? {
-                ensure(value == self.strings.value(number), || format!("fill:{number} has a wrong value"))?;
-            }
+        let step = all as usize / if shape.is_compressible() { 128 } else { 16 } + 1;
+        for number in (OVERWRITTEN..self.count).step_by(step) {
+            self.strings.verify(connection, number..number + 1)?;
+        }
+        if expected == Expected::Present {
+            self.cold.verify(&self.strings.values, shape, history, connection)?;
         }
         Ok(())
     }
 }
 
-fn write_strings(run: &Run<'_>, connection: &mut Connection, strings: &Strings) -> Result<u64, String> {
+/// Returns how many strings the store has accepted. It must accept the `fitting` ones, or nearly all if they fill it.
+fn write_strings(
+    run: &Run<'_>,
+    connection: &mut Connection,
+    strings: &Strings,
+    fitting: u64,
+) -> Result<u64, String> {
     let shape = &run.scenario.shape;
-    let bytes = match shape.fill {
-        100 if shape.is_sharded() => {
-            shape.memory_mb * MB * 23 / 20 * shape.nodes as u64 / shape.factor as u64
-        }
-        100 => shape.memory_mb * MB * 23 / 20,
-        // Any node can hold this much, wherever the partitions move.
-        percent => shape.memory_mb * MB * percent / 100,
-    };
-    let stored_bytes = match shape.fill {
-        _ if !shape.is_compressible() => shape.value_bytes,
-        // No compression gets below the random part.
-        100 => shape.value_bytes * NOISE_BYTES / (NOISE_BYTES + TEXT.len() as u64),
-        _ if run.scenario.has(Trait::Upgrades) || run.scenario.has(Trait::Expands) => shape.value_bytes,
-        _ => shape.value_bytes * 2 / 5,
-    };
-    let (wanted, mut written) = (bytes / (stored_bytes * 21 / 20 + 80), 0);
-    while written < wanted {
-        let batch = written..wanted.min(written + strings.batch());
-        let commands: Vec<_> = batch.clone().map(|number| strings.set(number)).collect();
-        let is_full = run.wait("fill", || match connection.send(&commands.concat(), commands.len()) {
-            Err(error) if code(&error) == "OOM" && shape.refuses() => Ok(true),
-            reply => reply.map(|_| false),
-        });
-        if is_full.ok_or("a string was not written")? {
+    let shares = if shape.is_sharded() { shape.nodes } else { shape.factor } as u64;
+    let overflowing = shape.memory_mb * MB * 23 / 20 * shares
+        / shape.factor as u64
+        / strings.values.stored_bytes_min(shape.value_bytes);
+    let wanted = if shape.fill == 100 { overflowing } else { fitting };
+    // Above the default, the limit of the process may be reached first.
+    let promised = if shape.memory_mb <= shape.default_memory_mb() { fitting * 4 / 5 } else { 0 };
+    let blocks = if shape.size == Size::Small { 1 } else { 4 };
+    for (round, numbers) in chunks(0..wanted, blocks * strings.block()).enumerate() {
+        let may_be_full = shape.refuses() && numbers.start >= promised;
+        if !store(run, connection, &strings.set_in_bulk(numbers.clone()), may_be_full)? {
             // Leaves a little room, so that most small writes succeed.
-            written -= written / 32;
-            let delete = format!("DEL {}", keys(written..batch.end).collect::<Vec<_>>().join(" "));
-            run.wait("fill", || connection.run(&delete));
-            break;
+            let kept = numbers.start - numbers.start / 32;
+            for numbers in chunks(kept..numbers.end, 100 * strings.block()) {
+                run.wait("fill", || connection.all_succeed(&strings.command("DEL", numbers.clone())));
+            }
+            return Ok(kept);
         }
-        written = batch.end;
+        // `overflowing` is far too many for short strings, and writing them is most of a large run's work.
+        if shape.size == Size::Large && shape.evicts() && numbers.end > fitting && round % 16 == 0 {
+            let evicted = checks::info_field(connection, "stats", "evicted_keys").unwrap_or(0);
+            if evicted > numbers.end / 32 {
+                return Ok(numbers.end);
+            }
+        }
     }
-    Ok(written)
+    Ok(wanted)
 }
 
-fn keys(numbers: Range<u64>) -> impl Iterator<Item = String> {
-    numbers.map(|number| format!("fill:{number}"))
-}
-
-/// How many of these keys exist.
-fn count(connection: &mut Connection, keys: impl IntoIterator<Item = String>) -> Result<u64, String> {
-    let reply = connection.text(&format!("EXISTS {}", keys.into_iter().collect::<Vec<_>>().join(" ")))?;
-    reply.parse().map_err(|_| format!("EXISTS replied {reply}"))
+/// Repeats writes until they succeed. Returns false if the store is full.
+fn store(
+    run: &Run<'_>,
+    connection: &mut Connection,
+    writes: &Pipeline,
+    may_be_full: bool,
+) -> Result<bool, String> {
+    let is_stored = run.wait("fill", || match connection.all_succeed(writes) {
+        Err(error) if code(&error) == "OOM" && may_be_full => Ok(false),
+        Err(error) if code(&error) == "OOM" => {
+            let bytes = checks::info_field(connection, "memory", "used_memory_dataset").unwrap_or(0);
+            run.fail("out-of-memory", &format!("with {} MB of data, the fill got: {error}", bytes / MB));
+            Err(error)
+        }
+        replies => replies.map(|_| true),
+    });
+    is_stored.ok_or("a key was not written".to_owned())
 }

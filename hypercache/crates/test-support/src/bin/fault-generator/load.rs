@@ -16,7 +16,6 @@ use crate::checks;
 use crate::connection::UNREACHABLE;
 use crate::connection::code;
 use crate::data_types::LANE_TYPES;
-use crate::fill::OVERWRITTEN;
 use crate::ledger::Lane;
 use crate::ledger::Outcome;
 use crate::ledger::Span;
@@ -26,6 +25,7 @@ use crate::reads;
 use crate::reads::Register;
 use crate::run::Run;
 use crate::shape::MB;
+use crate::strings::OVERWRITTEN;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 const BULK_INTERVAL: Duration = Duration::from_millis(150);
@@ -43,6 +43,7 @@ pub struct Load {
     pub downtimes: Mutex<Vec<(usize, Span)>>,
     pub register: Register,
     burst_bytes: AtomicU64,
+    strings_end: AtomicU64,
     pauses: AtomicUsize,
     /// Writers hold this during each write.
     writing: RwLock<()>,
@@ -73,6 +74,11 @@ impl Load {
 
     pub fn has_schedule_begun(&self) -> bool {
         self.has_schedule_begun.load(SeqCst)
+    }
+
+    /// No string with this or a higher number was sent.
+    pub fn strings_end(&self) -> u64 {
+        self.strings_end.load(SeqCst)
     }
 
     pub fn is_paused(&self) -> bool {
@@ -164,26 +170,30 @@ fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
 
 /// Adds new keys to a store that evicts, and otherwise overwrites a few. Moves to the next node after an error.
 fn write_strings(run: &Run<'_>) {
-    let (shape, fill) = (&run.scenario.shape, run.fill.get().expect("the fill precedes the load"));
+    let (shape, fill) = (&run.scenario.shape, run.fill());
     let (mut node, mut number) = (run.leader().unwrap_or(0), fill.count);
+    run.load.strings_end.store(number, SeqCst);
     let (mut connection, mut due_bytes, mut last) = (run.connect(node), 0, run.now());
     while !run.load.is_stopped() {
         let (now, rate) = (run.now(), shape.rate_kb * 1024);
         due_bytes = rate.min(due_bytes + rate * (now - last).as_micros() as u64 / 1_000_000);
         last = now;
         let count =
-            ((due_bytes + run.load.burst_bytes.load(SeqCst)) / shape.value_bytes).min(fill.strings.batch());
-        let numbers =
-            (number..number + count).map(|number| if shape.evicts() { number } else { number % OVERWRITTEN });
-        let commands: Vec<_> = numbers.map(|number| fill.strings.set(number)).collect();
-        let send = || connection.send(&commands.concat(), commands.len());
+            ((due_bytes + run.load.burst_bytes.load(SeqCst)) / shape.value_bytes).min(fill.strings.block());
+        let first = if shape.evicts() { number } else { number % OVERWRITTEN };
+        let count = if shape.evicts() { count } else { count.min(OVERWRITTEN - first) };
+        run.load.strings_end.fetch_max(first + count, SeqCst);
+        let send = || connection.all_succeed(&fill.strings.set(first..first + count));
         match (count > 0).then(|| run.load.unless_paused(send)).flatten() {
             Some(Ok(_)) => {
                 let bytes = count * shape.value_bytes;
                 let extra = bytes.saturating_sub(due_bytes);
                 run.load.burst_bytes.update(SeqCst, SeqCst, |burst| burst.saturating_sub(extra));
                 (number, due_bytes) = (number + count, due_bytes.saturating_sub(bytes));
-                continue;
+                // Short strings become due faster than they are written, so this loop would never sleep.
+                if due_bytes + run.load.burst_bytes.load(SeqCst) >= shape.value_bytes {
+                    continue;
+                }
             }
             Some(Err(error)) => {
                 checks::client_error(run, node, Span { start: now, end: run.now() }, &error);

@@ -5,20 +5,25 @@
 mod campaign;
 mod cases;
 mod checks;
+mod cold;
 mod connection;
 mod data_types;
 mod documents;
 mod fill;
 mod ledger;
 mod load;
+mod lowered;
 mod nodes;
 mod operations;
 mod options;
 mod random;
 mod reads;
+mod restart;
 mod run;
 mod scenario;
 mod shape;
+mod strings;
+mod values;
 
 use std::process::ExitCode;
 

@@ -24,6 +24,7 @@ use crate::operations::scheduled;
 use crate::scenario::Scenario;
 use crate::shape::MB;
 use crate::shape::Shape;
+use crate::shape::Size;
 
 const SPOOL_VARIABLE: &str = "HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE";
 
@@ -44,20 +45,25 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
     let Shape { persistence, fsync, snapshot_seconds, eviction, memory_mb, limit_mb, partitions, .. } =
         scenario.shape;
     let orders = if scenario.shape.has_orders { "{name: orders}" } else { "" };
-    // The last release does not know the setting.
+    // Earlier releases do not know the setting.
     let compression = if scenario.shape.compression == "yes" { ", value_compression: yes" } else { "" };
+    let is_large = scenario.shape.size == Size::Large;
+    let node = if is_large { String::new() } else { format!("memory_limit: {limit_mb}MB") };
+    let is_derived = is_large && memory_mb == scenario.shape.default_memory_mb();
+    let max_memory = if is_derived { "auto".to_owned() } else { format!("{memory_mb}MB") };
+    let (segment_mb, rewrite_mb) =
+        if is_large { (64, 64) } else { ((memory_mb / 4).clamp(1, 64), memory_mb.min(64)) };
     // Where no error is allowed, a busy machine must not cause a failover.
     let election_timeout = if scenario.forbids_errors() { "3s" } else { "1250ms" };
     format!(
-        "node: {{memory_limit: {limit_mb}MB}}\n\
-         cache: {{max_memory: {memory_mb}MB{compression}}}\n\
+        "node: {{{node}}}\n\
+         cache: {{max_memory: {max_memory}{compression}}}\n\
          persistence: {{mode: {persistence}, fsync: {fsync}, snapshot_interval: {snapshot_seconds}s, \
-         segment_size: {}MB, rewrite_min_size: {}MB}}\n\
+         segment_size: {segment_mb}MB, rewrite_min_size: {rewrite_mb}MB}}\n\
          stores: [{{name: default, eviction: {eviction}}}, {first_stores}{orders}]\n\
          cluster: {{partitions: {partitions}, heartbeat: 250ms, election_timeout: {election_timeout}}}\n\
-         telemetry: {{log: {{stdout: false, command_log: \"off\"}}}}\n",
-        (memory_mb / 4).clamp(1, 64),
-        memory_mb.min(64),
+         security: {{enable_debug_command: local}}\n\
+         telemetry: {{log: {{stdout: false, command_log: \"off\"}}}}\n"
     )
 }
 
@@ -173,6 +179,11 @@ impl Nodes {
                 process.stderr().lines().last().unwrap_or_default()
             ))
         })
+    }
+
+    /// The peak resident memory of a node's process, or 0 if it has exited.
+    pub fn resident_mb_max(&self, node: usize) -> u64 {
+        self.pid(node).map_or(0, |_| self.cluster[node].resident_bytes_max() / MB)
     }
 
     pub fn resp(&self, node: usize) -> SocketAddr {

@@ -6,7 +6,8 @@ mod clients;
 mod faults;
 mod indexes;
 mod membership;
-mod processes;
+mod memory;
+pub mod processes;
 mod redis;
 pub mod scheduled;
 
@@ -16,8 +17,10 @@ use hypercache_test_support::Disk;
 
 use self::Effect::*;
 use self::Trait::*;
+use crate::load::hold;
 use crate::run::Run;
 use crate::scenario::Scenario;
+use crate::shape::Size;
 
 /// What an operation does to the nodes. The guarantees of a schedule follow from these.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +70,8 @@ pub enum Trait {
     FollowsRedis,
     /// Uses search indexes. At most one per schedule.
     Searches,
+    /// Changes the cold keys, which the fill then includes. At most one per schedule.
+    ChangesColdKeys,
 }
 
 /// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
@@ -120,7 +125,14 @@ fn survives_a_lost_disk(scenario: &Scenario) -> bool {
 fn survives_a_lost_raft_log(scenario: &Scenario) -> bool {
     is_clustered(scenario)
         && scenario.shape.has_wal()
+        // The operation adds a named store, which would take the index of a database.
+        && scenario.shape.databases == 1
         && (scenario.shape.factor != 2 || scenario.disruptions() == 1)
+}
+
+/// With less data, a store does not begin to compress.
+fn has_cold_values(scenario: &Scenario) -> bool {
+    scenario.shape.is_compressible() && scenario.shape.fill >= 30
 }
 
 pub const OPERATIONS: &[Operation] = &[
@@ -134,9 +146,12 @@ pub const OPERATIONS: &[Operation] = &[
     )
     .when(is_clustered),
     Operation::new("upgrade", "A rolling restart from the last release", Restart, processes::upgrade)
-        // The release runs out of memory in a full sync, and its replicas take no snapshots.
+        // The release runs out of memory in a full sync and at the large size, and its replicas take no snapshots.
         .when(|it| {
-            it.shape.fill <= 60 && it.shape.persistence != "snapshot_only" && it.shape.compression == "auto"
+            it.shape.size != Size::Large
+                && it.shape.fill <= 60
+                && it.shape.persistence != "snapshot_only"
+                && it.shape.compression == "auto"
         })
         .with(&[Upgrades, WorksOnRelease])
         .weight(4),
@@ -250,6 +265,60 @@ pub const OPERATIONS: &[Operation] = &[
         .with(&[RemovesMember, Moves]),
     Operation::new("slow-script", "A script writes for half of the duration", Online, clients::slow_script)
         .with(&[Blocks]),
+    Operation::new(
+        "cold-transaction",
+        "One MULTI changes a small field of each cold key",
+        Online,
+        memory::cold_transaction,
+    )
+    .when(has_cold_values)
+    .with(&[ChangesColdKeys])
+    .weight(6),
+    Operation::new("cold-script", "The same in one script", Online, memory::cold_script)
+        .when(has_cold_values)
+        .with(&[ChangesColdKeys, Blocks])
+        .weight(5),
+    Operation::new(
+        "cold-rename",
+        "One MULTI or script renames or copies each cold key",
+        Online,
+        memory::cold_rename,
+    )
+    .when(has_cold_values)
+    .with(&[ChangesColdKeys, Blocks])
+    .weight(5),
+    Operation::new(
+        "cold-expand",
+        "The same with APPEND and HPEXPIREAT, which expand it",
+        Online,
+        memory::cold_expand,
+    )
+    // It fills any store, and only the checks of a full one allow for that.
+    .when(|it| has_cold_values(it) && it.shape.fill == 100 && !it.has(NeedsCoreTypes))
+    .with(&[ChangesColdKeys, Blocks])
+    .weight(8),
+    Operation::new(
+        "expiring-burst",
+        "Keys with a TTL fill the store, and expire",
+        Online,
+        memory::expiring_burst,
+    )
+    // Another operation could take the room.
+    .when(|it| it.shape.refuses() && !is_clustered(it) && it.steps.len() == 1)
+    .weight(0),
+    Operation::new(
+        "swap-uncompressed",
+        "SWAPDB, and value-compression no",
+        Online,
+        memory::swap_uncompressed,
+    )
+    // The other operations expect their keys in database 0.
+    .when(|it| it.shape.databases > 1 && !is_clustered(it) && it.steps.len() == 1)
+    .weight(0),
+    Operation::new("idle", "Only the steady load, for the duration", Online, |run, _, duration| {
+        hold(run, duration)
+    })
+    .weight(0),
     Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
         .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
         .weight(1),

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use crate::cases::CASES;
+use crate::cases::LARGE_CASES;
 use crate::operations::OPERATIONS;
+use crate::shape::Size;
 
 /// The operations and the pinned cases.
 pub fn catalogue() -> String {
@@ -11,15 +13,16 @@ pub fn catalogue() -> String {
         .iter()
         .map(|operation| format!("  {:<19}{}\n", operation.name, operation.summary))
         .collect();
-    let cases: String = CASES.iter().map(|case| format!("  {}\n", case.name)).collect();
-    format!("Operations:\n{operations}\nCases:\n{cases}")
+    let [cases, large] = [CASES, LARGE_CASES]
+        .map(|cases| cases.iter().map(|case| format!("  {}\n", case.name)).collect::<String>());
+    format!("Operations:\n{operations}\nCases:\n{cases}\nLarge cases:\n{large}")
 }
 
 #[derive(Default)]
 pub struct Options {
     pub seeds: Vec<u64>,
     pub jobs: Option<usize>,
-    pub is_compose: bool,
+    pub size: Size,
     pub shape: String,
     pub operations: String,
     pub cases: String,
@@ -47,13 +50,7 @@ impl Options {
             match name {
                 "--seeds" => options.seeds = seeds(&value()?)?,
                 "--jobs" => options.jobs = Some(number(&value()?)?.max(1) as usize),
-                "--size" => {
-                    options.is_compose = match &*value()? {
-                        "small" => false,
-                        "compose" => true,
-                        other => return Err(format!("unknown size {other}")),
-                    }
-                }
+                "--size" => options.size = Size::parse(&value()?)?,
                 "--shape" => options.shape = value()?,
                 "--operations" => options.operations = value()?,
                 "--cases" => options.cases = value()?,

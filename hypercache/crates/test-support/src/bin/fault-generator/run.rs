@@ -24,7 +24,9 @@ use crate::fill::Fill;
 use crate::ledger::History;
 use crate::load;
 use crate::load::Load;
+use crate::lowered;
 use crate::nodes::Nodes;
+use crate::restart;
 use crate::scenario::Scenario;
 use crate::scenario::Step;
 
@@ -37,9 +39,10 @@ pub struct Run<'a> {
     pub scenario: &'a Scenario,
     pub nodes: Mutex<Nodes>,
     pub load: Load,
-    pub fill: OnceLock<Fill>,
+    fill: OnceLock<Fill>,
     pub history: Mutex<History>,
     began: Instant,
+    stage: Mutex<&'static str>,
     /// The first failure of each check.
     failures: Mutex<BTreeMap<&'static str, String>>,
     final_checks: Mutex<Vec<FinalCheck>>,
@@ -55,12 +58,19 @@ pub fn execute(scenario: &Scenario, old: Option<&Path>, directory: &Path) -> boo
         fill: OnceLock::new(),
         history: Mutex::default(),
         began: Instant::now(),
+        stage: Mutex::new("the fill"),
         failures: Mutex::default(),
         final_checks: Mutex::default(),
         is_aborted: AtomicBool::new(false),
     };
     run.note(&scenario.arguments());
-    run.guard(|| run.phases());
+    thread::scope(|scope| {
+        let phases = scope.spawn(|| run.guard(|| run.phases()));
+        while !phases.is_finished() {
+            run.guard(|| checks::processes(&run));
+            thread::sleep(POLL_MIN * 2);
+        }
+    });
     checks::processes(&run);
     checks::logs(&run);
     let failures: String =
@@ -82,6 +92,7 @@ impl Run<'_> {
             Ok(fill) => drop(self.fill.set(fill)),
             Err(error) => return self.fail("fill", &error),
         }
+        self.begin_stage("the load");
         let mut has_settled = false;
         thread::scope(|scope| {
             load::start(self, scope);
@@ -95,18 +106,37 @@ impl Run<'_> {
             });
             self.load.stop();
         });
-        self.note("the load has stopped");
         if has_settled {
-            checks::health_recovers(self);
-            checks::diagnosis(self, &[]);
-            checks::data(self);
-            if self.scenario.shape.is_compressible() {
-                checks::data_fits(self);
-            }
-            checks::timeline_answers(self);
-            let final_checks = std::mem::take(&mut *self.final_checks.lock());
-            final_checks.into_iter().for_each(|check| check(self));
+            self.conclude();
         }
+    }
+
+    fn conclude(&self) {
+        self.begin_stage("the checks");
+        checks::health_recovers(self);
+        checks::diagnosis(self, &[]);
+        let has_right_data = checks::data(self, ["data", "replica-data"]);
+        checks::data_fits(self);
+        checks::timeline_answers(self);
+        let final_checks = std::mem::take(&mut *self.final_checks.lock());
+        final_checks.into_iter().for_each(|check| check(self));
+        if restart::restart_all(self, has_right_data) && self.scenario.shape.lowered_mb > 0 {
+            lowered::restart(self);
+        }
+        self.note("the run has ended");
+    }
+
+    pub fn begin_stage(&self, stage: &'static str) {
+        self.note(&format!("stage: {stage}"));
+        *self.stage.lock() = stage;
+    }
+
+    pub fn stage(&self) -> &'static str {
+        *self.stage.lock()
+    }
+
+    pub fn fill(&self) -> &Fill {
+        self.fill.get().expect("the fill precedes the load and the checks")
     }
 
     fn run_schedule(&self) {
@@ -178,7 +208,7 @@ impl Run<'_> {
 
     /// The time after which a condition counts as never reached. It is longer on an overloaded machine.
     fn deadline(&self) -> Duration {
-        Duration::from_secs(if self.scenario.is_compose { 300 } else { 25 })
+        Duration::from_secs(self.scenario.shape.size.choose(25, self.scenario.shape.limit_mb / 2, 300))
             .mul_f64((load_per_core() / 3.0).clamp(1.0, 4.0))
     }
 

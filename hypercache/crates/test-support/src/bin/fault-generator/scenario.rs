@@ -10,6 +10,7 @@ use crate::operations::Trait;
 use crate::options::number;
 use crate::random::Random;
 use crate::shape::Shape;
+use crate::shape::Size;
 
 /// A node's role when the schedule begins. `replica` and `other` do not lead the default store's first partition,
 /// and `replica` is not the Raft leader either.
@@ -64,18 +65,17 @@ impl fmt::Display for Step {
 
 pub struct Scenario {
     pub seed: u64,
-    pub is_compose: bool,
     pub shape: Shape,
     pub steps: Vec<Step>,
 }
 
 impl Scenario {
     /// Draws whatever `shape` and `operations` leave open.
-    pub fn draw(seed: u64, is_compose: bool, shape: &str, operations: &str) -> Result<Self, String> {
+    pub fn draw(seed: u64, size: Size, shape: &str, operations: &str) -> Result<Self, String> {
         let mut random = Random(seed);
         for _ in 0..2000 {
-            let shape = Shape::draw(&mut random, is_compose, shape)?;
-            let mut scenario = Self { seed, is_compose, shape, steps: Vec::new() };
+            let shape = Shape::draw(&mut random, size, shape)?;
+            let mut scenario = Self { seed, shape, steps: Vec::new() };
             if operations.is_empty() {
                 scenario.draw_steps(&mut random);
             } else {
@@ -110,8 +110,14 @@ impl Scenario {
     }
 
     fn is_valid(&self) -> bool {
-        let exclusive =
-            [Trait::Erases, Trait::RemovesMember, Trait::Migrates, Trait::Upgrades, Trait::Searches];
+        let exclusive = [
+            Trait::Erases,
+            Trait::RemovesMember,
+            Trait::Migrates,
+            Trait::Upgrades,
+            Trait::Searches,
+            Trait::ChangesColdKeys,
+        ];
         self.operations().all(|operation| (operation.applies)(self))
             && exclusive.into_iter().all(|wanted| self.count(|operation| operation.has(wanted)) <= 1)
             && (!self.has(Trait::Upgrades) || self.operations().all(|it| it.has(Trait::WorksOnRelease)))
@@ -173,7 +179,7 @@ impl Scenario {
 
     /// Arguments that select this scenario, even after the table of operations has changed.
     pub fn arguments(&self) -> String {
-        let size = if self.is_compose { "compose" } else { "small" };
+        let size = self.shape.size.name();
         format!("--seeds {} --size {size} --shape {} --operations {}", self.seed, self.shape, self.schedule())
     }
 }
@@ -182,26 +188,37 @@ impl Scenario {
 mod tests {
     use super::*;
     use crate::cases::CASES;
+    use crate::cases::LARGE_CASES;
 
     #[test]
     fn the_printed_arguments_repeat_a_scenario() {
-        for seed in 0..300 {
-            let drawn = Scenario::draw(seed, false, "", "").unwrap();
-            let repeated = Scenario::draw(seed, false, &drawn.shape.to_string(), &drawn.schedule()).unwrap();
+        for (seed, size) in (0..600).zip([Size::Small, Size::Large].into_iter().cycle()) {
+            let drawn = Scenario::draw(seed, size, "", "").unwrap();
+            let repeated = Scenario::draw(seed, size, &drawn.shape.to_string(), &drawn.schedule()).unwrap();
             assert_eq!(drawn.arguments(), repeated.arguments());
         }
     }
 
     #[test]
     fn every_operation_is_drawn_and_every_case_is_valid() {
-        let drawn: Vec<_> = (0..1000).map(|seed| Scenario::draw(seed, false, "", "").unwrap()).collect();
+        let drawn: Vec<_> =
+            (0..1000).map(|seed| Scenario::draw(seed, Size::Small, "", "").unwrap()).collect();
         for operation in OPERATIONS.iter().filter(|it| it.weight > 0 || it.has(Trait::Searches)) {
             let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
             assert!(names.any(|name| name == operation.name), "{}", operation.name);
         }
-        for case in CASES {
-            assert_eq!(Scenario::draw(1, false, case.shape, case.operations).err(), None, "{}", case.name);
+        for (cases, size) in [(CASES, Size::Small), (LARGE_CASES, Size::Large)] {
+            for case in cases {
+                assert_eq!(Scenario::draw(1, size, case.shape, case.operations).err(), None, "{}", case.name);
+            }
         }
+    }
+
+    #[test]
+    fn a_shape_without_settings_draws_both_kinds_of_values() {
+        let is_compressible =
+            |seed| Scenario::draw(seed, Size::Small, ",", "").unwrap().shape.is_compressible();
+        assert!((0..50).any(is_compressible) && !(0..50).all(is_compressible));
     }
 
     #[test]
@@ -216,7 +233,7 @@ mod tests {
             ("sharded,factor=3,persistence=disabled", "kill,kill", false, false),
             ("sharded,factor=1,persistence=disabled", "leave,backup", true, true),
         ] {
-            let scenario = Scenario::draw(1, false, shape, operations).unwrap();
+            let scenario = Scenario::draw(1, Size::Small, shape, operations).unwrap();
             let found = (scenario.guarantees_data(), scenario.forbids_errors());
             assert_eq!(found, (data, no_errors), "{shape} {operations}");
         }

@@ -8,6 +8,7 @@ use hypercache_test_support::Cluster;
 
 use crate::checks;
 use crate::connection::Connection;
+use crate::connection::Pipeline;
 use crate::connection::Reply;
 use crate::connection::UNREACHABLE;
 use crate::connection::code;
@@ -80,7 +81,13 @@ pub fn indexes(run: &Run<'_>, _: usize, duration: Duration) {
         thread::sleep(INTERVAL);
     }
     let indexes = client.indexes;
-    run.finally(move |run| verify(run, indexes, kinds, number / 2));
+    run.finally(move |run| {
+        verify(run, indexes, kinds, number / 2);
+        // A key that expired during the final restart would count as lost.
+        let keys = kinds.iter().flat_map(|kind| (0..VOLATILE_SLOTS).map(|slot| kind.key(slot)));
+        let persist = Pipeline::of(keys.map(|key| format!("PERSIST {key}")));
+        run.wait("index", || run.connect(run.reachable(0)).all_succeed(&persist));
+    });
 }
 
 impl Client<'_> {

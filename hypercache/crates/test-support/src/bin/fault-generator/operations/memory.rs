@@ -1,0 +1,153 @@
+//! Commands that need far more memory than their size suggests, and memory that becomes free again.
+
+use std::thread;
+use std::time::Duration;
+
+use hypercache_protocol::resp::frame::Frame;
+
+use crate::checks;
+use crate::cold;
+use crate::cold::Change;
+use crate::cold::Changed;
+use crate::cold::Edit;
+use crate::connection::Connection;
+use crate::connection::Pipeline;
+use crate::connection::code;
+use crate::connection::error_in;
+use crate::ledger::Outcome;
+use crate::ledger::Span;
+use crate::ledger::Write;
+use crate::load::REFUSALS;
+use crate::operations::Trait;
+use crate::run::Run;
+use crate::run::ensure;
+use crate::shape::MB;
+
+/// Runs each argument as a command, and returns the replies as `EXEC` does.
+const SCRIPT: &str = "
+local replies = {}
+for index, command in ipairs(ARGV) do
+  local words = {}
+  for word in command:gmatch('%S+') do words[#words + 1] = word end
+  replies[index] = redis.pcall(unpack(words))
+end
+return replies";
+
+const BURST_VALUE_BYTES: u64 = 4000;
+
+pub fn cold_transaction(run: &Run<'_>, node: usize, _: Duration) {
+    change_cold_keys(run, node, Change::Small, false);
+}
+
+pub fn cold_script(run: &Run<'_>, node: usize, _: Duration) {
+    change_cold_keys(run, node, Change::Small, true);
+}
+
+pub fn cold_rename(run: &Run<'_>, node: usize, _: Duration) {
+    change_cold_keys(run, node, Change::Move, run.scenario.seed.is_multiple_of(2));
+}
+
+pub fn cold_expand(run: &Run<'_>, node: usize, _: Duration) {
+    change_cold_keys(run, node, Change::Expand, run.scenario.seed.is_multiple_of(2));
+}
+
+fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool) {
+    let (scenario, cold) = (run.scenario, &run.fill().cold);
+    let edits: Vec<_> = (0..cold.count).map(|number| change.edit(number)).collect();
+    // No key is evicted while a transaction or script runs.
+    let may_refuse = |edit: &Edit| {
+        let adds_data = change == Change::Expand || edit.is_copy() || scenario.has(Trait::Expands);
+        scenario.shape.refuses() || scenario.shape.evicts() && adds_data
+    };
+    let sent = run.wait("operation", || {
+        let (node, start) = (run.reachable(node), run.now());
+        let replies = run.load.unless_paused(|| send(&mut run.connect(node), &edits, is_script));
+        let (replies, span) = (replies.ok_or("the load is paused")?, Span { start, end: run.now() });
+        if let Err(error) = &replies {
+            checks::client_error(run, node, span, error);
+            ensure(code(error) == "OOM" || !REFUSALS.contains(&code(error)), || error.clone())?;
+        }
+        Ok((replies, span))
+    });
+    let Some((replies, span)) = sent else { return };
+    let may_be_missing =
+        scenario.shape.evicts() || scenario.has(Trait::Erases) || !scenario.guarantees_data();
+    let outcome = |(number, edit): (usize, &Edit)| match replies.as_ref().map(|it| error_in(&it[number])) {
+        Err(error) if code(error) == "OOM" => Outcome::Refused,
+        Err(_) => Outcome::Unknown,
+        Ok(None) => Outcome::Acknowledged,
+        Ok(Some(error)) => {
+            let problem =
+                || format!("{}, command {} of {}, got: {error}", edit.write, number + 1, edits.len());
+            match code(&error) {
+                "OOM" if may_refuse(edit) => {}
+                "OOM" => run.fail("out-of-memory", &problem()),
+                _ if may_be_missing && error.contains("no such key") => {}
+                _ => run.fail("undocumented-error", &problem()),
+            }
+            Outcome::Refused
+        }
+    };
+    let writes: Vec<_> = edits.iter().enumerate().map(|it| Write { span, outcome: outcome(it) }).collect();
+    let done = writes.iter().filter(|write| write.outcome == Outcome::Acknowledged).count();
+    run.note(&format!("{done} of {} cold keys were changed; error: {:?}", edits.len(), replies.err()));
+    cold.changed.get_or_init(|| Changed { change, writes, is_atomic: !edits.iter().any(may_refuse) });
+}
+
+/// Returns one reply for each edit.
+fn send(connection: &mut Connection, edits: &[Edit], is_script: bool) -> Result<Vec<Frame>, String> {
+    let (mut pipeline, writes) = (Pipeline::default(), edits.iter().map(|edit| edit.write.as_str()));
+    if is_script {
+        let [key, _] = cold::names(0);
+        pipeline.begin("EVAL", 3 + edits.len());
+        [SCRIPT, "1", &key].into_iter().chain(writes).for_each(|word| pipeline.argument(word.as_bytes()));
+    } else {
+        // In one pipeline, the commands would run even if `MULTI` were refused.
+        connection.run("MULTI")?;
+        writes.chain(["EXEC"]).for_each(|command| pipeline.push(command));
+    }
+    let mut replies = connection.replies(&pipeline)?;
+    match replies.pop() {
+        Some(Frame::Array(replies)) if replies.len() == edits.len() => Ok(replies),
+        last => {
+            Err(replies.iter().chain(&last).find_map(error_in).unwrap_or(format!("the reply is {last:?}")))
+        }
+    }
+}
+
+/// The fill has left a little room. Keys with the duration as their TTL take it, and give it back.
+pub fn expiring_burst(run: &Run<'_>, node: usize, duration: Duration) {
+    let mut connection = run.connect(node);
+    let accepts_writes = |connection: &mut Connection, when: &str| {
+        let write = || connection.run("INCR resumed").map_err(|error| format!("{when}, INCR gets: {error}"));
+        run.wait("refusal", write).is_some()
+    };
+    if !accepts_writes(&mut connection, "after keys were deleted") {
+        return;
+    }
+    let is_refused = (0..run.scenario.shape.limit_mb * MB / BURST_VALUE_BYTES).any(|number| {
+        let mut set = Pipeline::default();
+        let (key, ttl) = (format!("burst:{number}"), duration.as_millis().max(1).to_string());
+        let value = run.fill().strings.values.get(number, BURST_VALUE_BYTES);
+        set.begin("SET", 4);
+        [key.as_bytes(), &value, b"PX", ttl.as_bytes()].into_iter().for_each(|word| set.argument(word));
+        connection.all_succeed(&set).is_err_and(|error| code(&error) == "OOM")
+    });
+    if !is_refused {
+        return run.fail("operation", "the burst has not filled the store; give it a longer duration");
+    }
+    thread::sleep(duration);
+    accepts_writes(&mut connection, "after the burst has expired");
+}
+
+/// Without writes, values expand only as far as they fit, so the data check allows no eviction.
+pub fn swap_uncompressed(run: &Run<'_>, node: usize, duration: Duration) {
+    run.load.paused(|| {
+        for setting in ["no", "auto"] {
+            run.operate(|| {
+                run.connect(node).run(&format!("SWAPDB 0 1; CONFIG SET value-compression {setting}"))
+            });
+            thread::sleep(duration);
+        }
+    });
+}

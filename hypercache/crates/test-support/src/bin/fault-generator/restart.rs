@@ -1,0 +1,85 @@
+//! The end of every run: each node restarts in its cgroup, and the data must stay the same.
+
+use std::thread;
+
+use hypercache_test_support::Cluster;
+
+use crate::checks;
+use crate::operations::Trait;
+use crate::operations::processes;
+use crate::run::Run;
+use crate::run::ensure;
+use crate::run::list;
+
+const CHECK: &str = "restart";
+
+/// All keys and values of all stores, as their leaders have them.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Contents {
+    /// In the numbered databases.
+    pub keys: u64,
+    digest: [u64; 3],
+}
+
+/// Returns whether the nodes are running again. With `has_right_data`, the data is also compared with the history.
+pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
+    let (shape, members) = (&run.scenario.shape, run.members());
+    let Some(before) = run.wait(CHECK, || contents(run)) else { return false };
+    run.begin_stage("the final restart");
+    // Without persistence, the replicas have to keep the data. Otherwise, one restart of all nodes is faster.
+    let is_rolling = !shape.is_persistent() && shape.factor > 1;
+    for nodes in members.chunks(if is_rolling { 1 } else { members.len() }) {
+        thread::scope(|scope| {
+            for node in nodes {
+                scope.spawn(|| run.guard(|| _ = processes::stop(run, *node)));
+            }
+        });
+        nodes.iter().for_each(|node| run.nodes.lock().start(*node));
+        if !checks::settles(run, CHECK) {
+            return false;
+        }
+    }
+    for node in members {
+        let peak = run.nodes.lock().resident_mb_max(node);
+        run.note(&format!("{} has started with at most {peak} MB resident", Cluster::name(node)));
+    }
+    let Some(after) = run.wait(CHECK, || contents(run)) else { return false };
+    // Leaders evict to make room for a partition that has still to move.
+    let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
+    if !shape.is_persistent() && !is_rolling {
+        run.history.lock().loss = Some(run.now());
+    } else if after != before && !may_evict {
+        run.fail(
+            CHECK,
+            &format!("the data was {before:x?}, and is {after:x?}: {} of {} keys", after.keys, before.keys),
+        );
+    }
+    if has_right_data {
+        checks::data(run, ["restart-data", "restart-replica-data"]);
+    }
+    checks::data_fits(run);
+    true
+}
+
+/// Fails if keys were evicted or leaders changed meanwhile.
+pub fn contents(run: &Run<'_>) -> Result<Contents, String> {
+    let members = run.members();
+    let state = || {
+        let mut leaders = Vec::new();
+        for node in members.iter().filter(|_| run.scenario.shape.is_clustered()) {
+            leaders.extend(list(&run.status(*node)?["partitions"]).iter().map(|it| it["leader"].clone()));
+        }
+        checks::count_keys(&run.scenario.shape, &mut run.connect(members[0])).map(|keys| (keys, leaders))
+    };
+    let (first, mut digest) = (state()?, [0; 3]);
+    // A node's digest is the XOR over the keys that it leads.
+    for node in &members {
+        let reply = run.connect(*node).text("DEBUG DIGEST")?;
+        for (word, digits) in digest.iter_mut().zip([0..16, 16..32, 32..40]) {
+            let part = reply.get(digits).and_then(|digits| u64::from_str_radix(digits, 16).ok());
+            *word ^= part.ok_or(format!("DEBUG DIGEST returns {reply}"))?;
+        }
+    }
+    ensure(state()? == first, || "the keys or their leaders are still changing".to_owned())?;
+    Ok(Contents { keys: first.0, digest })
+}
