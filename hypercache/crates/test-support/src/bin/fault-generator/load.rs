@@ -156,11 +156,12 @@ fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
             served[index] = Some(start);
         }
         if let Some(error) = error {
-            if error != progress.last_error {
+            // The error of a script also names its digest, which differs each time.
+            if !error.starts_with(&progress.last_error) || progress.last_error.is_empty() {
                 run.note(&format!("{command} through node-{} in {store}: {error}", node + 1));
             }
             checks::client_error(run, node, span, &error);
-            progress.last_error = error;
+            progress.last_error = error.split(" script: ").next().unwrap_or_default().to_owned();
         }
         progress.served = served.iter().copied().min().flatten();
         run.load.progress.lock().insert((node, store), progress.clone());

@@ -14,7 +14,7 @@ use crate::run::list;
 const CHECK: &str = "restart";
 
 /// All keys and values of all stores, as their leaders have them.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub struct Contents {
     /// In the numbered databases.
     pub keys: u64,
@@ -51,7 +51,7 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     } else if after != before && !may_evict {
         run.fail(
             CHECK,
-            &format!("the data was {before:x?}, and is {after:x?}: {} of {} keys", after.keys, before.keys),
+            &format!("the digest has changed; there were {} keys, and are {}", before.keys, after.keys),
         );
     }
     if has_right_data {

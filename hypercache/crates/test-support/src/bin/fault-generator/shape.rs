@@ -165,7 +165,8 @@ impl Shape {
         };
         let limit_mb = choose.number("limit", sized(&[256], limits, &[512]))?;
         let ratios: &[u64] = match (limit_mb, is_standalone) {
-            (..=128, _) => &[3, 5, 10],
+            (..=128, true) => &[3, 5, 10],
+            (..=128, false) => &[3, 3, 3, 5, 5, 10],
             (..=256, true) => &[3, 3, 5],
             _ => &[3],
         };
