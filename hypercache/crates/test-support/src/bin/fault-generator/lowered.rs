@@ -52,7 +52,8 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         ensure(after == before || after == missing, || format!("{key} remains, but with another value"))?;
     }
     let mut connection = run.connect(NODE);
-    for numbers in chunks(0..run.load.strings_end(), 4 * fill.strings.block()) {
+    // A longer reply would have to reserve memory, which a full node may refuse.
+    for numbers in chunks(0..run.load.strings_end(), fill.strings.block()) {
         fill.strings.verify(&mut connection, numbers)?;
     }
     let room = default_memory_mb(shape.lowered_mb) * MB;
