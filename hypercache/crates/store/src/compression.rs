@@ -136,7 +136,7 @@ impl Compression {
         }
     }
 
-    /// `clock` measures the cost. Elapsed time is cheaper to read than CPU time, but wrong at a low priority.
+    /// `clock` measures the cost. Elapsed time is cheaper to read than CPU time, but wrong for throttled work.
     fn compress(&self, batch: &mut Batch, clock: impl Fn() -> Duration) {
         if !batch.is_empty() {
             let began = clock();

@@ -116,7 +116,7 @@ impl Store {
         }
     }
 
-    /// Replaces a quick dictionary. The store is short of memory, so this is not for a thread of low priority.
+    /// Replaces a quick dictionary. The store is short of memory, so this does not wait for the next background round.
     pub(crate) fn train_if_provisional(&self) {
         if self.keyspace().compression().goal().compresses() && self.schedule().is_provisional {
             self.train(Method::Trained, &mut HeldShards::default());

@@ -193,8 +193,8 @@ impl Evictor {
             reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
         reached = self.clear_process(store, wanted, now, &mut freed).or(reached);
+        freed.took = began.elapsed();
         if freed.keys > 0 {
-            freed.took = began.elapsed();
             store.evictions().stripe().tally.worked(nanoseconds(freed.took));
         }
         (Some(freed), reached)
