@@ -55,6 +55,7 @@ pub(super) fn recovery(error: &RecoveryError) -> &'static str {
         RecoveryError::Snapshot(_) => DISK,
         RecoveryError::Manifest(ManifestError::Damaged { .. })
         | RecoveryError::Damaged { .. }
+        | RecoveryError::Memory { .. }
         | RecoveryError::RecordInCluster => "",
     }
 }

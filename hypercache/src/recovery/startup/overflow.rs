@@ -24,12 +24,14 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::admission::Arrival;
 use crate::store::eviction::Evictor;
+use crate::telemetry::process;
 
 /// One eviction frees at least this fraction of the data.
 const EVICTION_DIVISOR: u64 = 16;
-/// The estimate of the memory limit that data needs: a multiple of its size, and the process's own memory.
+/// The estimate of the memory limit that data needs: a multiple of its size and of the process's size before the load,
+/// and what a running node adds to that.
 const NEEDED_PERCENT: u64 = 125;
-const NEEDED_OVERHEAD_BYTES: u64 = 40 << 20;
+const RUNNING_BYTES: u64 = 16 << 20;
 /// These commands cannot remove a key's TTL and leave the key.
 const KEEP_TTL: [&str; 6] = ["DEL", "UNLINK", "EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT"];
 
@@ -41,6 +43,8 @@ pub(super) struct Overflow {
     evicted: Arc<Mutex<HashSet<u64>>>,
     /// The memory of the keys that were evicted or discarded.
     removed_bytes: AtomicU64,
+    /// The resident size before the load.
+    empty_bytes: u64,
     has_overflowed: AtomicBool,
     has_failed: AtomicBool,
 }
@@ -55,6 +59,7 @@ impl Overflow {
             evictor: Mutex::new(Evictor::for_recovery(Arc::clone(registry), Box::new(note))),
             evicted,
             removed_bytes: AtomicU64::new(0),
+            empty_bytes: process::resident_bytes().unwrap_or(0),
             has_overflowed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         })
@@ -87,7 +92,7 @@ impl Overflow {
         }
         let (bytes, limit) =
             (self.removed_bytes.load(Relaxed) + self.registry.used_bytes(), self.registry.pressure().limit());
-        let needed = (bytes / 100 * NEEDED_PERCENT).max(limit.bytes / 100 * 90) + NEEDED_OVERHEAD_BYTES;
+        let needed = ((self.empty_bytes + bytes) / 100 * NEEDED_PERCENT).max(limit.bytes) + RUNNING_BYTES;
         Err(RecoveryError::Memory { needed_mb: needed.div_ceil(1 << 20), limit: limit.to_string() })
     }
 
