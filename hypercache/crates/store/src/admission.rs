@@ -125,8 +125,11 @@ impl Registry {
             let stores = self.all().filter(|store| store.keyspace().compression().goal().compresses());
             freed = self.compress(stores, &mut Demand { wanted: expanded, last: Some(Step::Hot), held }).1;
         }
-        if self.is_over_a_limit() {
-            self.fit(arrival, true, held);
+        // Compressing by the excess is not enough if it adds a dictionary.
+        for _ in 0..2 {
+            if !self.is_over_a_limit() || self.fit(arrival, true, held) != Relief::Enough {
+                break;
+            }
         }
         expanded.saturating_sub(freed)
     }
