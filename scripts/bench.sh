@@ -39,7 +39,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   compression   value compression on public data: memory relative to Valkey, speed relative to
                 compression off, and misses on public traces. 9 min; requires valkey-server, and pip
                 and apt-get for the first run. --parts sizes compares the memory of strings from 16 B
-                to 16 KB without compression instead. 2 min
+                to 16 KB without compression instead. 2 min. --parts restart --baseline PROGRAM
+                compares the restart of a full compressed store with another build. 3 min
   allocators    throughput, CPU time and memory per key with other allocators (libmimalloc and
                 libtcmalloc_minimal, if installed). 10 min; requires valkey-server
   loadgen       loadgen against redis-benchmark, and against memtier_benchmark with --memtier. 1 min

@@ -261,7 +261,7 @@ impl Opened {
             replication.note_feature_level(stored.feature_level);
         }
         descriptors::limit_connections(&parts.state, descriptors);
-        memory_budget::limit(parts.state.registry.pressure().limit().bytes);
+        memory_budget::limit(parts.state.registry.pressure().limit().bytes, Arc::downgrade(&parts.state));
         memory_watch::log_limit(&parts.state);
         let network = &parts.state.config.network;
         let listener = Listener::new(network, Arc::clone(&parts.shared))

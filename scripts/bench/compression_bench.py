@@ -21,6 +21,7 @@ from typing import Any
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import compression_corpora as corpora
+import compression_restart
 import race
 import steady_load
 from local_server import Server
@@ -367,7 +368,29 @@ def misses_part(chosen: argparse.Namespace) -> Results:
     return results
 
 
-PARTS = {"memory": memory_part, "speed": speed_part, "misses": misses_part, "sizes": sizes_part}
+def restart_part(chosen: argparse.Namespace) -> Results:
+    dataset = Dataset("mixed", read_set("mixed", chosen))
+    modes = {mode: list(compression_restart.measure(mode, dataset.batches(), chosen)) for mode in compression_restart.MODES}
+    print_table(
+        f"Restart of a full compressed store: {race.SPREAD}",
+        ["Persistence", "CPU time / baseline", "CPU seconds", "Peak resident MB", "The baseline's peak"],
+        (
+            [mode, race.spread([it["node"]["seconds"] / it["baseline"]["seconds"] for it in rounds])]
+            + [race.spread([it["node"]["seconds"] for it in rounds])]
+            + [race.spread([it[name]["peak"] for it in rounds]) for name in ("node", "baseline")]
+            for mode, rounds in modes.items()
+        ),
+    )
+    return [{"mode": mode, **samples} for mode, rounds in modes.items() for samples in rounds]
+
+
+PARTS = {
+    "memory": memory_part,
+    "speed": speed_part,
+    "misses": misses_part,
+    "sizes": sizes_part,
+    "restart": restart_part,
+}
 
 
 def main() -> None:
@@ -385,7 +408,10 @@ def main() -> None:
     options.add_argument("--policies", nargs="+", default=POLICIES)
     options.add_argument("--cache-share", type=float, default=0.1, help="memory limit, as a share of a trace's data")
     options.add_argument("--sizes", nargs="+", type=int, default=SIZES, help="value sizes of the part named sizes")
+    options.add_argument("--baseline", metavar="PROGRAM", help="the build that the restart part compares with")
     chosen = options.parse_args()
+    if "restart" in chosen.parts and not chosen.baseline:
+        options.error("the restart part requires --baseline")
     for name in corpora.NAMES:
         corpora.prepare(name, chosen.corpora)
     print(race.machine(), flush=True)

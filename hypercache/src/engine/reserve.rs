@@ -7,6 +7,7 @@ use crate::budget::BYTES_MIN;
 use crate::budget::Purpose;
 use crate::budget::Reservation;
 use crate::client::transaction::Transaction;
+use crate::clock::unix_millis;
 use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
@@ -114,7 +115,9 @@ impl Engine {
         };
         // The transaction may select another store.
         let copies = self.registry.all().map(|store| self.registry.record_copies(store)).max();
-        let reservation = BUDGET.charge(Purpose::Write, size.memory(copies.unwrap_or(0)))?;
+        let bytes = size.memory(copies.unwrap_or(0));
+        self.evictor.make_room((bytes + BUDGET.reserved_bytes()) as u64, unix_millis());
+        let reservation = BUDGET.charge(Purpose::Write, bytes)?;
         self.check_replicas(first.command, first.args.view(), store, size).map(|()| reservation)
     }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Weak;
 
 use crate::admin::NodeState;
 use crate::budget::BUDGET;
@@ -144,7 +145,7 @@ pub(super) fn load(
     progress: Progress<'_>,
 ) -> Result<(Transfer, Option<Torn>), TransferError> {
     let limit = state.registry.pressure().limit();
-    memory_budget::limit(limit.bytes);
+    memory_budget::limit(limit.bytes, Weak::new());
     read(state, from, progress).map_err(|error| match error {
         TransferError::Files(error) if error.is_out_of_memory() => TransferError::Memory(limit),
         TransferError::Command(ReplayError::Refused { reason, .. }) | TransferError::Keyspace(reason)

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::Weak;
 
 use crate::admin::NodeState;
 use crate::clock::unix_millis;
@@ -35,7 +36,7 @@ struct Replayed {
 
 /// Makes the reading of Redis data files fail before it exceeds the memory of the cgroup or the machine.
 pub fn limit_memory() {
-    memory_budget::limit(MemoryLimit::Auto.resolve().bytes);
+    memory_budget::limit(MemoryLimit::Auto.resolve().bytes, Weak::new());
 }
 
 /// Loads Redis data files into a temporary node that has no listeners and no data directory.

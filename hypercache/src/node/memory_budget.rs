@@ -1,26 +1,34 @@
 //! Connects the memory budget to the process, the allocator and telemetry.
 
+use std::sync::Arc;
+use std::sync::Weak;
+
+use crate::admin::NodeState;
 use crate::allocator;
 use crate::budget::BUDGET;
 use crate::budget::Process;
 use crate::budget::Purpose;
+use crate::clock::unix_millis;
+use crate::store::events::Listener;
+use crate::store::eviction::Evictor;
 use crate::telemetry::Event;
 use crate::telemetry::catalogue;
 use crate::telemetry::events::memory::ReservationRefused;
 use crate::telemetry::process;
 
-/// Limits the budget to `node.memory_limit`; 0 means no limit.
-pub fn limit(limit_bytes: u64) {
+/// Limits the budget to `node.memory_limit`; 0 means no limit. Only a `node` that serves clients can evict keys.
+pub fn limit(limit_bytes: u64, node: Weak<NodeState>) {
     for purpose in [Purpose::Request, Purpose::Write, Purpose::Reply, Purpose::Script] {
         catalogue::RESERVATIONS_REFUSED.of(&[purpose.word()]).increment(0);
     }
     if limit_bytes != 0 {
-        BUDGET.limit(usize::try_from(limit_bytes).unwrap_or(usize::MAX), ThisProcess { limit_bytes });
+        BUDGET.limit(usize::try_from(limit_bytes).unwrap_or(usize::MAX), ThisProcess { limit_bytes, node });
     }
 }
 
 struct ThisProcess {
     limit_bytes: u64,
+    node: Weak<NodeState>,
 }
 
 impl Process for ThisProcess {
@@ -34,6 +42,14 @@ impl Process for ThisProcess {
         if process::memory().is_some_and(|usage| usage.unused_bytes >= worthwhile) {
             allocator::purge();
         }
+    }
+
+    fn make_room(&self, bytes: usize) {
+        let Some(node) = self.node.upgrade().filter(|node| !node.durability.loading.is_active()) else {
+            return;
+        };
+        let listener = Arc::clone(&node.notifier) as Arc<dyn Listener>;
+        Evictor::new(Arc::clone(&node.registry), listener).make_room(bytes as u64, unix_millis());
     }
 
     fn refused(&self, purpose: Purpose, wanted_bytes: usize) {

@@ -12,6 +12,8 @@ use std::sync::atomic::Ordering::SeqCst;
 pub const BYTES_MIN: usize = 256 << 10;
 /// The most that a `Growth` reserves ahead of its use.
 const STEP_BYTES_MAX: usize = 4 << 20;
+/// Keys are evicted for a request that needs up to this fraction of the limit. It may yet be refused, or be no write.
+const EVICTING_REQUEST_DIVISOR: usize = 4;
 
 thread_local! {
     /// What this thread has charged since its last successful check.
@@ -24,7 +26,7 @@ pub static BUDGET: Budget = Budget::new();
 /// What memory is reserved for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Receiving, parsing, queueing or forwarding a request.
+    /// Receiving, parsing, queueing or forwarding a request. The caller holds no lock, because this may evict keys.
     Request,
     /// New data, with its WAL and replication records.
     Write,
@@ -62,6 +64,9 @@ pub trait Process: Send + Sync {
 
     /// Returns unused allocator pages to the OS, if that can free `missing_bytes`.
     fn reclaim(&self, missing_bytes: usize);
+
+    /// Compresses values and evicts keys until this many bytes are free, if it can.
+    fn make_room(&self, bytes: usize);
 
     /// Reports a refused reservation.
     fn refused(&self, purpose: Purpose, wanted_bytes: usize);
@@ -171,9 +176,15 @@ impl Budget {
 
     #[cold]
     fn reserve_large(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
-        let Some((_, process)) = self.limit.get() else { return Ok(Reservation::default()) };
+        let Some((limit, process)) = self.limit.get() else { return Ok(Reservation::default()) };
         let after_reclaiming = |free| {
             process.reclaim(bytes - free);
+            if purpose == Purpose::Request
+                && bytes <= limit / EVICTING_REQUEST_DIVISOR
+                && bytes > self.free_bytes(purpose)
+            {
+                process.make_room(bytes + self.reserved_bytes());
+            }
             self.take(purpose, bytes)
         };
         self.take(purpose, bytes).or_else(after_reclaiming).map_err(|_| self.refuse(purpose, bytes))

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use hashbrown::HashSet;
 use parking_lot::Mutex;
@@ -23,7 +24,10 @@ use crate::resp::Args;
 use crate::store::Registry;
 use crate::store::Store;
 use crate::store::admission::Arrival;
+use crate::store::compression::Relief;
 use crate::store::eviction::Evictor;
+use crate::store::pressure::Level;
+use crate::store::reclaim::Urgency;
 use crate::telemetry::process;
 
 /// One eviction frees at least this fraction of the data.
@@ -88,6 +92,10 @@ impl Overflow {
             self.shrink();
         }
         if !self.has_failed.load(Relaxed) {
+            // A cache that has lost keys anyway leaves room for the node's threads, its clients and the new snapshots.
+            let goal = Level::High.leave_mark(self.registry.pressure().limit().bytes);
+            let is_short = || self.registry.reclaim(goal, Urgency::Early, Duration::MAX) != Relief::Enough;
+            while self.has_overflowed() && is_short() && self.remove_keys() {}
             return Ok(());
         }
         let (bytes, limit) =

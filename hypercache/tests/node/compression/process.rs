@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use hypercache_test_support::Cluster;
 
@@ -15,6 +16,12 @@ const PAGE_BYTES: u64 = 48_000;
 /// The number of pages that takes twice `ROOM` without compression.
 const PAGES: u64 = 2 * ROOM / PAGE_BYTES;
 
+static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let mut bytes = vec![0; 4 * MB as usize];
+    StdRng::seed_from_u64(1).fill(&mut bytes[..]);
+    bytes
+});
+
 fn yaml(policy: &str, room: u64) -> String {
     let limit = *IDLE_BYTES + room;
     format!("node: {{memory_limit: {limit}}}\ncache: {{max_memory: 0, eviction_policy: {policy}}}")
@@ -26,10 +33,9 @@ fn large_page(number: u64) -> String {
     row.chars().cycle().take(PAGE_BYTES as usize).collect()
 }
 
+/// 10,000 bytes that do not compress.
 fn noise(number: u64) -> Vec<u8> {
-    let mut bytes = vec![0; 10_000];
-    StdRng::seed_from_u64(number).fill(&mut bytes[..]);
-    bytes
+    NOISE[number as usize * 997 % (NOISE.len() - 10_000)..][..10_000].to_vec()
 }
 
 #[track_caller]
@@ -98,7 +104,9 @@ fn a_transaction_and_a_script_over_cold_values_fit_on_the_replicas() {
 
 /// Twice `ROOM` of data that does not compress. The snapshot has the hashes, and the WAL changes and renames them.
 fn large_directory(policy: &str) -> (Cluster, u64) {
-    let mut cluster = standalone(&yaml(policy, 8 * ROOM)).persistence("aof+snapshot").start();
+    let rules = "persistence: {rewrite_percentage: 0, snapshot_interval: 30d}";
+    let mut cluster =
+        standalone(&format!("{}\n{rules}", yaml(policy, 8 * ROOM))).persistence("aof+snapshot").start();
     let (node, count) = (&cluster[0], 2 * ROOM / 10_000);
     let key = |number: u64| format!("key:{number}");
     let hset = |it| wire(&[&b"HSET"[..], key(it).as_bytes(), b"blob", &noise(it), b"count", b"5"]);
@@ -191,12 +199,16 @@ fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
 #[test]
 fn a_cache_refuses_no_write_at_the_limit_of_its_process() {
     let node = configured(&yaml("lru", ROOM));
+    let set = |key: &str, number: u64, bytes: usize| {
+        wire(&[&b"SET"[..], key.as_bytes(), &NOISE[number as usize * 31..][..bytes]])
+    };
     // Each size leaves pages behind that the next cannot use. The last needs room for several copies.
     for (round, bytes) in (0..).zip([900, 2500, 6000, 2 * MB as usize]) {
-        let value = |it: u64| noise(it).into_iter().cycle().take(bytes).collect::<Vec<_>>();
-        let set = |it: u64| wire(&[&b"SET"[..], format!("{round}:{it}").as_bytes(), &value(it % 16)]);
-        all_succeed(&node, (0..ROOM / bytes as u64).map(set));
+        all_succeed(&node, (0..ROOM / bytes as u64).map(|it| set(&format!("{round}:{it}"), it, bytes)));
     }
+    let writes = (0..1000).map(|it| set(&format!("queued:{it}"), it, 3000));
+    all_succeed(&node, std::iter::once(wire(&["MULTI"])).chain(writes).chain([wire(&["EXEC"])]));
+    assert_eq!(node.query("EXISTS queued:999"), "1");
     assert!(info(&node, "evicted_keys") > 0);
     assert!(node.resident_bytes_max() < *IDLE_BYTES + ROOM, "a peak of {} bytes", node.resident_bytes_max());
 }

@@ -10,6 +10,7 @@ const MB: usize = 1_000_000;
 struct Memory {
     used: AtomicUsize,
     unused: AtomicUsize,
+    evictable: AtomicUsize,
     refusals: AtomicUsize,
 }
 
@@ -22,6 +23,10 @@ impl Process for Arc<Memory> {
         self.unused.store(0, SeqCst);
     }
 
+    fn make_room(&self, _: usize) {
+        self.used.fetch_sub(self.evictable.swap(0, SeqCst), SeqCst);
+    }
+
     fn refused(&self, _: Purpose, _: usize) {
         self.refusals.fetch_add(1, SeqCst);
     }
@@ -31,6 +36,17 @@ fn limited() -> (Budget, Arc<Memory>) {
     let (budget, memory) = (Budget::new(), Arc::<Memory>::default());
     budget.limit(100 * MB, Arc::clone(&memory));
     (budget, memory)
+}
+
+#[test]
+fn keys_are_evicted_only_for_a_request_of_a_moderate_size() {
+    let (budget, memory) = limited();
+    memory.used.store(90 * MB, SeqCst);
+    memory.evictable.store(60 * MB, SeqCst);
+    assert!(budget.check(Purpose::Reply, 10 * MB).is_err());
+    assert!(budget.check(Purpose::Request, 26 * MB).is_err());
+    assert_eq!(memory.used.load(SeqCst), 90 * MB);
+    assert!(budget.check(Purpose::Request, 25 * MB).is_ok());
 }
 
 #[test]

@@ -140,7 +140,7 @@ impl Evictor {
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         match self.exceeded_limits(store, wanted) {
-            (false, false) if self.registry.pressure().level() == Level::Normal => (None, None),
+            (false, false) if self.fits_in_process(wanted) => (None, None),
             exceeded => self.evict_over_limit(store, exceeded, wanted, now),
         }
     }
@@ -148,8 +148,12 @@ impl Evictor {
     /// Whether `evict_for_write` would do nothing.
     #[inline(always)]
     pub fn has_room(&self, store: &Store, wanted: u64) -> bool {
-        self.exceeded_limits(store, wanted) == (false, false)
-            && self.registry.pressure().level() == Level::Normal
+        self.exceeded_limits(store, wanted) == (false, false) && self.fits_in_process(wanted)
+    }
+
+    #[inline(always)]
+    fn fits_in_process(&self, wanted: u64) -> bool {
+        self.registry.pressure().level() == Level::Normal && wanted < BATCH_BYTES
     }
 
     /// Whether a write would exceed the store's limit, and the node's.
@@ -192,6 +196,8 @@ impl Evictor {
             };
             reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
+        // A write that its limit refuses needs no room.
+        let wanted = if reached.is_some() { 0 } else { wanted };
         reached = self.clear_process(store, wanted, now, &mut freed).or(reached);
         freed.took = began.elapsed();
         if freed.keys > 0 {

@@ -30,8 +30,7 @@ const EVICTION_DIVISOR: u64 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Evictor {
-    /// Reclaims pages, compresses values and evicts keys, in this order, until the process has room for a write. Returns
-    /// the limit if it refuses the write.
+    /// Makes room for a write in the process. Returns the limit if it refuses the write.
     pub(super) fn clear_process(
         &self,
         store: &Store,
@@ -43,14 +42,33 @@ impl Evictor {
         if pressure.level() >= Level::High {
             registry.admit(Arrival::Write);
         }
-        let copies = || 1 + registry.record_copies(store) as u64;
-        let peak = if wanted < LARGE_BYTES { 0 } else { wanted * copies() + CREDIT_BYTES };
-        pressure.refuses(|| registry.used_bytes() + peak)?;
-        if pressure.exhausted.is_within(PAUSE) {
-            return registry.pressure_limit();
+        if wanted >= LARGE_BYTES {
+            self.shrink_process(
+                wanted * (1 + registry.record_copies(store) as u64) + CREDIT_BYTES,
+                now,
+                freed,
+            );
+        } else if pressure.refuses(|| registry.used_bytes()).is_some() {
+            self.shrink_process(0, now, freed);
         }
+        registry.pressure_limit()
+    }
+
+    /// Makes room for a reservation of `bytes` in the process, if it can. The caller holds no lock.
+    pub fn make_room(&self, bytes: u64, now: UnixMillis) {
+        self.shrink_process(bytes + CREDIT_BYTES, now, &mut Freed::default());
+    }
+
+    /// Reclaims pages, compresses values and evicts keys, in this order, until `peak` bytes are free.
+    fn shrink_process(&self, peak: u64, now: UnixMillis, freed: &mut Freed) {
+        let (registry, pressure) = (&*self.registry, self.registry.pressure());
         let (limit, resident) = (pressure.limit().bytes, || process::resident_bytes().unwrap_or(0));
-        let goal = Level::Critical.mark(limit).saturating_sub(peak + limit / 256);
+        let room = Level::Critical.mark(limit).saturating_sub(peak);
+        // A `limit` of 0 means none, and leaves no room here.
+        if room == 0 || pressure.exhausted.is_within(PAUSE) || peak > 0 && resident() <= room {
+            return;
+        }
+        let goal = room.saturating_sub(limit / 256);
         let (mut quota, mut time) = (limit / EVICTION_DIVISOR, Duration::ZERO);
         let mut credit = 0;
         loop {
@@ -81,6 +99,5 @@ impl Evictor {
         }
         pressure.note_resident(resident(), registry.used_bytes(), credit);
         registry.note_memory_change();
-        registry.pressure_limit()
     }
 }

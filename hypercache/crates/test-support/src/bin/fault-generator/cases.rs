@@ -127,13 +127,13 @@ pub const CASES: &[Case] = &[
 pub const LARGE_CASES: &[Case] = &[
     case(
         "full-of-records",
-        "standalone,limit=256,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=100,value=800,burst=0",
+        "standalone,limit=512,persistence=aof_only,fsync=periodic,eviction=none,fill=100,value=800,ratio=5,burst=0",
         "idle@0+0",
     ),
     case(
         "replayed-transaction",
-        "standalone,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=90,value=28000,ratio=5,burst=0",
-        "cold-transaction:leader@0+0",
+        "standalone,limit=256,persistence=aof_only,fsync=periodic,eviction=none,fill=60,value=28000,ratio=10,compression=yes,burst=0",
+        "cold-transaction:leader@8000+0",
     ),
     case(
         "many-databases",
@@ -152,12 +152,12 @@ pub const LARGE_CASES: &[Case] = &[
     ),
     case(
         "load-and-full-sync",
-        "unsharded,factor=3,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=90,value=800,burst=0",
+        "unsharded,factor=3,limit=256,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=none,fill=90,value=800,burst=0",
         "wipe:replica@0+200",
     ),
     case(
         "replicated-script",
-        "unsharded,factor=3,limit=128,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=5,burst=0",
+        "unsharded,factor=3,limit=256,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=5,burst=0",
         "cold-script:leader@0+0",
     ),
     case(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hypercache_test_support::Cluster;
 use serde_json::Value;
 
+use crate::cold::Change;
 use crate::connection::Connection;
 use crate::connection::NO_REPLY;
 use crate::connection::Pipeline;
@@ -262,7 +263,9 @@ pub fn nothing_is_compressed(run: &Run<'_>) {
 /// Each node's data is within the limit and its documented tolerance, if it is compressible.
 pub fn data_fits(run: &Run<'_>) {
     let shape = &run.scenario.shape;
-    if !shape.is_compressible() {
+    // As in Redis, a transaction that was admitted may add any amount of data.
+    let adds_data = run.fill().cold.changed.get().is_some_and(|it| it.change != Change::Small);
+    if !shape.is_compressible() || shape.refuses() && adds_data {
         return;
     }
     let check = |node| {

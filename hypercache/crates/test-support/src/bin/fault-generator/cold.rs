@@ -17,7 +17,7 @@ use crate::shape::Shape;
 use crate::strings::chunks;
 use crate::values::Values;
 
-const KEYS_MAX: u64 = 6000;
+const KEYS_MAX: u64 = 10_000;
 const SUFFIX: &str = "#appended";
 const FAR_FUTURE: &str = "9000000000000";
 

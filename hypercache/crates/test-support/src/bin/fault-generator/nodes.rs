@@ -53,13 +53,15 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
     let max_memory = if is_derived { "auto".to_owned() } else { format!("{memory_mb}MB") };
     let (segment_mb, rewrite_mb) =
         if is_large { (64, 64) } else { ((memory_mb / 4).clamp(1, 64), memory_mb.min(64)) };
+    // A large fill causes rewrites, and the last would leave the final restart nothing to replay.
+    let rewrites = if is_large && persistence == "aof_only" { ", rewrite_percentage: 0" } else { "" };
     // Where no error is allowed, a busy machine must not cause a failover.
     let election_timeout = if scenario.forbids_errors() { "3s" } else { "1250ms" };
     format!(
         "node: {{{node}}}\n\
          cache: {{max_memory: {max_memory}{compression}}}\n\
          persistence: {{mode: {persistence}, fsync: {fsync}, snapshot_interval: {snapshot_seconds}s, \
-         segment_size: {segment_mb}MB, rewrite_min_size: {rewrite_mb}MB}}\n\
+         segment_size: {segment_mb}MB, rewrite_min_size: {rewrite_mb}MB{rewrites}}}\n\
          stores: [{{name: default, eviction: {eviction}}}, {first_stores}{orders}]\n\
          cluster: {{partitions: {partitions}, heartbeat: 250ms, election_timeout: {election_timeout}}}\n\
          security: {{enable_debug_command: local}}\n\

@@ -11,8 +11,16 @@ pub const MB: u64 = 1 << 20;
 pub const PAGE_BYTES: u64 = 28_000;
 
 const TOPOLOGIES: &[&str] = &["standalone", "sharded", "sharded", "unsharded", "unsharded", "unsharded"];
-const LARGE_TOPOLOGIES: &[&str] =
-    &["standalone", "standalone", "standalone", "sharded", "unsharded", "unsharded"];
+const LARGE_TOPOLOGIES: &[&str] = &[
+    "standalone",
+    "standalone",
+    "standalone",
+    "standalone",
+    "standalone",
+    "sharded",
+    "unsharded",
+    "unsharded",
+];
 const MODES: &[&str] = &["disabled", "snapshot_only", "aof_only", "aof+snapshot", "aof+snapshot"];
 const POLICIES: &[&str] = &[
     "none",
@@ -158,15 +166,12 @@ impl Shape {
         let has_orders = choose.number("orders", sized(orders, &[0], orders))? != 0;
         let spool_mb = choose.number("spool", &[0, 2, 4096])?;
         let burst_mb = choose.number("burst", sized(&[0, 0, 5], &[0, 0, 6], &[0, 6, 40]))?;
-        let limits: &[u64] = if is_standalone {
-            &[128, 128, 128, 128, 128, 256, 256, 256, 256, 512]
-        } else {
-            &[128, 128, 128, 128, 128, 128, 128, 256]
-        };
+        // A cluster member's overhead outweighs its data in 128 MB.
+        let limits: &[u64] =
+            if is_standalone { &[128, 128, 128, 128, 128, 256, 256, 256, 256, 512] } else { &[256] };
         let limit_mb = choose.number("limit", sized(&[256], limits, &[512]))?;
         let ratios: &[u64] = match (limit_mb, is_standalone) {
             (..=128, true) => &[3, 5, 10],
-            (..=128, false) => &[3, 3, 3, 5, 5, 10],
             (..=256, true) => &[3, 3, 5],
             _ => &[3],
         };
