@@ -68,11 +68,8 @@ impl HttpConnection {
     }
 }
 
-fn bearer(password: &str) -> Result<HeaderValue, LinkError> {
-    HeaderValue::from_bytes(format!("Bearer {password}").as_bytes()).map_err(|_| LinkError::Refused {
-        command: "the password",
-        reply: "an HTTP header cannot contain control characters".to_owned(),
-    })
+fn bearer(password: &str) -> std::io::Result<HeaderValue> {
+    HeaderValue::from_bytes(format!("Bearer {password}").as_bytes()).map_err(std::io::Error::other)
 }
 
 pub fn body_bytes(request: &Request<Full<Bytes>>) -> u64 {

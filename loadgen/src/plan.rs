@@ -446,6 +446,13 @@ fn check_http(mix: &Mix, args: &RunArgs) -> Result<(), String> {
     if args.pipeline.is_some_and(|pipeline| pipeline > 1) {
         return Err("HTTP does not support pipelining; remove --pipeline and use more --connections".into());
     }
+    if args
+        .password
+        .as_ref()
+        .is_some_and(|password| password.contains(|it: char| it.is_ascii_control() && it != '\t'))
+    {
+        return Err("--password contains a control character, which HTTP cannot send".into());
+    }
     Ok(())
 }
 
@@ -522,6 +529,7 @@ mod tests {
             ("--protocol http --mix incr=1", "`incr` is not available over HTTP"),
             ("--protocol http --pipeline 2", "--connections"),
             ("--protocol http --user u --password x", "cannot be used"),
+            ("--protocol http --password a\u{7}b", "control character"),
             ("--keys 5 --key-dist hot:9,0.5", "more hot keys"),
             ("--value-size 512MB --pipeline 16", "lower --value-size"),
             ("--value-file /no/such/file", "cannot read values from /no/such/file"),

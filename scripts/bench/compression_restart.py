@@ -48,7 +48,7 @@ def restart(program: str, original: pathlib.Path, mode: str, keys: int) -> Sampl
         folder = pathlib.Path(directory)
         shutil.copytree(original / "data", folder / "data")
         with start(program, folder, mode) as server:
-            found = server.wait_until_ready()
+            found = int(server.wait_until_ready())
             if found != keys:
                 raise RuntimeError(f"{program} has {found} of {keys} keys after a restart")
             return {"seconds": server.processor_seconds(), "peak": server.memory("VmHWM") / 2**20}

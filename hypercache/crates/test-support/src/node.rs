@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::process::Pid;
 use rustix::process::Signal;
@@ -23,10 +24,14 @@ use crate::Response;
 use crate::emitted;
 use crate::failure_report;
 use crate::hypercache;
+use crate::wait::poll;
 use crate::wait_for;
 
 /// The flags that let the kernel choose a node's client ports.
 pub const FREE_PORTS: [&str; 4] = ["--resp-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
+
+/// A node may load gigabytes before it listens.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A temporary directory that several nodes can use in turn.
 pub fn temp_dir() -> Arc<TempDir> {
@@ -90,14 +95,16 @@ impl TestNode {
     /// As `spawn`, but returns the standard error of a node that refuses to start with exit code 1.
     pub fn try_spawn(command: &mut Command) -> Result<Self, String> {
         let mut process = Process::spawn(command);
-        let (id, resp, http) = wait_for("the node listens or exits", || {
+        let started = poll(START_TIMEOUT, || {
             let (status, errors) = (process.exit_status(), process.stderr());
             if let Some(banner) = parse_banner(&errors) {
                 return Some(Ok(banner));
             }
-            assert_eq!(status?.code(), Some(1), "{errors}");
+            let status = status?;
+            assert!(status.code() == Some(1), "the node ended with {status} while it was starting: {errors}");
             Some(Err(errors))
-        })?;
+        });
+        let (id, resp, http) = started.expect("the node neither listens nor exits")?;
         process.name = format!("{id} (process {})", process.pid());
         let log_dir = command.get_args().skip_while(|flag| *flag != "--log-dir").nth(1);
         let log_dir = log_dir.map_or_else(|| Path::new("logs").join(id), PathBuf::from);
