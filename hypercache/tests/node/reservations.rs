@@ -339,7 +339,10 @@ fn replay_repeats_exactly_what_was_accepted() {
     let state = |client: &mut Client| ["BF.INFO bf", "DUMP cf"].map(|line| client.run(line));
     let before = state(client);
     drop(node);
-    let node = start("64MB");
-    wait_until("the WAL is replayed", || node.client().text("DBSIZE") == "2");
-    assert_eq!(state(&mut node.client()), before);
+    // With the second limit, there would be room for the refused items.
+    for limit in [limit(), 16 * limit()] {
+        let node = start(&limit.to_string());
+        wait_until("the WAL is replayed", || node.client().text("DBSIZE") == "2");
+        assert_eq!(state(&mut node.client()), before);
+    }
 }

@@ -91,7 +91,8 @@ fn data_beyond_the_memory_limit_is_refused() {
 fn a_large_import_shows_progress_and_warns_of_eviction() {
     let directory = temp_dir();
     let file = directory.path().join("file");
-    let commands = (0..30).flat_map(|key| wire(&["SET", &key.to_string(), &"x".repeat(100_000)]));
+    // Unlike strings, lists are not compressed to fit.
+    let commands = (0..30).flat_map(|key| wire(&["RPUSH", &key.to_string(), &"x".repeat(100_000)]));
     fs::write(&file, commands.collect::<Vec<_>>()).unwrap();
     let outcome = import(&directory, &file, &["--max-memory=2MB"]);
     assert!(outcome.text().matches("loading: ").count() >= 3, "{}", outcome.text());
