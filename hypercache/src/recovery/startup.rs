@@ -1,6 +1,7 @@
 //! Loads the data at startup: the newest readable snapshot of each store, then the WAL records after it.
 
 mod backlogs;
+mod expiry;
 pub(super) mod integrity;
 mod overflow;
 mod reload;

@@ -274,7 +274,7 @@ fn large_requests_and_transactions_are_refused_and_the_connection_stays_usable()
     refuse(
         &node,
         client,
-        "EVAL local s = string.rep('x', 10000) for i = 1, 50000 do redis.call('SET', i, s) end",
+        "EVAL local s = string.rep('x', 10000) for i = 1, 50000 do redis.call('RPUSH', i, s) end",
     );
 }
 

@@ -183,16 +183,16 @@ impl Registry {
                 let rescued = rescued.inspect(|store| store.note_rescue());
                 relief = self.compress(rescued, &mut Demand { wanted: excess - freed, last, held }).0;
             }
-            // A replica can become the leader at any time.
-            if arrival != Arrival::Write
-                && !self.is_as_loaded.load(Relaxed)
-                && stores().any(|store| store.keyspace().compression_figures().keys > 0)
-            {
-                self.is_as_loaded.store(true, Relaxed);
-            }
             if result != Relief::Later && relief != Relief::Enough {
                 result = relief;
             }
+        }
+        // A replica can become the leader at any time, and then judges the other nodes by its own sizes.
+        if arrival != Arrival::Write
+            && !self.is_as_loaded.load(Relaxed)
+            && self.all().any(|store| store.keyspace().compression_figures().keys > 0)
+        {
+            self.is_as_loaded.store(true, Relaxed);
         }
         result
     }

@@ -18,6 +18,7 @@ use crate::engine::replay::Destination;
 use crate::engine::replay::Replay;
 use crate::engine::replay::ReplayError;
 use crate::engine::replay::Scope;
+use crate::keyspace::entry::UnixMillis;
 use crate::persistence::Manifest;
 use crate::persistence::log::read;
 use crate::persistence::log::read::Block;
@@ -33,6 +34,8 @@ use crate::persistence::record::Malformed;
 use crate::recovery::startup::Found;
 use crate::recovery::startup::OpenParams;
 use crate::recovery::startup::RecoveryError;
+use crate::recovery::startup::expiry;
+use crate::recovery::startup::expiry::Lookahead;
 use crate::recovery::startup::overflow::Overflow;
 use crate::store::recorder::Sequence;
 use crate::telemetry::Event;
@@ -57,6 +60,13 @@ struct Batch {
     bytes: u64,
     /// A record spans shards, so one thread applies the whole batch while the others wait.
     spans_shards: bool,
+    /// The time up to which keys expire before the batch is applied.
+    expiry: Option<UnixMillis>,
+}
+
+/// The thread that applies the records of a shard.
+fn thread_of(store: usize, shard: usize, threads: usize) -> usize {
+    (store + shard) % threads
 }
 
 impl Batch {
@@ -96,11 +106,12 @@ impl OpenParams<'_> {
         let needed = destinations.values().map(|destination| destination.covered).min();
         let from = needed.filter(|covered| *covered != Sequence::MAX).map_or(0, |covered| covered + 1);
         let bytes = segment::bytes_of(&segments);
-        let mut reader = Reader::of(Arc::clone(&self.disk), segments, Some(manifest.log_id), from)?;
+        let open = || Reader::of(Arc::clone(&self.disk), segments.clone(), Some(manifest.log_id), from);
+        let (mut reader, lookahead) = (open()?, Lookahead::new(self.registry, || open().ok()));
         let (read, counts) = if bytes < SERIAL_BYTES_MAX {
-            self.replay_serially(&mut reader, destinations, found)
+            self.replay_serially((&mut reader, &lookahead), destinations, found)
         } else {
-            self.replay_in_parallel(&mut reader, destinations, found)
+            self.replay_in_parallel((&mut reader, &lookahead), destinations, found)
         };
         for counts in counts {
             let Counts { records, refused } = counts?;
@@ -126,19 +137,19 @@ impl OpenParams<'_> {
     /// Reads the whole WAL, then applies it on this thread.
     fn replay_serially(
         &self,
-        reader: &mut Reader,
+        reader: (&mut Reader, &Lookahead<'_>),
         destinations: &HashMap<u64, Destination>,
         found: &mut Found,
     ) -> Replayed {
         let (sender, batches) = crossbeam_channel::unbounded();
         let read = self.read_log(reader, &[sender], destinations, found);
-        (read, vec![self.apply_batches(0, &batches, &Barrier::new(1), (destinations, &found.overflow))])
+        (read, vec![self.apply_batches((0, 1), &batches, &Barrier::new(1), (destinations, &found.overflow))])
     }
 
     /// Applies the WAL on all cores while it is read.
     fn replay_in_parallel(
         &self,
-        reader: &mut Reader,
+        reader: (&mut Reader, &Lookahead<'_>),
         destinations: &HashMap<u64, Destination>,
         found: &mut Found,
     ) -> Replayed {
@@ -148,7 +159,9 @@ impl OpenParams<'_> {
             let start = |number| {
                 let (sender, batches) = crossbeam_channel::bounded(AHEAD);
                 let (telemetry, barrier, target) = (self.telemetry, &barrier, (destinations, &*overflow));
-                let work = move || telemetry.scope(|| self.apply_batches(number, &batches, barrier, target));
+                let work = move || {
+                    telemetry.scope(|| self.apply_batches((number, threads), &batches, barrier, target))
+                };
                 let trace = TraceContext::current();
                 let traced = move || match trace {
                     Some(trace) => trace.scope(work),
@@ -169,7 +182,7 @@ impl OpenParams<'_> {
     /// Reads the WAL and dispatches its batches. Returns the first record past the recovery target, if any.
     fn read_log(
         &self,
-        reader: &mut Reader,
+        (reader, lookahead): (&mut Reader, &Lookahead<'_>),
         threads: &[Sender<Arc<Batch>>],
         destinations: &HashMap<u64, Destination>,
         found: &mut Found,
@@ -177,6 +190,8 @@ impl OpenParams<'_> {
         let mut replay = Replay::new(self.registry, destinations);
         let mut batch = Batch::default();
         let dispatch = |batch: &mut Batch| {
+            let first = batch.blocks.first().and_then(|block| block.records().next());
+            batch.expiry = first.and_then(|(sequence, _)| lookahead.expiry_before(sequence));
             let batch = Arc::new(std::mem::take(batch));
             for thread in threads {
                 // The workers receive until the channel closes, even after an error.
@@ -225,7 +240,7 @@ impl OpenParams<'_> {
             batch.spans_shards |= scope == Scope::Several;
             batch.threads.push(match scope {
                 Scope::Nothing => None,
-                Scope::Shard(store, shard) => Some((store + shard) % threads),
+                Scope::Shard(store, shard) => Some(thread_of(store, shard, threads)),
                 Scope::Several => Some(0),
             });
         }
@@ -236,7 +251,7 @@ impl OpenParams<'_> {
 
     fn apply_batches(
         &self,
-        number: usize,
+        (number, threads): (usize, usize),
         batches: &Receiver<Arc<Batch>>,
         barrier: &Barrier,
         (destinations, overflow): (&HashMap<u64, Destination>, &Overflow),
@@ -244,6 +259,9 @@ impl OpenParams<'_> {
         let mut replay = Replay::new(self.registry, destinations);
         let (mut counts, mut outcome) = (Counts::default(), Ok(()));
         for batch in batches {
+            if let Some(time) = batch.expiry {
+                expiry::sweep(self.registry, time, |store, shard| thread_of(store, shard, threads) == number);
+            }
             if batch.spans_shards {
                 barrier.wait();
             }

@@ -182,6 +182,25 @@ fn a_store_that_cannot_evict_exits_with_the_size_that_it_needs() {
 }
 
 #[test]
+fn keys_that_have_expired_need_no_memory_in_a_replay() {
+    let rules = "persistence: {rewrite_percentage: 0}";
+    let mut cluster = standalone(&format!("{}\n{rules}", yaml("none", ROOM))).persistence("aof_only").start();
+    let node = &cluster[0];
+    assert_eq!(node.query("SET kept 1 EX 3600"), "OK");
+    for round in 0..12 {
+        let key = |it: u64| format!("{round}:{it}");
+        let set = |it: u64| wire(&[&b"SET"[..], key(it).as_bytes(), &noise(it), b"PX", b"100"]);
+        all_succeed(node, (0..ROOM / 6 / 10_000).map(set));
+        wait_until("the keys have expired", || keys(node) == 1);
+    }
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(cluster[0].query("GET kept"), "1");
+    assert!(cluster[0].resident_bytes_max() < *IDLE_BYTES + ROOM);
+}
+
+#[test]
 fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
     let node = configured(&yaml("none", ROOM));
     let (mut client, limit) = (node.client(), *IDLE_BYTES + ROOM);

@@ -19,11 +19,12 @@ use crate::registry::LimitReached;
 const LARGE_BYTES: u64 = 16 << 10;
 /// How much may be written between two attempts that have run out of time, and the step of a reservation.
 const CREDIT_BYTES: u64 = 512 << 10;
-/// The CPU time of an attempt, after which a small write proceeds, and that after which any write is refused.
+/// The CPU time of an attempt, after which a small write proceeds if the process is below `PROCEED_PERCENT` of its limit.
 const SLICE: Duration = Duration::from_millis(20);
-const TIME_MAX: Duration = Duration::from_secs(1);
-/// A small write proceeds in that way only below this share of the limit.
 const PROCEED_PERCENT: u64 = 97;
+/// Keys are evicted after this many attempts in a row. If there are none, the write is refused after `SLICES_MAX`.
+const SLICES_PER_EVICTION: u32 = 50;
+const SLICES_MAX: u32 = 250;
 /// An eviction frees at least this fraction of the limit, because scattered keys release few pages.
 const EVICTION_DIVISOR: u64 = 50;
 /// After an attempt has found nothing to free, writes are refused for this long without another.
@@ -64,37 +65,37 @@ impl Evictor {
         let (registry, pressure) = (&*self.registry, self.registry.pressure());
         let (limit, resident) = (pressure.limit().bytes, || process::resident_bytes().unwrap_or(0));
         let room = Level::Critical.mark(limit).saturating_sub(peak);
-        // A `limit` of 0 means none, and leaves no room here.
-        if room == 0 || pressure.exhausted.is_within(PAUSE) || peak > 0 && resident() <= room {
+        let has_room = || peak > 0 && resident() <= room && registry.pressure_limit().is_none();
+        // There is also no `room` if the process has no limit.
+        if room == 0 || pressure.exhausted.is_within(PAUSE) || has_room() {
             return;
         }
         let goal = room.saturating_sub(limit / 256);
-        let (mut quota, mut time) = (limit / EVICTION_DIVISOR, Duration::ZERO);
-        let mut credit = 0;
-        loop {
-            match registry.reclaim(goal, Urgency::Full, SLICE) {
+        let (mut quota, mut credit) = (limit / EVICTION_DIVISOR, 0);
+        for slices in 1.. {
+            let relief = registry.reclaim(goal, Urgency::Full, SLICE);
+            match relief {
                 Relief::Enough => break,
                 Relief::Later if peak == 0 && resident() < limit / 100 * PROCEED_PERCENT => {
                     credit = CREDIT_BYTES;
                     break;
                 }
-                Relief::Later if time < TIME_MAX => time += SLICE,
-                Relief::Later => break,
-                Relief::Exhausted => {
-                    let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
-                    // If not even all keys would make room, none is evicted.
-                    if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
-                        self.free(Scope::All, quota.max(excess), u32::MAX, now, freed);
-                    }
-                    if freed.bytes == before {
-                        if peak == 0 {
-                            pressure.exhausted.note();
-                        }
-                        break;
-                    }
-                    freed.garbage.clear();
-                    quota *= 2;
+                Relief::Later if slices % SLICES_PER_EVICTION != 0 => continue,
+                Relief::Later | Relief::Exhausted => {}
+            }
+            let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
+            // If not even all keys would make room, none is evicted.
+            if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
+                self.free(Scope::All, quota.max(excess), u32::MAX, now, freed);
+            }
+            if freed.bytes > before {
+                freed.garbage.clear();
+                quota = quota.saturating_mul(2);
+            } else if relief == Relief::Exhausted || slices >= SLICES_MAX {
+                if peak == 0 {
+                    pressure.exhausted.note();
                 }
+                break;
             }
         }
         pressure.note_resident(resident(), registry.used_bytes(), credit);

@@ -15,6 +15,7 @@ use crate::checks;
 use crate::cold;
 use crate::connection::Pipeline;
 use crate::data_types::SAMPLES;
+use crate::operations::Trait;
 use crate::operations::processes;
 use crate::restart;
 use crate::run::Run;
@@ -61,7 +62,11 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
     run.note(&format!("{bytes} of {bytes_before} bytes remain"));
     // Compression alone can shrink the data by its ratio.
     let least = (bytes_before / (2 * shape.ratio)).min(room / 2);
-    ensure(bytes >= least, || format!("only {bytes} of {bytes_before} bytes remain, with room for {room}"))?;
+    // The WAL has the erased data too, and a key that was evicted for it is evicted again at its next write.
+    let was_erased = run.scenario.has(Trait::Erases) || run.scenario.has(Trait::FollowsRedis);
+    ensure(bytes >= least || was_erased, || {
+        format!("only {bytes} of {bytes_before} bytes remain, with room for {room}")
+    })?;
     connection.run("SET lowered 1").map(drop).map_err(|error| format!("an evicting store replies: {error}"))
 }
 

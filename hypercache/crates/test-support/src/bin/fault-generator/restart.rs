@@ -10,6 +10,7 @@ use crate::operations::processes;
 use crate::run::Run;
 use crate::run::ensure;
 use crate::run::list;
+use crate::shape::Size;
 
 const CHECK: &str = "restart";
 
@@ -25,6 +26,10 @@ pub struct Contents {
 pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let (shape, members) = (&run.scenario.shape, run.members());
     let Some(before) = run.wait(CHECK, || contents(run)) else { return false };
+    // Such a node evicts by its resident memory, which differs from one process to the next.
+    let was_under_pressure = members.iter().any(|node| {
+        run.connect(*node).text("INFO memory").is_ok_and(|info| info.contains("memory_pressure:high"))
+    });
     run.begin_stage("the final restart");
     // Without persistence, the replicas have to keep the data. Otherwise, one restart of all nodes is faster.
     let is_rolling = !shape.is_persistent() && shape.factor > 1;
@@ -46,6 +51,10 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let Some(after) = run.wait(CHECK, || contents(run)) else { return false };
     // Leaders evict to make room for a partition that has still to move.
     let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
+    // In a few megabytes, the nodes' new dictionaries take more than the excess that a node tolerates.
+    let is_tight = shape.is_compressible() && shape.size == Size::Small || was_under_pressure;
+    let has_evicted_little = (before.keys * 15 / 16..before.keys).contains(&after.keys);
+    let may_evict = may_evict || shape.evicts() && is_tight && has_evicted_little;
     if !shape.is_persistent() && !is_rolling {
         run.history.lock().loss = Some(run.now());
     } else if after != before && !may_evict {

@@ -73,7 +73,8 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
     let may_be_missing =
         scenario.shape.evicts() || scenario.has(Trait::Erases) || !scenario.guarantees_data();
     let outcome = |(number, edit): (usize, &Edit)| match replies.as_ref().map(|it| error_in(&it[number])) {
-        Err(error) if code(error) == "OOM" => Outcome::Refused,
+        // A script may be refused after its first writes.
+        Err(error) if code(error) == "OOM" && !is_script => Outcome::Refused,
         Err(_) => Outcome::Unknown,
         Ok(None) => Outcome::Acknowledged,
         Ok(Some(error)) => {
