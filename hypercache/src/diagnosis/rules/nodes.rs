@@ -110,8 +110,8 @@ fn missing_node(Missing { node, reason }: &Missing) -> Finding {
 
 fn pressure(node: &str, level: &str, measured: &Evidence) -> Finding {
     let evidence = format!("The process is near its memory limit: the pressure is {level}.");
-    let action =
-        &(memory_advice(measured.patterns.iter(), "node.memory_limit") + " MEMORY STATS shows the rest.");
+    let action = &(memory_advice(measured.patterns.iter(), "node.memory_limit or the container's limit")
+        + " MEMORY STATS shows the rest.");
     let finding = Finding::warning("memory-pressure", Culprit::Node(node.to_owned()), 1.0, evidence, action);
     finding.critical_if(level == "critical")
 }

@@ -201,6 +201,22 @@ fn keys_that_have_expired_need_no_memory_in_a_replay() {
 }
 
 #[test]
+fn a_document_grows_only_while_it_can_be_loaded() {
+    let mut cluster = standalone(&yaml("none", ROOM)).persistence("snapshot_only").start();
+    let (mut client, item) = (cluster[0].client(), format!("\"{}\"", "x".repeat(50_000)));
+    assert_eq!(client.text("JSON.SET doc . []"), "OK");
+    let mut append = || matches!(client.command(&["JSON.ARRAPPEND", "doc", ".", &item]), Frame::Integer(_));
+    let items = std::iter::repeat_with(&mut append).take_while(|is_added| *is_added).count() as u64;
+    assert!((ROOM / 4..ROOM * 2 / 3).contains(&(items * 50_000)), "{items} items");
+    assert_eq!(client.text("JSON.ARRPOP doc"), item);
+    assert_eq!(client.text("SAVE"), "OK");
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(cluster[0].query("JSON.ARRLEN doc"), (items - 1).to_string());
+}
+
+#[test]
 fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
     let node = configured(&yaml("none", ROOM));
     let (mut client, limit) = (node.client(), *IDLE_BYTES + ROOM);

@@ -1,5 +1,7 @@
 //! Looks up, queries and changes the document of a key, within the memory budget.
 
+use crate::budget::BUDGET;
+use crate::budget::BYTES_MIN;
 use crate::budget::Reservation;
 use crate::command::Context;
 use crate::command::Outcome;
@@ -35,6 +37,20 @@ pub fn reserve_values<'a>(
     texts: impl IntoIterator<Item = &'a [u8]>,
 ) -> Result<Reservation<'static>, ReplyError> {
     memory.scratch(texts.into_iter().map(json::parse_bytes).sum())
+}
+
+/// Reserves the memory for a change to `document`. It may grow only while there is also room for its text, which a
+/// snapshot and a restart hold in one piece.
+pub fn reserve_plan(
+    memory: Memory<'_>,
+    (key, document): (&[u8], Option<&Json>),
+    plan: &Plan,
+) -> Result<Reservation<'static>, ReplyError> {
+    let text_bytes = document.map_or(0, |it| it.root().text_bytes());
+    if text_bytes >= BYTES_MIN && text_bytes > BUDGET.recent_free_bytes() && plan.text_bytes() > 0 {
+        drop(memory.scratch(text_bytes)?);
+    }
+    memory.data(key, plan.heap_bytes())
 }
 
 /// The document of a key, for a read command.

@@ -116,7 +116,7 @@ pub fn mset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
             // The size limit does not bound copies that overwrite one another.
             budget.spend(plan.text_bytes())?;
         }
-        reservations.push(memory.data(key, plan.heap_bytes())?);
+        reservations.push(document::reserve_plan(memory, (key, stored), &plan)?);
         pending.push(plan);
     }
     let mut plans: BTreeMap<_, _> =

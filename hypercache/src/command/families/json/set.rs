@@ -62,7 +62,7 @@ fn write(
     let document = document::for_write(cx, key)?;
     let value = document::value(memory, &args[3], precision)?;
     let plan = plan(document, &path, value, mode, &mut document::budget(memory, document))?;
-    let _reserved = memory.data(key, plan.heap_bytes())?;
+    let _reserved = document::reserve_plan(memory, (key, document), &plan)?;
     if plan.edits().is_empty() {
         reply.null();
     } else {

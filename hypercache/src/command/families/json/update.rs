@@ -68,7 +68,7 @@ impl Update<'_, '_> {
             return Err(error);
         }
         let plan = Plan::new(document, edits)?;
-        let _reserved = memory.data(self.key, plan.heap_bytes())?;
+        let _reserved = document::reserve_plan(memory, (self.key, Some(document)), &plan)?;
         memory.reply(reply, |reply| write(reply, results))?;
         document::commit(cx, self.key, plan, self.event)
     }
