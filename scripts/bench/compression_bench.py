@@ -370,7 +370,9 @@ def misses_part(chosen: argparse.Namespace) -> Results:
 
 def restart_part(chosen: argparse.Namespace) -> Results:
     dataset = Dataset("mixed", read_set("mixed", chosen))
-    modes = {mode: list(compression_restart.measure(mode, dataset.batches(), chosen)) for mode in compression_restart.MODES}
+    modes = {
+        mode: list(compression_restart.measure(mode, dataset.batches(), chosen)) for mode in compression_restart.MODES
+    }
     print_table(
         f"Restart of a full compressed store: {race.SPREAD}",
         ["Persistence", "CPU time / baseline", "CPU seconds", "Peak resident MB", "The baseline's peak"],
