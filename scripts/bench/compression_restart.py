@@ -4,8 +4,11 @@ import argparse
 import pathlib
 import shlex
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import race
 from local_server import Server
