@@ -53,8 +53,10 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
     // In a few megabytes, the nodes' new dictionaries take more than the excess that a node tolerates.
     let is_tight = shape.is_compressible() && shape.size == Size::Small || was_under_pressure;
-    let has_evicted_little = (before.keys * 15 / 16..before.keys).contains(&after.keys);
-    let may_evict = may_evict || shape.evicts() && is_tight && has_evicted_little;
+    // Evictions alone cause no snapshot, so the last evicted keys can return.
+    let may_differ = is_tight || shape.is_persistent() && !shape.has_wal();
+    let differs_little = before.keys.abs_diff(after.keys) <= before.keys / 16;
+    let may_evict = may_evict || shape.evicts() && may_differ && differs_little;
     if !shape.is_persistent() && !is_rolling {
         run.history.lock().loss = Some(run.now());
     } else if after != before && !may_evict {

@@ -167,8 +167,9 @@ pub fn merge(run: &Run<'_>, node: usize, _: Duration) {
     }
     drop(source);
     let (start, shape, mut attempts) = (run.now(), &run.scenario.shape, 0);
-    // The load and the other operations need some room too.
-    let may_be_full = shape.memory_mb * MB * (100 - shape.fill) / 100 < LARGE_BYTES as u64 * 3 / 2;
+    // The load and the other operations need some room too, and the fill may not be compressed yet.
+    let fill = (shape.fill * if shape.is_compressible() { shape.ratio } else { 1 }).min(100);
+    let may_be_full = shape.memory_mb * MB * (100 - fill) / 100 < LARGE_BYTES as u64 * 3 / 2;
     let merged = run.operate(|| {
         attempts += 1;
         command(run, node, "SET merged:kept live")?;
