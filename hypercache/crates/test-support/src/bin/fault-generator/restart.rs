@@ -48,7 +48,13 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
         let peak = run.nodes.lock().resident_mb_max(node);
         run.note(&format!("{} has started with at most {peak} MB resident", Cluster::name(node)));
     }
-    let Some(after) = run.wait(CHECK, || contents(run)) else { return false };
+    // A standalone node loads expired keys too, and counts them until its first sweep.
+    let swept = |after: Contents| {
+        let has_expired_keys = after.keys > before.keys && (shape.has_wal() || !shape.evicts());
+        ensure(!has_expired_keys, || format!("there were {} keys, and are {}", before.keys, after.keys))?;
+        Ok(after)
+    };
+    let Some(after) = run.wait(CHECK, || contents(run).and_then(swept)) else { return false };
     // Leaders evict to make room for a partition that has still to move.
     let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
     // In a few megabytes, the nodes' new dictionaries take more than the excess that a node tolerates.
