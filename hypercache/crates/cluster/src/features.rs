@@ -51,8 +51,11 @@ pub const REPLICA_READS: Level = 8;
 /// Adds search indexes.
 pub const SEARCH: Level = 9;
 
+/// Adds the safeguards against wrong clocks, unstable leaders and operating mistakes.
+pub const SAFEGUARDS: Level = 10;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 9;
+pub const SUPPORTED: Level = 10;
 
 const _: () =
     assert!(hypercache_data::value::view::has_all_types(SUPPORTED), "a data type needs a higher `SUPPORTED`");
