@@ -1,12 +1,11 @@
 //! `ROLE`, `SHUTDOWN` and `TIME`.
 
-use std::time::SystemTime;
-
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
 use crate::admin::role;
 use crate::admin::sentinel;
+use crate::clock::unix_time;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -46,7 +45,7 @@ const NOTHING_TO_SAVE_TO: ReplyError =
 
 /// `TIME`. A clock that is set before 1970 is reported as 0.
 fn time(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let now = unix_time();
     reply.array(2);
     reply.bulk(now.as_secs().to_string());
     reply.bulk(now.subsec_micros().to_string());

@@ -1,6 +1,7 @@
 //! `hypercache cluster`: shows the cluster's status, and drains, joins and removes nodes.
 
 mod force_quorum;
+mod leave;
 mod recover;
 mod replicas;
 
@@ -38,7 +39,8 @@ To decommission a node, drain it, stop it, and then remove it.";
 
 const LEAVING: &str = "Afterwards, stop the node and run `hypercache cluster remove NODE`.
 
-Exit status: 1 if a partition is still moving or out of sync when --wait expires. Draining continues.";
+Exit status: 1 if a partition is still moving or out of sync, or the node's vote is still needed, when
+--wait expires. Draining continues.";
 
 /// How often the progress of partition moves is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -195,7 +197,7 @@ fn unsettled_partitions(status: &Value, leaving: Option<&str>) -> Option<u64> {
 impl Connection {
     /// Waits until no partition is unsettled. Prints the progress whenever it changes.
     fn until_moved(&self, node: Option<&str>, timeout: Duration) -> Result<(), String> {
-        let (began, mut printed, mut was_up) = (Instant::now(), Vec::new(), false);
+        let (began, mut printed, mut was_up, mut warned) = (Instant::now(), Vec::new(), false, None);
         loop {
             let response = self.ask("GET", PATH)?;
             if response["enabled"] != true {
@@ -213,6 +215,14 @@ impl Connection {
             let left = left.ok_or("the node did not report how many partitions remain")?;
             let mut progress = replicas::not_in_sync(&response);
             progress.insert(0, format!("{left} partitions to move"));
+            let voter = node.filter(|name| left == 0 && leave::needs_vote(&response, name));
+            progress
+                .extend(voter.map(|name| format!("waiting for other nodes to take over the vote of {name}")));
+            let warning = node.and_then(|_| leave::shortage_warning(&response));
+            if let Some(warning) = warning.filter(|warning| Some(warning) != warned.as_ref()) {
+                eprintln!("{warning}");
+                warned = Some(warning);
+            }
             if progress != printed {
                 println!("{}", progress.join("\n"));
                 printed = progress;
@@ -225,10 +235,16 @@ impl Connection {
                     "some replicas do not fit: the cluster needs {missing} more bytes of memory"
                 ));
             }
-            if left == 0 && response["memory_missing_bytes"].as_u64().unwrap_or(0) == 0 {
+            if left == 0 && voter.is_none() && response["memory_missing_bytes"].as_u64().unwrap_or(0) == 0 {
                 return Ok(());
             }
             if began.elapsed() >= timeout {
+                if let Some(name) = voter {
+                    return Err(format!(
+                        "timed out: the cluster still needs the vote of {name}. Do not stop it yet. If a node is down, \
+                         start or remove it"
+                    ));
+                }
                 return Err(format!(
                     "timed out with {left} partitions left to move; they continue to move in the background. \
                      If a node is down, start or remove it"

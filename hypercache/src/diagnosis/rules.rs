@@ -37,6 +37,7 @@ pub const KINDS: &[&str] = &[
     "clients-disconnected",
     "clients-killed",
     "clients-paused",
+    "clock-skewed",
     "cluster-fault",
     "commands-failing",
     "commands-slow",

@@ -133,6 +133,8 @@ pub(super) struct Vitals {
     pub unheard: Vec<Channel>,
     /// Negative if it has expired.
     pub certificate_seconds_left: Option<i64>,
+    /// How far the node's clock is ahead of the cluster time, if that exceeds the bound.
+    pub clock_skew_micros: Option<i64>,
 }
 
 /// What the ticks remember for `Vitals`.
@@ -218,6 +220,7 @@ impl Diagnoser {
     pub(super) fn vitals(&self) -> Vitals {
         let (sources, reading, now) = (&self.sources, self.reading(), Instant::now());
         let ago = |seconds: u64| Lasting { since: unix_millis().saturating_sub(seconds * 1000), seconds };
+        let offset = sources.cluster.as_ref().map(|cluster| cluster.view().clock().offset());
         let running = sources.profiler.costs.script_running_for(RUNNING_MAX);
         let mut watch = self.watch.lock();
         let connections = watch.hosts.connections(&sources.clients, reading.connections_limit, now);
@@ -247,6 +250,7 @@ impl Diagnoser {
                 .map(|link| (link, watch.broken_link.unwrap_or_else(Onset::now).lasting())),
             lost_messages: watch.loss.map(|(count, since, _)| (count, since)),
             unheard: reading.unheard,
+            clock_skew_micros: offset.filter(|offset| offset.is_skewed).map(|offset| offset.micros),
             certificate_seconds_left: reading
                 .certificate_expiry
                 .map(|expiry| expiry.cast_signed() - (unix_millis() / 1000).cast_signed()),

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::build_info;
+use crate::clock;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::cluster::Setup;
@@ -65,6 +66,8 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
         tls: Arc::clone(tls),
     };
     let cluster = Cluster::start(setup, rpc, gossip)?;
+    clock::limit_offset(config.cluster.max_clock_offset);
+    cluster.check_clocks(config.cluster.max_clock_offset, clock::set_cluster_time);
     Ok(Some(Membership {
         view: Arc::clone(cluster.view()),
         peers: cluster.peers(),

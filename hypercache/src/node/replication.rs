@@ -104,7 +104,10 @@ impl MetadataClient for RaftMetadata {
         let is_persistent = |rules: &Rules| {
             !rules.store().is_ok_and(|store| store.persistence.mode == PersistenceMode::Disabled)
         };
-        let stores = metadata.stores.iter().filter(|(index, rules)| rules.group(**index) == group);
+        let stores = metadata
+            .stores
+            .iter()
+            .filter(|(index, rules)| rules.group(**index) == group && !rules.is_shadow());
         stores.map(|(_, rules)| is_persistent(rules)).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! The thread that removes expired keys.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::clock::unix_millis;
@@ -16,6 +17,7 @@ pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
     let (unblocker, pause) = (Arc::clone(&engine), Arc::clone(&state.pause));
     let (profiler, settings) = (Arc::clone(&state.profiler), Arc::clone(&state.settings));
     let mut sweeper = Sweeper::new(Arc::clone(&registry), state.telemetry.clone(), listener, unblocker);
+    let view = state.cluster.as_ref().map(|cluster| Arc::clone(cluster.view()));
     StoppableThread::start("expiry", move |stop| {
         let mut wait = registry.sweep_interval();
         while stop.sleep(wait) {
@@ -23,7 +25,10 @@ pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
             if !pause.holds(true) {
                 engine.serve_due(unix_millis());
             }
-            if !settings.active_expire() {
+            // A member checks its clock before its first lease.
+            if !settings.active_expire()
+                || view.as_ref().is_some_and(|view| !view.may_serve_at(Instant::now()))
+            {
                 continue;
             }
             let sweep = sweeper.sweep(unix_millis());

@@ -12,8 +12,10 @@ use std::time::Instant;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::View;
 use crate::cluster::capacity::Reports;
 use crate::cluster::features::Level;
+use crate::cluster::life_cycle::Phase;
 use crate::cluster::map;
 use crate::cluster::map::MemberStatus;
 use crate::cluster::metadata::Change;
@@ -24,6 +26,7 @@ use crate::replication::roles::Role;
 use crate::replication::roles::RoleManager;
 use crate::replication::stream::Stream;
 use crate::telemetry::Event;
+use crate::telemetry::events::replication::HandOverDelayed;
 use crate::telemetry::events::replication::PartitionHandedOver;
 use crate::telemetry::nanoseconds;
 
@@ -62,11 +65,24 @@ pub trait MetadataClient: Send + Sync {
     fn feature_level(&self) -> Level;
 
     /// For each of the cluster's stores with this replication factor, whether it is persistent. This node may not have
-    /// created them all yet.
+    /// created them all yet. Shadow stores are left out: a migration copies their keys again after any change of leader.
     fn persistence(&self, group: PlacementGroup) -> Vec<bool>;
 }
 
 impl RoleManager {
+    /// Records the state of the preferred leader. Every node does, because any replica may lead next.
+    pub(super) fn observe_preferred_leader(&mut self, replication: &Replication, map: &ClusterMap) {
+        let (id, view) = (roles::id(self.partition), replication.view());
+        let Some(wanted) = map.get(id) else { return };
+        let Some(&node) = wanted.replicas.first().filter(|node| Some(**node) != view.me()) else { return };
+        let is_healthy = view.reports().read(map).unwrap_or_default().phase(map, id, node).can_lead();
+        let delay = self.backoff.observe(node, is_healthy, wanted.leader == Some(node), Instant::now());
+        if let Some(delay) = delay.filter(|_| wanted.leader == view.me()) {
+            let (partition, duration_ns) = (&id.to_string(), nanoseconds(delay));
+            HandOverDelayed { partition, node: &node.name(), duration_ns }.emit();
+        }
+    }
+
     /// Checks the replicas, and proposes at most one change.
     pub(super) async fn maintain_isr(&mut self, replication: &Arc<Replication>, map: &ClusterMap) {
         let (Some(me), Some(stream)) = (replication.view().me(), replication.stream(self.partition)) else {
@@ -75,7 +91,7 @@ impl RoleManager {
         let id = roles::id(self.partition);
         let Some(wanted) = map.get(id) else { return };
         late_replicas(stream).into_iter().for_each(|node| replication.ask_if_applying(node));
-        if let Some((in_sync, seen)) = self.choose(stream, wanted, map, me) {
+        if let Some((in_sync, seen)) = self.choose(stream, wanted, (map, replication.view()), me) {
             let change = Change::InSync { partition: id, generation: wanted.generation, in_sync, seen };
             match replication.metadata_client().decide(change).await {
                 // The map has the outcome.
@@ -100,9 +116,15 @@ impl RoleManager {
         }
         let now = Instant::now();
         let is_due = now >= self.may_hand_over || must_resign && now >= self.may_retry_hand_over;
-        if (retires || is_due)
-            && let Some(to) = successor(stream, wanted, (map, &reports), (me, must_resign))
-        {
+        let must_yield = must_resign || !wanted.replicas.contains(&me) || !is_up(map, me);
+        let may_yield = must_yield || self.backoff.has_ended(now);
+        if !may_yield || !retires && !is_due {
+            return;
+        }
+        let in_phase = |phase: Phase| successor(stream, wanted, (map, &reports), (phase, must_yield));
+        // A skewed node would take over anyway once this one has stopped, after an outage.
+        let to = in_phase(Phase::InSync).or_else(|| in_phase(Phase::Skewed).filter(|_| retires));
+        if let Some(to) = to {
             self.hand_over(replication, (stream, wanted), to).await;
         }
     }
@@ -113,7 +135,7 @@ impl RoleManager {
         &mut self,
         stream: &Stream,
         wanted: &map::Partition,
-        map: &ClusterMap,
+        (map, view): (&ClusterMap, &View),
         me: NodeId,
     ) -> Option<(Vec<NodeId>, u64)> {
         let (mut state, now) = (stream.state(), Instant::now());
@@ -150,6 +172,14 @@ impl RoleManager {
             let is_alive = keeps_up && map.is_live(*node);
             follower.is_joining = is_alive && is_near && !wanted.is_current(*node);
             if !is_alive {
+                // It may be this node that hears nothing, while its proposals still get through. Without its only
+                // replica, the partition could not fail over when the lease expires.
+                let is_in_doubt = self.partition.group.factor() == 2
+                    && wanted.is_current(*node)
+                    && map.is_live(*node)
+                    && now.duration_since(follower.since) >= LAG_TIMEOUT
+                    && !view.confirm_contact_since(follower.since + LAG_TIMEOUT / 2);
+                in_sync.extend(is_in_doubt.then_some(*node));
                 continue;
             }
             if wanted.is_current(*node) {
@@ -224,22 +254,22 @@ fn is_up(map: &ClusterMap, node: NodeId) -> bool {
     map.members.get(&node).is_some_and(|member| member.standing == MemberStatus::Up)
 }
 
-/// The replica that should lead instead of this node: the preferred one, or any if this node is leaving the partition
-/// or `must_resign`, because it is stopping or its disk is unhealthy.
+/// The replica in this phase that should lead instead of this node: the preferred one, or any if this node `must_yield`,
+/// because it is leaving the partition, stopping or unhealthy.
 fn successor(
     stream: &Stream,
     wanted: &map::Partition,
     (map, reports): (&ClusterMap, &Reports),
-    (me, must_resign): (NodeId, bool),
+    (phase, must_yield): (Phase, bool),
 ) -> Option<NodeId> {
     let (state, id, now) = (stream.state(), roles::id(stream.partition), Instant::now());
     let is_ready = |node: &NodeId| {
         is_up(map, *node)
-            && reports.phase(map, id, *node).can_lead()
+            && reports.phase(map, id, *node) == phase
             && state.followers.get(node).is_some_and(|follower| follower.has + NEAR >= stream.confirmed())
     };
     let mut replicas = wanted.replicas.iter().copied();
-    if must_resign || !wanted.replicas.contains(&me) || !is_up(map, me) {
+    if must_yield {
         return replicas.find(is_ready);
     }
     // The new leader would lack the spool.

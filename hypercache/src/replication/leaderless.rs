@@ -124,7 +124,9 @@ impl Replication {
     fn report(&self, stream: &Stream) -> Report {
         let (partition, mark) = (stream.partition, self.positions.mark(stream.partition));
         let is_persistent = self.metadata_client().persistence(partition.group).contains(&true)
-            || self.stores_of(partition).any(|store| store.persistence_mode() != PersistenceMode::Disabled);
+            || self
+                .stores_of(partition)
+                .any(|store| !store.is_shadow() && store.persistence_mode() != PersistenceMode::Disabled);
         Report {
             rank: mark.position.rank(),
             integrity: mark.integrity,
@@ -139,8 +141,8 @@ impl Replication {
         let elected =
             wanted.recovery.elections.last().filter(|election| election.generation == wanted.generation);
         let Some(mut outcome) = elected.map(|election| election.outcome) else { return };
-        if self.view().map().unused.contains(&stream.partition.group) {
-            // Its stores were dropped or have migrated, so it had nothing to lose.
+        if self.metadata_client().persistence(stream.partition.group).is_empty() {
+            // Its stores were dropped, have migrated or are shadows, so it had nothing to lose.
             return;
         }
         let mark = self.positions.mark(stream.partition);

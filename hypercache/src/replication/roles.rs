@@ -14,6 +14,7 @@ use std::time::Instant;
 use crate::clock::unix_millis;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::backoff::Backoff;
 use crate::cluster::map;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
@@ -70,6 +71,8 @@ pub struct RoleManager {
     pub(super) may_hand_over: Instant,
     /// When it may do so again after a failed attempt, if it must resign.
     pub(super) may_retry_hand_over: Instant,
+    /// The failures of the partition's preferred leader.
+    pub(super) backoff: Backoff,
     /// When it last checked the replicas.
     pub(super) checked_at: Instant,
     comparison: Verifier,
@@ -87,6 +90,7 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
         first_generation: None,
         may_hand_over: Instant::now() + isr::SETTLED,
         may_retry_hand_over: Instant::now(),
+        backoff: Backoff::default(),
         checked_at: Instant::now(),
         comparison: Verifier::default(),
         compares_at: Instant::now() + verify::PAUSE,
@@ -94,6 +98,7 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
     loop {
         let Some(replication) = replication.upgrade() else { return };
         let map = Arc::clone(&replication.view().map());
+        manager.observe_preferred_leader(&replication, &map);
         manager.follow(&replication, &map).await;
         if matches!(manager.role, Role::Leads(_)) {
             manager.maintain_isr(&replication, &map).await;
@@ -167,7 +172,12 @@ impl RoleManager {
                 return;
             }
             Role::Alone(known) if known == generation => {}
-            Role::Alone(_) | Role::Unknown if is_alone && self.partition.group.factor() == 1 => {
+            // A skewed node has restarted its sessions' TTLs by the wrong clock, which `prepare` corrects.
+            Role::Alone(_) | Role::Unknown
+                if is_alone
+                    && self.partition.group.factor() == 1
+                    && !replication.view().clock().offset().is_skewed =>
+            {
                 replication.log_election(stream, wanted, me);
             }
             _ => {

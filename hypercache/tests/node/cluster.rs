@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod bulk_work;
+#[cfg(target_os = "linux")]
+mod clocks;
 mod counting;
 mod databases;
 mod failover;
@@ -33,6 +35,8 @@ mod tls;
 mod traces;
 mod transfer;
 mod unsharded;
+#[cfg(target_os = "linux")]
+mod unstable_leaders;
 mod users;
 mod views;
 #[cfg(target_os = "linux")]

@@ -3,6 +3,7 @@
 
 mod bootstrap;
 mod join;
+mod voters;
 
 pub use join::JoinHandler;
 
@@ -62,8 +63,6 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(600);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node that has been down this long is replaced, if another is available. Until then it may return with its data.
 const GONE_AFTER: Duration = Duration::from_secs(60);
-/// The maximum number of Raft voters.
-const VOTERS_MAX: usize = 5;
 
 /// Forms the cluster and, on the Raft leader, manages membership and placement.
 pub struct Controller {
@@ -186,7 +185,7 @@ impl Controller {
             return;
         }
         let members: BTreeSet<NodeId> = metadata.map.members.keys().copied().collect();
-        if let Some(raise) = features::raise(members.clone(), metadata.feature_level, live_nodes) {
+        if let Some(raise) = features::raise(members, metadata.feature_level, live_nodes) {
             // No node is admitted by the old level in this round. A failure is retried in the next.
             if self.raft_group.propose(raise, CHANGE_TIMEOUT).await.is_ok() {
                 return;
@@ -208,16 +207,7 @@ impl Controller {
             }
         }
         self.place(metadata).await;
-        let view = self.raft_group.view();
-        let mut down = metadata.map.down();
-        down.extend(
-            members.iter().filter(|node| !view.voters.contains(node) && !live_nodes.contains_key(node)),
-        );
-        let voters = voters(&members, &view.voters, &down);
-        if !voters.is_empty() && (view.nodes != members || view.voters != voters) {
-            // A failure is retried in the next round.
-            drop(self.raft_group.set_members(&members, &voters).await);
-        }
+        self.update_voters(&metadata.map, live_nodes).await;
     }
 
     /// Proposes the next steps towards the target placement.
@@ -295,44 +285,5 @@ fn member(node: &Announcement, standing: MemberStatus) -> Member {
         zone: node.zone.clone(),
         endpoints: node.endpoints.clone(),
         standing,
-    }
-}
-
-/// Chooses the Raft voters. Their number is odd, because one more would enlarge the quorum without tolerating another
-/// failure. A voter stays unless it is down and can be replaced. A node that is down never becomes a voter, which could
-/// cost the quorum.
-fn voters(members: &BTreeSet<NodeId>, now: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-    let is_eligible = |node: &NodeId| now.contains(node) || !down.contains(node);
-    let mut order: Vec<NodeId> = members.iter().copied().filter(is_eligible).collect();
-    let count = order.len().min(VOTERS_MAX);
-    let count = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
-    order.sort_by_key(|node| (down.contains(node), !now.contains(node), *node));
-    order.into_iter().take(count).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn voters_are_an_odd_number_and_down_voters_are_replaced() {
-        let set = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
-        for (members, now, down, expected) in [
-            (&[4][..], &[][..], &[][..], &[4][..]),
-            (&[4, 5], &[5], &[], &[5]),
-            (&[1, 2, 3], &[3], &[], &[1, 2, 3]),
-            (&[1, 2, 3], &[1, 2, 3], &[2], &[1, 2, 3]),
-            (&[1, 2, 3], &[1], &[2, 3], &[1]),
-            (&[1, 2, 3], &[1], &[3], &[1]),
-            (&[1, 2, 3, 4], &[2, 3, 4], &[], &[2, 3, 4]),
-            (&[1, 2, 3, 4], &[2, 3, 4], &[3], &[1, 2, 4]),
-            (&[1, 2, 3, 4, 5, 6, 7], &[1, 2, 3], &[], &[1, 2, 3, 4, 5]),
-        ] {
-            assert_eq!(
-                voters(&set(members), &set(now), &set(down)),
-                set(expected),
-                "{members:?} {now:?} {down:?}"
-            );
-        }
     }
 }

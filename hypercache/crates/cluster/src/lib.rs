@@ -4,8 +4,10 @@
 //! the `metadata`: the members, each partition's leader and replicas, and the stores. Every node reads its own
 //! `ClusterMap`.
 
+pub mod backoff;
 mod blocking;
 pub mod capacity;
+pub mod clock;
 pub mod controller;
 pub mod features;
 #[cfg(test)]

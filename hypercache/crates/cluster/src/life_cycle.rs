@@ -2,7 +2,7 @@
 //! state.
 //!
 //! ```text
-//! Down -> Loading -> CatchingUp <-> InSync <-> Stalled
+//! Down -> Loading -> CatchingUp <-> InSync <-> Stalled, Skewed
 //!                      ^   |
 //!                      |   v          A disk error leads from any state to Failing,
 //!                     Syncing         and its end leads back to CatchingUp.
@@ -30,19 +30,22 @@ pub enum Phase {
     InSync,
     /// It is in sync, but its disk does not respond.
     Stalled,
+    /// It is in sync, but its node's clock disagrees with the cluster time.
+    Skewed,
     /// Its disk cannot meet the persistence settings of the partition's stores.
     Failing,
 }
 
 impl Phase {
     /// All states.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Down,
         Self::Loading,
         Self::Syncing,
         Self::CatchingUp,
         Self::InSync,
         Self::Stalled,
+        Self::Skewed,
         Self::Failing,
     ];
 
@@ -56,13 +59,14 @@ impl Phase {
             () if condition.syncing.contains(&id) => Self::Syncing,
             () if !is_current => Self::CatchingUp,
             () if condition.stalled.contains(&id) => Self::Stalled,
+            () if map.skewed.contains(&node) => Self::Skewed,
             () => Self::InSync,
         }
     }
 
     /// Whether the replica counts towards redundancy and readiness, and its node's memory pressure limits writes.
     pub fn is_in_sync(self) -> bool {
-        matches!(self, Self::InSync | Self::Stalled)
+        matches!(self, Self::InSync | Self::Stalled | Self::Skewed)
     }
 
     /// Whether a leader may hand the partition to this replica.
@@ -72,7 +76,7 @@ impl Phase {
 
     /// Whether a leader in this state hands the partition to a replica that can lead.
     pub fn must_resign(self) -> bool {
-        matches!(self, Self::Stalled | Self::Failing)
+        matches!(self, Self::Stalled | Self::Skewed | Self::Failing)
     }
 
     /// Its name in metrics and in the cluster status.
@@ -84,6 +88,7 @@ impl Phase {
             Self::CatchingUp => "catching_up",
             Self::InSync => "in_sync",
             Self::Stalled => "stalled",
+            Self::Skewed => "skewed",
             Self::Failing => "failing",
         }
     }

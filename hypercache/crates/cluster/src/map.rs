@@ -152,6 +152,9 @@ pub struct ClusterMap {
     /// The stores that are migrating to another placement group or have done so, by index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub migrated: BTreeMap<usize, Migrated>,
+    /// The members whose clocks disagree with the cluster time. They lead only where no other node can.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub skewed: BTreeSet<NodeId>,
 }
 
 impl ClusterMap {

@@ -170,6 +170,7 @@ impl ClusterMetadata {
             }
             Change::Report { node, reports } => self.report(*node, reports)?,
             Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
+            Change::Clock { node, is_skewed } => self.note_clock(*node, *is_skewed)?,
             Change::Remove { node, force } => self.remove(*node, *force)?,
             Change::Lay { group, replicas } => self.lay(*group, replicas)?,
             Change::Place { partition, generation, replicas } => {

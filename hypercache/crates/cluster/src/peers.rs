@@ -65,10 +65,12 @@ pub enum Kind {
     ReadLease = 20,
     /// The keys that clients have read from a replica. Needs `features::REPLICA_READS`.
     Accesses = 21,
+    /// A node's wall clock and cluster time. Needs `features::SAFEGUARDS`.
+    Clock = 8,
 }
 
 impl Kind {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -85,6 +87,7 @@ impl Kind {
         Self::KeyHash,
         Self::ReadLease,
         Self::Accesses,
+        Self::Clock,
     ];
 
     pub fn from_number(number: u8) -> Option<Self> {
@@ -110,6 +113,7 @@ impl Kind {
             Self::Migrate => "migrate",
             Self::ReadLease => "read_lease",
             Self::Accesses => "accesses",
+            Self::Clock => "clock",
         }
     }
 
@@ -123,6 +127,7 @@ impl Kind {
             | Self::Census
             | Self::Memory
             | Self::ReadLease
+            | Self::Clock
             | Self::KeyHash => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,

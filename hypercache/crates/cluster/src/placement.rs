@@ -71,8 +71,11 @@ pub fn misplaced(map: &ClusterMap, reports: Option<&Reports>) -> usize {
     let down = map.members.keys().copied().filter(|node| !map.is_live(*node)).collect();
     let of_group = |((group, partitions), targets): ((&PlacementGroup, &Vec<Partition>), Vec<_>)| {
         let is_misplaced = |(partition, target): &(&Partition, Vec<NodeId>)| {
+            let preferred = partition.replicas.first().copied();
+            let is_substituted = preferred.is_some_and(|node| map.skewed.contains(&node))
+                && partition.leader.is_some_and(|leader| partition.replicas.contains(&leader));
             step(partition, target.clone(), group.factor().into(), true).is_some()
-                || partition.leader != partition.replicas.first().copied()
+                || partition.leader != preferred && !is_substituted
         };
         partitions.iter().zip(targets).filter(is_misplaced).count()
     };

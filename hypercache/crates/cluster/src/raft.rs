@@ -395,20 +395,25 @@ impl RaftGroup {
     /// Transfers Raft leadership to another voter, if this node has it.
     pub async fn hand_over(&self) {
         let view = self.view();
-        let raft = self.running.load().raft.clone();
         if view.leader == Some(self.me())
             && let Some(next) = view.voters.iter().find(|node| **node != self.me())
         {
-            // If this fails, the other nodes hold an election after the timeout.
-            drop(raft.trigger().transfer_leader(next.0.into()).await);
-            let handed_over = raft.wait(Some(self.setup.config.election_timeout));
-            let me = u64::from(self.me().0);
-            drop(
-                handed_over
-                    .metrics(|metrics| metrics.current_leader != Some(me), "leadership is transferred")
-                    .await,
-            );
+            self.hand_over_to(*next).await;
         }
+    }
+
+    /// Transfers this node's Raft leadership to a voter.
+    pub async fn hand_over_to(&self, next: NodeId) {
+        let raft = self.running.load().raft.clone();
+        // If this fails, the other nodes hold an election after the timeout.
+        drop(raft.trigger().transfer_leader(next.0.into()).await);
+        let handed_over = raft.wait(Some(self.setup.config.election_timeout));
+        let me = u64::from(self.me().0);
+        drop(
+            handed_over
+                .metrics(|metrics| metrics.current_leader != Some(me), "leadership is transferred")
+                .await,
+        );
     }
 
     pub async fn stop(&self) {

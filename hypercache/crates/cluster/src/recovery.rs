@@ -212,12 +212,12 @@ impl Partition {
             () if !silent(&asked).is_empty() => return Verdict::Absent(silent(&asked)),
             () => return Verdict::Lost,
         };
-        self.furthest(&candidates, outcome)
+        self.furthest(map, &candidates, outcome)
             .map_or(Verdict::Absent(absent), |node| Verdict::Elect(node, outcome))
     }
 
     /// The node that reported the most data.
-    fn furthest(&self, candidates: &BTreeSet<NodeId>, outcome: Outcome) -> Option<NodeId> {
+    fn furthest(&self, map: &ClusterMap, candidates: &BTreeSet<NodeId>, outcome: Outcome) -> Option<NodeId> {
         let reports = &self.recovery.reports;
         let takes_any = matches!(outcome, Outcome::Accepted | Outcome::Rewound | Outcome::Volatile);
         // A damaged replica can have a high position and gaps before it.
@@ -231,7 +231,7 @@ impl Partition {
             } else {
                 (Rank::default(), u64::from(takes_any) * report.keys)
             };
-            (is_usable(report), lead, proof, report.keys, Reverse(preference))
+            (is_usable(report), lead, proof, report.keys, !map.skewed.contains(node), Reverse(preference))
         };
         reports.iter().max_by_key(merit).map(|(node, _)| *node)
     }

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use crate::ClusterMap;
 use crate::NodeId;
 use crate::capacity::Inbox;
+use crate::clock::ClockCheck;
 
 /// The ID of a node that has not joined yet.
 const NO_NODE: u32 = u32::MAX;
@@ -45,6 +46,7 @@ pub struct View {
     map: ArcSwap<ClusterMap>,
     changed: Notify,
     reports: Inbox,
+    clock: ClockCheck,
     observer: OnceLock<Observer>,
     began: Instant,
     /// The start and the end of the lease, in nanoseconds after `began`.
@@ -52,6 +54,10 @@ pub struct View {
     until: AtomicU64,
     /// When the lease was last released, in the same unit; 0 after startup.
     released_at: AtomicU64,
+    /// The latest time at which the node is known to have exchanged messages with a quorum, in the same unit.
+    contact_at: AtomicU64,
+    /// Asks for a renewal of the lease before it is due.
+    pub(crate) renewal_wanted: Notify,
 }
 
 impl Default for View {
@@ -61,11 +67,14 @@ impl Default for View {
             map: ArcSwap::default(),
             changed: Notify::new(),
             reports: Inbox::default(),
+            clock: ClockCheck::default(),
             observer: OnceLock::new(),
             began: now(),
             since: AtomicU64::new(0),
             until: AtomicU64::new(FOREVER),
             released_at: AtomicU64::new(0),
+            contact_at: AtomicU64::new(FOREVER),
+            renewal_wanted: Notify::new(),
         }
     }
 }
@@ -89,6 +98,20 @@ impl View {
             self.since.store(now, Relaxed);
         }
         self.until.store(self.nanos(until), Release);
+    }
+
+    /// Records that the node exchanged messages with a quorum at or after this time.
+    pub(crate) fn note_contact(&self, at: Instant) {
+        self.contact_at.store(self.nanos(at), Relaxed);
+    }
+
+    /// Whether the node has exchanged messages with a quorum since this time. If not, it renews its lease early.
+    pub fn confirm_contact_since(&self, since: Instant) -> bool {
+        let is_confirmed = self.contact_at.load(Relaxed) >= self.nanos(since);
+        if !is_confirmed {
+            self.renewal_wanted.notify_one();
+        }
+        is_confirmed
     }
 
     /// Ends the lease immediately.
@@ -132,6 +155,11 @@ impl View {
     /// The nodes' memory reports.
     pub fn reports(&self) -> &Inbox {
         &self.reports
+    }
+
+    /// How this node's clock compares with the others.
+    pub fn clock(&self) -> &ClockCheck {
+        &self.clock
     }
 
     /// Calls `observer` with each later map, before `map` returns it. Only the first call counts.

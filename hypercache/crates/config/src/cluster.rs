@@ -70,6 +70,8 @@ pub struct Cluster {
     /// Nodes elect a new leader after one to two times this duration without a heartbeat. An isolated node
     /// stops serving requests within this time.
     pub election_timeout: Duration,
+    /// How far this node's clock may be from the cluster time. Zero disables the check.
+    pub max_clock_offset: Duration,
     /// The most disk space for writes that out-of-sync replicas still need. 0 disables the spool.
     pub spool_max_size: u64,
     /// The shared secret that authenticates nodes. If `None`, any host that can connect may join.
@@ -121,6 +123,7 @@ impl Default for Cluster {
             sharded: true,
             heartbeat: Duration::from_millis(150),
             election_timeout: Duration::from_millis(750),
+            max_clock_offset: Duration::from_secs(1),
             spool_max_size: 4 << 30,
             secret: None,
         }
@@ -147,6 +150,7 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     }
     set_time(&mut cluster.heartbeat, section.heartbeat);
     set_time(&mut cluster.election_timeout, section.election_timeout);
+    set_time(&mut cluster.max_clock_offset, section.max_clock_offset);
     set(&mut cluster.spool_max_size, section.spool_max_size.map(|Size(bytes)| bytes));
     cluster.secret = secret("cluster.secret", "secret", section.secret, section.secret_file, findings);
 }

@@ -212,6 +212,7 @@ section! {
         sharded: bool,
         heartbeat: HumanDuration,
         election_timeout: HumanDuration,
+        max_clock_offset: HumanDuration,
         spool_max_size: Size,
         secret: Secret,
         secret_file: PathBuf,

@@ -203,6 +203,7 @@ impl Config {
         page.key(2, "sharded", cluster.sharded);
         page.key(2, "heartbeat", time(cluster.heartbeat));
         page.key(2, "election_timeout", time(cluster.election_timeout));
+        page.key(2, "max_clock_offset", time(cluster.max_clock_offset));
         page.key(2, "spool_max_size", Size(cluster.spool_max_size));
         match cluster.secret {
             Some(_) => page.text.push_str("  # secret: set, but not shown\n"),

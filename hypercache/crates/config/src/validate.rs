@@ -238,13 +238,18 @@ fn of_backup(config: &Config) -> [(&'static str, u64, Bound); 2] {
     ]
 }
 
-fn of_cluster(config: &Config) -> [(&'static str, u64, Bound); 4] {
+fn of_cluster(config: &Config) -> [(&'static str, u64, Bound); 5] {
     let cluster = &config.cluster;
     let heartbeat = time(20 * MILLISECOND, Duration::from_secs(10));
     [
         ("cluster.expect", cluster.expect as u64, count(1, 64)),
         ("cluster.heartbeat", nanoseconds(cluster.heartbeat), heartbeat),
         ("cluster.election_timeout", nanoseconds(cluster.election_timeout), time(100 * MILLISECOND, MINUTE)),
+        (
+            "cluster.max_clock_offset",
+            nanoseconds(cluster.max_clock_offset),
+            time(100 * MILLISECOND, DAY).or_zero(),
+        ),
         ("cluster.spool_max_size", cluster.spool_max_size, bytes(0, 1 << 50)),
     ]
 }

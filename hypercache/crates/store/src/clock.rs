@@ -1,6 +1,7 @@
 //! The wall clock.
 
 use std::sync::LazyLock;
+use std::sync::atomic::AtomicI64;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -9,11 +10,44 @@ use std::time::SystemTime;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 
-/// Milliseconds since the Unix epoch. A clock set before 1970 reads as 0.
+/// The cluster time at which `stopwatch` read 0, in Unix microseconds.
+static CLUSTER_ORIGIN: AtomicI64 = AtomicI64::new(UNKNOWN);
+/// `cluster.max_clock_offset` in microseconds.
+static OFFSET_MAX: AtomicU64 = AtomicU64::new(u64::MAX);
+const UNKNOWN: i64 = i64::MIN;
+
+/// The time since the Unix epoch. A clock set before 1970 reads as 0.
+///
+/// On a cluster member whose system clock is too far from the cluster time, it is the cluster time. Each call compares
+/// the two, so no key expires by a clock that has just jumped.
+pub fn unix_time() -> Duration {
+    let system = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let origin = CLUSTER_ORIGIN.load(Relaxed);
+    if origin == UNKNOWN {
+        return system;
+    }
+    let cluster = origin.saturating_add_unsigned(stopwatch() / 1000);
+    let cluster = Duration::from_micros(u64::try_from(cluster).unwrap_or(0));
+    if system.abs_diff(cluster) <= Duration::from_micros(OFFSET_MAX.load(Relaxed)) { system } else { cluster }
+}
+
+/// `unix_time` in milliseconds.
 pub fn unix_millis() -> UnixMillis {
-    SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    u64::try_from(unix_time().as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Sets how far the system clock may be from the cluster time.
+pub fn limit_offset(offset_max: Duration) {
+    OFFSET_MAX.store(hypercache_telemetry::nanoseconds(offset_max) / 1000, Relaxed);
+}
+
+/// Sets the cluster time at an instant, in Unix microseconds. It advances with the monotonic clock.
+pub fn set_cluster_time(at: Instant, unix_micros: i64) {
+    let micros = |time: Duration| hypercache_telemetry::nanoseconds(time) / 1000;
+    let origin = unix_micros
+        .saturating_sub_unsigned(micros(at.saturating_duration_since(*ORIGIN)))
+        .saturating_add_unsigned(micros(ORIGIN.saturating_duration_since(at)));
+    CLUSTER_ORIGIN.store(origin, Relaxed);
 }
 
 /// When something last happened.
@@ -40,8 +74,9 @@ impl Moment {
     }
 }
 
-/// Nanoseconds since the first call.
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// Nanoseconds since the first use of this module's monotonic clock.
 pub(crate) fn stopwatch() -> u64 {
-    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
     hypercache_telemetry::nanoseconds(ORIGIN.elapsed())
 }

@@ -214,7 +214,7 @@ catalogue! {
     "Full syncs of a partition; outcome is sent, repeated (sent again before the replica was in sync), failed (will be retried) or taken (received by this node)."
 
     GaugeDef REPLICATION_REPLICAS ["state"] Facade "hypercache_replication_replicas";
-    "This node's replicas, leaders included; state is down, loading, syncing, catching_up, in_sync, stalled or failing."
+    "This node's replicas, leaders included; state is down, loading, syncing, catching_up, in_sync, stalled, skewed or failing."
 
     GaugeDef REPLICATION_SPOOL [] Facade "hypercache_replication_spool_bytes";
     "Disk space used for the writes that out-of-sync replicas still need."
@@ -577,6 +577,12 @@ catalogue! {
     GaugeDef CLUSTER_LEADS [] Facade
     "hypercache_cluster_is_raft_leader" was "hypercache_cluster_leads";
     "1 if this node is the Raft leader, otherwise 0."
+
+    GaugeDef CLUSTER_CLOCK_OFFSET [] Facade "hypercache_cluster_clock_offset_seconds";
+    "This node's clock minus the cluster time, which is the median of the members' clocks."
+
+    GaugeDef CLUSTER_CLOCK_SKEWED [] Facade "hypercache_cluster_clock_skewed";
+    "1 if this node's clock offset exceeds cluster.max_clock_offset, otherwise 0."
 
     GaugeDef CLUSTER_TERM [] Facade "hypercache_cluster_term";
     "Current Raft term; it increases with each election."

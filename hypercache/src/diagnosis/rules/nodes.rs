@@ -46,6 +46,7 @@ pub(super) fn judge(Survey { replies, missing }: &Survey<Evidence>) -> Vec<Findi
     }
     for (name, node) in replies {
         found.extend(disk(name, &node.disk, replies));
+        found.extend(node.vitals.clock_skew_micros.map(|micros| skewed_clock(name, micros)));
         found.extend(node.pressure.as_deref().map(|level| pressure(name, level, node)));
     }
     found.extend(full_stores(replies));
@@ -106,6 +107,17 @@ fn missing_node(Missing { node, reason }: &Missing) -> Finding {
     let action = "Check the node's process, log and network. `hypercache cluster status` shows what it led.";
     Finding::warning("node-missing", Culprit::Node(node.clone()), 2.0, evidence, action)
         .critical_if(reason == "down")
+}
+
+fn skewed_clock(node: &str, micros: i64) -> Finding {
+    let evidence = format!(
+        "The node's clock is {} {} the cluster time, so it leads only partitions that no other node can.",
+        duration(micros.unsigned_abs() as f64 / 1e6),
+        if micros > 0 { "ahead of" } else { "behind" },
+    );
+    let action = "Compare the clocks of all nodes with a trusted source, and repair the time synchronization (NTP) of \
+                  those that are wrong. No restart is needed.";
+    Finding::warning("clock-skewed", Culprit::Node(node.to_owned()), 1.0, evidence, action)
 }
 
 fn pressure(node: &str, level: &str, measured: &Evidence) -> Finding {

@@ -43,6 +43,9 @@ pub fn set(state: &NodeState) {
     catalogue::CLUSTER_MAP_VERSION.of(&[]).set(map.version as f64);
     catalogue::CLUSTER_LEADS.of(&[]).set(f64::from(u8::from(status.view.leader == Some(status.me))));
     catalogue::CLUSTER_TERM.of(&[]).set(status.view.term as f64);
+    let offset = cluster.view().clock().offset();
+    catalogue::CLUSTER_CLOCK_OFFSET.of(&[]).set(offset.micros as f64 / 1e6);
+    catalogue::CLUSTER_CLOCK_SKEWED.of(&[]).set(f64::from(u8::from(offset.is_skewed)));
     let others = || map.members.values().filter(|member| member.id != status.me);
     for member in others() {
         if let Some(phi) = cluster.phi(member.id) {

@@ -212,8 +212,9 @@ fn reads_at_a_replica_count_at_the_leader() {
 
 #[test]
 fn expiry_follows_the_leaders_clock() {
-    let mut cluster =
-        builder().yaml("{cluster: {election_timeout: 2s}, security: {enable_debug_command: local}}").build();
+    let yaml =
+        "{cluster: {election_timeout: 2s, max_clock_offset: 0s}, security: {enable_debug_command: local}}";
+    let mut cluster = builder().yaml(yaml).build();
     let clocks = [(); 3].map(|()| Clock::new());
     (0..3).for_each(|node| cluster.start_with(node, |command| clocks[node].attach(command)));
     let [leader, slow, fast] = roles(&cluster);

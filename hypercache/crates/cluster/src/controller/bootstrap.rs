@@ -133,7 +133,8 @@ impl Controller {
             }
         }
         let all = live_nodes.keys().copied().collect();
-        let mut voters = voters(&all, &BTreeSet::from([self.me()]), &BTreeSet::new());
+        let mut voters =
+            voters::choose(&all, &BTreeSet::from([self.me()]), &BTreeSet::new(), &BTreeSet::new());
         // The first map waits for every voter, so it cannot leave out a node with keys.
         voters.extend(offers.iter().filter(|offer| has_keys(offer)).map(|(member, _)| member.id));
         Ok(self.raft_group.form(&voters).await?)

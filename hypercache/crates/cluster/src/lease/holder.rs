@@ -108,6 +108,7 @@ impl Holder {
             Ok(ready) => ready.unwrap_or(false),
             Err(_) => return,
         };
+        self.view.clock().passed(self.raft_group.metadata_updates()).await;
         if self.was_member {
             self.report_restart(kept).await;
         }
@@ -130,6 +131,7 @@ impl Holder {
                 biased;
                 () = self.answered.notified() => {}
                 () = self.raft_group.leader_may_differ_from(leader) => {}
+                () = self.view.renewal_wanted.notified() => self.renew_after.store(0, Relaxed),
                 () = tokio::time::sleep_until(since + renewal()) => {}
             }
         }
@@ -187,6 +189,9 @@ impl Holder {
         if !self.is_released.load(Relaxed) && end.is_none_or(|end| end < until) {
             *end = Some(until);
             self.view.lease_until(until.into_std());
+            // The lease ends one length after a quorum last answered the grantor.
+            let contact = until.checked_sub(self.terms.length).map_or(sent, |contact| contact.min(sent));
+            self.view.note_contact(contact.into_std());
         }
     }
 

@@ -89,6 +89,8 @@ pub enum Change {
         /// Each partition with its generation.
         partitions: Vec<(PartitionId, u32)>,
     },
+    /// A node reports whether its clock disagrees with the cluster time. Needs `features::SAFEGUARDS`.
+    Clock { node: NodeId, is_skewed: bool },
     /// Removes a member.
     Remove {
         node: NodeId,
@@ -210,6 +212,7 @@ impl fmt::Display for Proposal {
             Change::Returned { .. } => "returned",
             Change::Report { .. } => "report",
             Change::AcceptLoss { .. } => "accept loss",
+            Change::Clock { .. } => "clock",
             Change::Remove { .. } => "remove",
             Change::Lay { .. } => "lay",
             Change::Place { .. } => "place",

@@ -92,6 +92,7 @@ impl ClusterMetadata {
             return Err(Refused::Needed(node));
         }
         self.map.members.remove(&node);
+        self.map.skewed.remove(&node);
         self.fail_over(|_, partition| {
             partition.recovery.accepts_loss |= partition.depends_on(node);
             partition.replicas.retain(|replica| *replica != node);
@@ -110,7 +111,7 @@ impl Partition {
         if self.leader.as_ref().is_some_and(can_lead) {
             return;
         }
-        let next = self.in_sync.iter().copied().find(can_lead);
+        let next = self.in_sync.iter().copied().filter(can_lead).min_by_key(|node| map.skewed.contains(node));
         if next != self.leader {
             self.appoint(next);
         }

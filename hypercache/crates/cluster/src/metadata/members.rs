@@ -25,6 +25,7 @@ impl ClusterMetadata {
         members.insert(member.id, Member { standing, ..member.clone() });
         if let Some((gone, _)) = gone {
             members.remove(&gone);
+            self.map.skewed.remove(&gone);
             if self.recovers_from_reports() {
                 self.fail_over(|_, partition| partition.substitute(gone, member.id));
             } else {
@@ -41,6 +42,17 @@ impl ClusterMetadata {
         } else {
             self.each_partition(|partition, is_live| partition.take_back(node, kept, is_live));
         }
+    }
+
+    /// Records whether a node's clock is skewed. It keeps its partitions until it hands them over, because it has a lease.
+    pub(super) fn note_clock(&mut self, node: NodeId, is_skewed: bool) -> Result<(), Refused> {
+        self.member(node)?;
+        if is_skewed {
+            self.map.skewed.insert(node);
+        } else {
+            self.map.skewed.remove(&node);
+        }
+        Ok(())
     }
 
     /// Removes a node that leads no partition. With `force`, it may hold the last in-sync replica; an out-of-sync

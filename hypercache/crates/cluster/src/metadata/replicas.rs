@@ -22,8 +22,14 @@ impl ClusterMetadata {
                 return Err(Refused::TooFewNodes { factor, nodes: self.map.members.len() });
             }
         }
-        let begin =
-            |replicas: &Vec<NodeId>| Partition::begin(replicas.clone(), |node| self.map.is_live(node));
+        let is_healthy = |node: NodeId| self.map.is_live(node) && !self.map.skewed.contains(&node);
+        let begin = |replicas: &Vec<NodeId>| {
+            if replicas.iter().copied().any(is_healthy) {
+                Partition::begin(replicas.clone(), is_healthy)
+            } else {
+                Partition::begin(replicas.clone(), |node| self.map.is_live(node))
+            }
+        };
         let partitions = replicas.iter().map(begin).collect();
         self.map.placements.insert(group, partitions);
         Ok(())

@@ -1,6 +1,6 @@
 //! A model of one partition after a crash of all nodes. It tracks what each disk holds, and tries every order in which
-//! nodes restart, are marked down, report, and are synced by the leader. The decisions come from the real
-//! `ClusterMetadata`.
+//! nodes restart, are marked down, report, and are synced by the leader, and find their clocks wrong. The decisions
+//! come from the real `ClusterMetadata`.
 
 use std::collections::HashSet;
 
@@ -72,6 +72,10 @@ enum Step {
     /// The leader overwrites the replicas that have started, and makes them the in-sync set.
     Sync,
     AcceptLoss,
+    /// A node reports that its clock is wrong, or right again.
+    Clock(usize),
+    /// The leader's lease expires.
+    LeaderDown,
 }
 
 #[derive(Debug, Clone)]
@@ -87,6 +91,8 @@ struct Model {
     /// The number of replicas that had left the in-sync set, and missed the last write unless the set was short.
     lagging: usize,
     disk_states: &'static [DiskState],
+    /// Whether clocks may be wrong, and the recovered leader may fail.
+    has_clocks: bool,
 }
 
 fn member(id: NodeId, name: usize) -> Member {
@@ -116,6 +122,18 @@ impl State {
         self.partition().recovery.elections.last().map(|election| election.outcome)
     }
 
+    /// Whether a new leader is skewed, and a node with a right clock is as good in all other respects.
+    fn has_better_leader(&self, leader: &Node) -> bool {
+        let (map, partition) = (&self.metadata.map, self.partition());
+        let is_better = |node: &Node| {
+            map.is_live(node.id)
+                && !map.skewed.contains(&node.id)
+                && partition.in_sync.contains(&node.id)
+                && (node.writes, node.integrity) == (leader.writes, leader.integrity)
+        };
+        map.skewed.contains(&leader.id) && self.started().any(is_better)
+    }
+
     fn keep_in_sync(&mut self, in_sync: Vec<NodeId>) {
         let generation = self.partition().generation;
         self.apply(Change::InSync { partition: self.at, generation, in_sync, seen: u64::MAX });
@@ -132,6 +150,7 @@ impl State {
                 recovery.restarted.contains(&node.id),
                 recovery.eligible.contains(&node.id),
                 recovery.reports.contains_key(&node.id),
+                self.metadata.map.skewed.contains(&node.id),
             ];
             (node.disk_state, node.writes, node.integrity, flags)
         };
@@ -198,6 +217,7 @@ impl Model {
         let (map, partition, mut steps) = (&state.metadata.map, state.partition(), Vec::new());
         let takes_reports = partition.leader.is_none() && self.level >= features::RECOVERY;
         for (at, node) in state.nodes.iter().enumerate() {
+            steps.extend(self.has_clocks.then_some(Step::Clock(at)));
             if node.disk_state.is_none() {
                 let can_start =
                     |disk_state: &&DiskState| **disk_state != DiskState::Wiped || !map.is_live(node.id);
@@ -205,11 +225,18 @@ impl Model {
                     self.disk_states.iter().filter(can_start).map(|disk_state| Step::Start(at, *disk_state)),
                 );
                 steps.extend(map.is_live(node.id).then_some(Step::Down(at)));
-            } else if takes_reports && !partition.recovery.reports.contains_key(&node.id) {
+            } else if takes_reports
+                && map.is_live(node.id)
+                && !partition.recovery.reports.contains_key(&node.id)
+            {
                 steps.push(Step::Report(at));
             }
         }
-        steps.extend(state.leader().map(|_| Step::Sync));
+        if state.leader().is_some() && state.started().all(|node| map.is_live(node.id)) {
+            steps.push(Step::Sync);
+            let has_successor = state.started().filter(|node| partition.is_current(node.id)).count() > 1;
+            steps.extend((self.has_clocks && has_successor).then_some(Step::LeaderDown));
+        }
         if takes_reports && !partition.recovery.accepts_loss && partition.unavailable_because(map).is_some() {
             steps.push(Step::AcceptLoss);
         }
@@ -229,11 +256,31 @@ impl Model {
                 });
             }
             Step::Sync => next.sync(state.leader().unwrap().writes)?,
+            Step::Clock(at) => {
+                let node = state.nodes[at].id;
+                next.apply(Change::Clock { node, is_skewed: !state.metadata.map.skewed.contains(&node) });
+                if next.partition() != state.partition() {
+                    return Err("a clock report deposes a leader that may have a lease");
+                }
+            }
+            Step::LeaderDown => {
+                next.apply(Change::Down { nodes: vec![state.leader().unwrap().id], term: 0 });
+                if next.leader().is_none() {
+                    return Err("a wrong clock prevents a failover");
+                }
+            }
             Step::AcceptLoss => next.apply(Change::AcceptLoss { partitions: vec![(state.at, generation)] }),
         }
         let Some(leader) = next.leader().filter(|_| next.partition().generation != generation) else {
             return Ok(next);
         };
+        if next.has_better_leader(leader) {
+            return Err("a skewed node leads although another could");
+        }
+        if matches!(step, Step::LeaderDown) {
+            let is_behind = state.leader().is_some_and(|previous| leader.writes < previous.writes);
+            return if is_behind { Err("a failover loses a write") } else { Ok(next) };
+        }
         if next.started().any(|node| node.writes > leader.writes) {
             return Err("a node that is up has a write that the new leader lacks");
         }
@@ -278,7 +325,8 @@ impl Model {
 
 fn assert_safe(factor: u8, lagging: std::ops::Range<usize>, disk_states: &'static [DiskState]) {
     for lagging in lagging {
-        let (states, faults) = Model { factor, level: features::RECOVERY, lagging, disk_states }.search();
+        let (states, faults) =
+            Model { factor, level: features::RECOVERY, lagging, disk_states, has_clocks: false }.search();
         println!("factor {factor}, {lagging} lagging: {states} states");
         assert!(states > 50 && faults.is_empty(), "factor {factor}, {lagging} lagging: {faults:#?}");
     }
@@ -288,6 +336,16 @@ fn assert_safe(factor: u8, lagging: std::ops::Range<usize>, disk_states: &'stati
 fn no_restart_order_loses_a_write_that_a_running_node_has() {
     assert_safe(2, 0..2, &DISK_STATES);
     assert_safe(3, 0..3, &DISK_STATES);
+}
+
+#[test]
+fn a_skewed_node_leads_only_if_no_other_can() {
+    for factor in [2, 3] {
+        let (level, disk_states) = (features::SAFEGUARDS, &[DiskState::Intact, DiskState::Unsynced]);
+        let (states, faults) = Model { factor, level, lagging: 0, disk_states, has_clocks: true }.search();
+        println!("factor {factor}: {states} states");
+        assert!(states > 50 && faults.is_empty(), "factor {factor}: {faults:#?}");
+    }
 }
 
 #[test]
@@ -304,8 +362,14 @@ fn no_restart_order_loses_a_write_with_factor_5_and_lagging_replicas() {
 #[test]
 fn the_rule_before_feature_level_2_loses_data() {
     for factor in [2, 3, 5] {
-        let (_, faults) =
-            Model { factor, level: features::DATABASES, lagging: 0, disk_states: &DISK_STATES[..4] }.search();
+        let (_, faults) = Model {
+            factor,
+            level: features::DATABASES,
+            lagging: 0,
+            disk_states: &DISK_STATES[..4],
+            has_clocks: false,
+        }
+        .search();
         println!("factor {factor}: {faults:#?}");
         assert!(faults.contains_key("a node that is up has a write that the new leader lacks"), "{factor}");
         assert!(faults.contains_key("the partition is needlessly unavailable"), "{factor}");

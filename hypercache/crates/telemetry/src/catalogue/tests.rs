@@ -49,6 +49,7 @@ const COUNTED: &[&str] = &[
     "hypercache_cluster_migration_keys",
     "hypercache_cluster_is_raft_leader",
     "hypercache_cluster_term",
+    "hypercache_cluster_clock_skewed",
     "hypercache_cluster_replicas",
     "hypercache_replication_lag_entries",
     "hypercache_replication_replicas",

@@ -53,6 +53,15 @@ events! {
         node: &'a str as "hypercache.cluster.node",
     };
 
+    /// The offset exceeds `cluster.max_clock_offset`.
+    WARN Node ["host"] ["error"] failure "cluster.clock_skewed" "the clock disagrees with the cluster; using the cluster time and handing over partitions"
+    ClockSkewed<'a> {
+        message: &'a str as "error.message",
+    };
+
+    INFO Node ["host"] ["change"] success "cluster.clock_recovered" "the clock agrees with the cluster again"
+    ClockRecovered {};
+
     /// Some replicas fit on no node.
     WARN Node ["configuration"] ["denied"] failure "cluster.memory_missing" "partitions stay under-replicated because their replicas do not fit in memory"
     MemoryMissing {

@@ -17,6 +17,15 @@ events! {
         duration_ns: u64 as "event.duration",
     };
 
+    INFO Node ["database"] ["info"] unknown "replication.handover_delayed" "the preferred leader has failed repeatedly; delaying its return"
+    HandOverDelayed<'a> {
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The preferred leader.
+        node: &'a str as "hypercache.cluster.node",
+        /// How long it must stay healthy first.
+        duration_ns: u64 as "event.duration",
+    };
+
     INFO Node ["database"] ["change"] success "replication.handed_over" "partition leadership transferred"
     PartitionHandedOver<'a> {
         partition: &'a str as "hypercache.cluster.partition",

@@ -32,6 +32,11 @@ impl Cluster {
         self.shim(index).set_disk(disk);
     }
 
+    /// Puts a node's wall clock so many seconds ahead of the real time.
+    pub fn set_clock(&self, index: usize, seconds: i32) {
+        self.shim(index).set_clock(seconds);
+    }
+
     /// Sets the limit of a node's memory cgroup. The first call must precede the node's start.
     pub fn limit_memory(&mut self, index: usize, bytes: u64) {
         assert!(

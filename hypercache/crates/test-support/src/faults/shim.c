@@ -1,5 +1,6 @@
 // Preloaded into a node to inject faults. It sees calls through libc only, not the raw system calls of rustix.
 #define _GNU_SOURCE
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,6 +12,7 @@
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 // The values and the layout must match shim.rs.
@@ -20,9 +22,11 @@ static const volatile struct {
     uint16_t redirect[65536];
     uint8_t drop_datagrams[65536];
     uint8_t disk;
+    int32_t clock_seconds;
 } *control;
 
 static const char *data_dir;
+static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
 __attribute__((constructor)) static void map_control_file(void) {
     const char *path = getenv("FAULT_CONTROL_FILE");
@@ -32,6 +36,14 @@ __attribute__((constructor)) static void map_control_file(void) {
     control = mmap(NULL, sizeof *control, PROT_READ, MAP_SHARED, fd, 0);
     if (control == MAP_FAILED) abort();
     close(fd);
+    real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+}
+
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    if (!real_clock_gettime) return syscall(SYS_clock_gettime, clock, now);
+    int result = real_clock_gettime(clock, now);
+    if (clock == CLOCK_REALTIME) now->tv_sec += control->clock_seconds;
+    return result;
 }
 
 static enum disk disk_of(int fd) {

@@ -14,6 +14,7 @@ use crate::tool;
 
 const DROP_DATAGRAMS_OFFSET: u64 = 2 << 16;
 const DISK_OFFSET: u64 = 3 << 16;
+const CLOCK_OFFSET: u64 = DISK_OFFSET + 4;
 
 static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let directory = tempfile::tempdir().unwrap();
@@ -49,7 +50,7 @@ impl Shim {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("shim.so"), &*LIBRARY).unwrap();
         let control = File::create(directory.path().join("control")).unwrap();
-        control.set_len(DISK_OFFSET + 1).unwrap();
+        control.set_len(CLOCK_OFFSET + 4).unwrap();
         Self { directory, control }
     }
 
@@ -68,6 +69,10 @@ impl Shim {
 
     pub fn drop_datagrams(&self, port: u16, drops: bool) {
         self.control.write_all_at(&[drops.into()], DROP_DATAGRAMS_OFFSET + u64::from(port)).unwrap();
+    }
+
+    pub fn set_clock(&self, seconds: i32) {
+        self.control.write_all_at(&seconds.to_ne_bytes(), CLOCK_OFFSET).unwrap();
     }
 
     pub fn set_disk(&self, disk: Disk) {

@@ -21,6 +21,24 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=snapshot_only,fill=10",
         "kill-all-wipe:leader@0+0",
     ),
+    case("clock-jumps-ahead", "sharded,factor=3,fill=10", "clock-ahead:leader@0+2000"),
+    case("clock-jumps-back", "unsharded,factor=2,fill=10", "clock-behind:leader@0+2000"),
+    case(
+        "reboot-with-wrong-clock",
+        "unsharded,factor=3,persistence=aof_only,fill=10",
+        "clock-ahead:leader@0+8000,kill:leader@800+500",
+    ),
+    case(
+        "outage-with-wrong-clock",
+        "sharded,factor=1,persistence=aof_only,fill=10",
+        "clock-ahead:leader@0+8000,kill-all:other@800+3000",
+    ),
+    case("deaf-leader", "unsharded,factor=2,fill=10", "deafen:leader@200+2000"),
+    case(
+        "outage-as-migration-begins",
+        "sharded,factor=1,persistence=aof_only,fsync=always,fill=10",
+        "migrate:replica@100+1000,kill-all:raft@200+1500",
+    ),
     case("outage-in-timeline", "sharded,factor=3,persistence=aof+snapshot,fill=10", "wipe:leader@0+5000"),
     case(
         "lost-raft-log",

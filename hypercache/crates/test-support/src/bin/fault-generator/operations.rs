@@ -3,6 +3,7 @@
 mod admin;
 mod bulk;
 mod clients;
+mod clocks;
 mod faults;
 mod indexes;
 mod membership;
@@ -210,6 +211,12 @@ pub const OPERATIONS: &[Operation] = &[
         faults::break_disk(run, node, duration, Disk::StalledFsync);
     })
     .with(&[BreaksDisk]),
+    Operation::new("clock-ahead", "A node's clock is two days ahead", Online, clocks::ahead)
+        .when(clocks::applies)
+        .weight(0),
+    Operation::new("clock-behind", "A node's clock is two days behind", Online, clocks::behind)
+        .when(clocks::applies)
+        .weight(0),
     Operation::new("snapshot", "BGSAVE on every node, again and again", Online, admin::snapshot)
         .when(|it| it.shape.is_persistent())
         .with(&[WorksOnRelease])
