@@ -79,6 +79,7 @@ pub struct Founder {
     conflict: Mutex<Option<String>>,
     /// The copy of the data files, once there is one.
     set_aside: OnceLock<PathBuf>,
+    refusal: OnceLock<String>,
     has_refused: watch::Sender<bool>,
 }
 
@@ -90,6 +91,7 @@ impl Founder {
             digested: Arc::default(),
             conflict: Mutex::default(),
             set_aside: OnceLock::new(),
+            refusal: OnceLock::new(),
             has_refused: watch::Sender::new(false),
         }
     }
@@ -101,7 +103,7 @@ impl Founder {
 
     /// Why this node will not join its cluster, once that is decided.
     pub fn refusal(&self) -> Option<String> {
-        self.has_refused.borrow().then(|| UNKNOWN_KEYS.to_owned())
+        self.refusal.get().cloned()
     }
 
     /// Becomes true when there is a `refusal`.
@@ -110,9 +112,16 @@ impl Founder {
     }
 
     pub(super) fn refuse(&self) {
-        if !self.has_refused.send_replace(true) {
+        if self.refusal.get().is_none() {
             JoinRefused { message: UNKNOWN_KEYS }.emit();
+            self.exit_with(UNKNOWN_KEYS.to_owned());
         }
+    }
+
+    /// Makes the node stop, and exit with this error.
+    pub(super) fn exit_with(&self, reason: String) {
+        self.refusal.get_or_init(|| reason);
+        self.has_refused.send_replace(true);
     }
 
     pub(super) fn has_conflict(&self) -> bool {

@@ -3,10 +3,14 @@
 pub mod datagrams;
 pub mod pacing;
 pub mod pulse;
+pub mod seeds;
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use chitchat::Chitchat;
@@ -15,6 +19,8 @@ use chitchat::ChitchatHandle;
 use chitchat::ChitchatId;
 use chitchat::FailureDetectorConfig;
 use chitchat::NodeState;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::Serialize;
@@ -22,11 +28,14 @@ use tokio::net::lookup_host;
 use tokio::sync::watch;
 
 use crate::NodeId;
+use crate::claim::Claim;
+use crate::claim::OTHER_LINEAGE;
 use crate::features::Level;
 use crate::gossip::datagrams::Counts;
 use crate::gossip::datagrams::Datagrams;
 use crate::gossip::pacing::Pacing;
 use crate::gossip::pulse::Heartbeats;
+use crate::gossip::seeds::Seeds;
 use crate::identity::JoinPromise;
 use crate::map::Endpoint;
 use crate::map::Endpoints;
@@ -73,6 +82,16 @@ pub struct Announcement {
     /// The zone that it reports to clients instead of `zone`, which alone places replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_zone: Option<String>,
+    /// Builds below `features::SAFEGUARDS` announce none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Claim>,
+}
+
+impl Announcement {
+    /// The claim that it has, or else implies.
+    pub fn claim(&self) -> Claim {
+        self.claim.clone().unwrap_or_else(|| Claim::implied(self.endpoints.rpc.clone(), self.has_formed))
+    }
 }
 
 /// The live nodes by ID, including this one.
@@ -95,6 +114,11 @@ pub struct Setup {
 pub struct Gossip {
     handle: ChitchatHandle,
     own: Mutex<Announcement>,
+    /// Whether the announcement is withheld, so that the other nodes ignore this process.
+    is_hidden: AtomicBool,
+    seeds: Arc<Seeds>,
+    /// See `Claim::accepts`.
+    seeded_lineages: Mutex<BTreeSet<u64>>,
     live_nodes: watch::Receiver<Arc<LiveNodes>>,
     counts: Arc<Counts>,
     pacing: Arc<Pacing>,
@@ -102,16 +126,18 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Starts gossip. Waits until the advertised address resolves.
+    /// Starts gossip. Waits until the advertised address resolves. A node at a new address is hidden until `reveal`.
     pub async fn start(setup: Setup, own: Announcement) -> Result<Arc<Self>, String> {
         let listen_addr = setup.socket.address().map_err(|error| error.to_string())?;
         let advertised = resolve(&setup.at).await;
         let (counts, pacing) = (Arc::<Counts>::default(), Arc::<Pacing>::default());
+        let seeds = Arc::new(Seeds::new(setup.seeds.clone(), listen_addr));
         let transport = Datagrams {
             socket: Mutex::new(Some(setup.socket)),
             key: setup.key,
             counts: Arc::clone(&counts),
             pacing: Arc::clone(&pacing),
+            seeds: Arc::clone(&seeds),
         };
         let config = ChitchatConfig {
             // Use the ID, so that two nodes with the same name remain distinct.
@@ -119,7 +145,7 @@ impl Gossip {
             cluster_id: setup.cluster,
             gossip_interval: ROUND,
             listen_addr,
-            seed_nodes: setup.seeds.clone(),
+            seed_nodes: setup.seeds,
             failure_detector_config: FailureDetectorConfig {
                 phi_threshold: PHI,
                 initial_interval: 5 * ROUND,
@@ -130,28 +156,64 @@ impl Gossip {
             catchup_callback: None,
             extra_liveness_predicate: None,
         };
-        let first = vec![(KEY.to_owned(), text(&own))];
+        let is_hidden = own.claim().is_moved;
+        let first = if is_hidden { Vec::new() } else { vec![(KEY.to_owned(), text(&own))] };
         let handle = chitchat::spawn_chitchat(config, first, &transport).await;
         let handle = handle.map_err(|error| error.to_string())?;
         let (sender, live_nodes) = watch::channel(Arc::new(LiveNodes::from([(own.id, own.clone())])));
         let live = handle.with_chitchat(|chitchat| chitchat.live_nodes_watcher()).await;
-        tokio::spawn(publish_live_nodes(live, sender));
         let gossip = Arc::new(Self {
             handle,
             own: Mutex::new(own),
+            is_hidden: is_hidden.into(),
+            seeds,
+            seeded_lineages: Mutex::default(),
             live_nodes,
             counts,
             pacing,
             heartbeats: Heartbeats::default(),
         });
         tokio::spawn(Arc::clone(&gossip).record_heartbeats());
-        tokio::spawn(Arc::clone(&gossip).search(setup.seeds, setup.expect));
+        tokio::spawn(Arc::clone(&gossip).publish_live_nodes(live, sender));
+        tokio::spawn(Arc::clone(&gossip).search(setup.expect));
         Ok(gossip)
     }
 
     /// Subscribes to the set of live nodes.
     pub fn live_nodes(&self) -> watch::Receiver<Arc<LiveNodes>> {
         self.live_nodes.clone()
+    }
+
+    pub fn id(&self) -> NodeId {
+        self.own.lock().id
+    }
+
+    pub fn claim(&self) -> Claim {
+        self.own.lock().claim()
+    }
+
+    pub fn seeds(&self) -> &Seeds {
+        &self.seeds
+    }
+
+    /// The IDs of the lineages that the live seeds belong to.
+    pub fn seeded_lineages(&self) -> BTreeSet<u64> {
+        self.seeded_lineages.lock().clone()
+    }
+
+    /// The announcements of the processes with an ID, other than this process.
+    pub async fn other_processes(&self, node: NodeId, only_live: bool) -> Vec<Announcement> {
+        let node = node.to_string();
+        let find = |chitchat: &mut Chitchat| -> Vec<Announcement> {
+            let is_wanted = |id: &ChitchatId| {
+                *id.node_id == *node
+                    && id != chitchat.self_chitchat_id()
+                    && (!only_live || chitchat.live_nodes().any(|live| live == id))
+            };
+            let states = chitchat.node_states().iter().filter(|(id, _)| is_wanted(id));
+            states.filter_map(|(_, state)| parse(state)).collect()
+        };
+        self.handle.with_chitchat(find).await
     }
 
     pub fn counts(&self) -> &Counts {
@@ -180,35 +242,103 @@ impl Gossip {
 
     /// Updates this node's announcement.
     pub async fn announce(&self, change: impl Fn(&mut Announcement)) {
-        let encoded = {
+        {
             let mut own = self.own.lock();
             let before = own.clone();
             change(&mut own);
-            if *own == before {
+            if *own == before || self.is_hidden.load(Relaxed) {
                 return;
             }
-            text(&own)
-        };
-        self.handle.with_chitchat(|chitchat| chitchat.self_node_state().set(KEY, &encoded)).await;
+        }
+        self.publish().await;
+    }
+
+    /// Stops withholding this node's announcement.
+    pub async fn reveal(&self) {
+        if self.is_hidden.swap(false, Relaxed) {
+            self.publish().await;
+        }
+    }
+
+    async fn publish(&self) {
+        let set = |chitchat: &mut Chitchat| chitchat.self_node_state().set(KEY, text(&self.own.lock()));
+        self.handle.with_chitchat(set).await;
         self.pacing.state_changed();
     }
 
-    /// Contacts the seeds until enough nodes are known. Their names may not resolve yet when this node starts.
-    async fn search(self: Arc<Self>, seeds: Vec<String>, expect: usize) {
+    /// Starts an exchange with every seed.
+    pub fn contact_seeds(&self) {
+        // This fails only after gossip has stopped.
+        self.seeds.addresses().into_iter().for_each(|address| drop(self.handle.gossip(address)));
+    }
+
+    /// Contacts the seeds until the node is a member and enough nodes are known. Their names may not resolve yet when
+    /// this node starts.
+    async fn search(self: Arc<Self>, expect: usize) {
+        self.seeds.resolve().await;
         loop {
             tokio::time::sleep(SEARCH).await;
-            if self.live_nodes.borrow().len() >= expect {
-                continue;
-            }
-            for seed in &seeds {
-                for address in lookup_host(seed).await.into_iter().flatten() {
-                    // This fails only after gossip has stopped.
-                    if self.handle.gossip(address).is_err() {
-                        return;
-                    }
-                }
+            let has_formed = self.own.lock().has_formed;
+            if !has_formed || self.live_nodes.borrow().len() < expect {
+                self.seeds.resolve().await;
+                self.contact_seeds();
             }
         }
+    }
+
+    async fn publish_live_nodes(
+        self: Arc<Self>,
+        mut live: watch::Receiver<BTreeMap<ChitchatId, NodeState>>,
+        sender: watch::Sender<Arc<LiveNodes>>,
+    ) {
+        let mut ignored = BTreeSet::new();
+        loop {
+            let states = live.borrow_and_update().clone();
+            let (now, foreign) = self.read(&states);
+            let announced = |(id, state): (&ChitchatId, &NodeState)| state.get(KEY).map(|_| id.gossip_advertise_addr);
+            let addresses = states.iter().filter_map(announced).collect();
+            for name in foreign.difference(&ignored) {
+                NodeNotAdmitted { node: name, message: OTHER_LINEAGE }.emit();
+            }
+            ignored = foreign;
+            sender.send_if_modified(|before| {
+                let changed = **before != now;
+                if changed {
+                    *before = Arc::new(now);
+                }
+                changed
+            });
+            // Only now, so that a seed never counts before its announcement does.
+            self.seeds.set_live(addresses);
+            tokio::select! {
+                biased;
+                changed = live.changed() => if changed.is_err() { return },
+                // A seed's name may resolve to one of them later.
+                () = tokio::time::sleep(SEARCH), if !ignored.is_empty() => {}
+            }
+        }
+    }
+
+    /// Chooses one process for each live node. Also returns the names of the nodes that belong to another lineage.
+    fn read(&self, live: &BTreeMap<ChitchatId, NodeState>) -> (LiveNodes, BTreeSet<String>) {
+        let own = self.own.lock().clone();
+        let parsed = live.iter().filter_map(|(id, state)| Some((id.gossip_advertise_addr, parse(state)?)));
+        let (processes, seeds): (Vec<_>, _) = (parsed.collect(), self.seeds.addresses());
+        let at_seeds = processes.iter().filter(|(address, _)| seeds.contains(address));
+        let seeded: BTreeSet<u64> = at_seeds.filter_map(|(_, it)| Some(it.claim().lineage?.id())).collect();
+        let (claim, mut nodes, mut foreign) = (own.claim(), LiveNodes::new(), BTreeSet::new());
+        // The processes of one node are sorted by generation, so at one address the latest wins.
+        for (_, process) in processes.into_iter().filter(|(_, process)| process.id != own.id) {
+            let (new, known) = (process.claim(), nodes.get(&process.id).map(Announcement::claim));
+            if !claim.accepts(&new, &seeded) {
+                foreign.insert(process.name);
+            } else if known.is_none_or(|known| known.rpc == new.rpc || claim.prefers(&new, &known)) {
+                nodes.insert(process.id, process);
+            }
+        }
+        nodes.insert(own.id, own);
+        *self.seeded_lineages.lock() = seeded;
+        (nodes, foreign)
     }
 }
 
@@ -227,29 +357,6 @@ async fn resolve(at: &Endpoint) -> SocketAddr {
     }
 }
 
-async fn publish_live_nodes(
-    mut live: watch::Receiver<BTreeMap<ChitchatId, NodeState>>,
-    sender: watch::Sender<Arc<LiveNodes>>,
-) {
-    loop {
-        let now = read(&live.borrow_and_update());
-        sender.send_if_modified(|before| {
-            let changed = **before != now;
-            if changed {
-                *before = Arc::new(now);
-            }
-            changed
-        });
-        if live.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// The announcements of the live nodes. For a restarted node, the latest process wins.
-fn read(live: &BTreeMap<ChitchatId, NodeState>) -> LiveNodes {
-    // The entries of one node are sorted by generation.
-    let texts = live.values().filter_map(|state| state.get(KEY)).filter(|text| text.len() <= TEXT_BYTES_MAX);
-    let announcements = texts.filter_map(|text| serde_json::from_str::<Announcement>(text).ok());
-    announcements.map(|announcement| (announcement.id, announcement)).collect()
+fn parse(state: &NodeState) -> Option<Announcement> {
+    serde_json::from_str(state.get(KEY).filter(|text| text.len() <= TEXT_BYTES_MAX)?).ok()
 }

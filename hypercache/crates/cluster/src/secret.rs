@@ -11,7 +11,11 @@ pub const PROOF_BYTES: usize = 32;
 
 /// The key derived from a cluster's name and secret. Without a secret, the name alone determines it.
 #[derive(Clone)]
-pub struct Key([u8; PROOF_BYTES]);
+pub struct Key {
+    bytes: [u8; PROOF_BYTES],
+    /// The key of `cluster.previous_secret`.
+    previous: Option<[u8; PROOF_BYTES]>,
+}
 
 impl fmt::Debug for Key {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -22,12 +26,23 @@ impl fmt::Debug for Key {
 impl Key {
     pub fn new(cluster: &str, secret: Option<&Secret>) -> Self {
         let secret = secret.map_or(&b""[..], |secret| secret.0.as_bytes());
-        Self(over(secret, b"hypercache cluster", &[cluster.as_bytes()]).finalize().into_bytes().into())
+        let bytes = over(secret, b"hypercache cluster", &[cluster.as_bytes()]).finalize().into_bytes().into();
+        Self { bytes, previous: None }
+    }
+
+    /// Adds the secret that is being replaced, if there is one.
+    pub fn with_previous(self, cluster: &str, secret: Option<&Secret>) -> Self {
+        Self { previous: secret.map(|secret| Self::new(cluster, Some(secret)).bytes), ..self }
+    }
+
+    /// The current key, and then any previous one.
+    pub fn each(&self) -> impl Iterator<Item = Self> + use<> {
+        std::iter::once(self.bytes).chain(self.previous).map(|bytes| Self { bytes, previous: None })
     }
 
     /// The MAC of `parts` for one purpose.
     pub fn prove(&self, purpose: &[u8], parts: &[&[u8]]) -> [u8; PROOF_BYTES] {
-        over(&self.0, purpose, parts).finalize().into_bytes().into()
+        over(&self.bytes, purpose, parts).finalize().into_bytes().into()
     }
 
     /// Derives a key that reveals nothing about this one, or about those for other purposes and parts.
@@ -37,7 +52,7 @@ impl Key {
 
     /// Verifies a proof in constant time.
     pub fn verify(&self, purpose: &[u8], parts: &[&[u8]], proof: &[u8]) -> bool {
-        over(&self.0, purpose, parts).verify_slice(proof).is_ok()
+        over(&self.bytes, purpose, parts).verify_slice(proof).is_ok()
     }
 }
 

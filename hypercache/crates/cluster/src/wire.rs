@@ -36,6 +36,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::NodeId;
 use crate::Peers;
+use crate::claim::Admission;
+use crate::claim::Claim;
 use crate::identity::Identity;
 use crate::map::Endpoint;
 use crate::network::Connector;
@@ -87,7 +89,7 @@ pub struct Speaker {
 }
 
 impl Speaker {
-    fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>) -> Introduction {
+    fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>, claim: Option<Claim>) -> Introduction {
         Introduction {
             protocol: *PROTOCOLS.start(),
             protocol_max: Some(*PROTOCOLS.end()),
@@ -99,8 +101,21 @@ impl Speaker {
             nonce: rand::random(),
             to,
             lane,
+            claim,
+            takes_two_proofs: true,
         }
     }
+}
+
+/// What `Wire::probe` finds at an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occupant {
+    /// Another process with this node's ID.
+    Duplicate,
+    /// A process that accepts connections but does not answer.
+    Stalled,
+    /// Nothing, this process, or another node.
+    None,
 }
 
 type Lines = BTreeMap<(NodeId, Lane), Vec<Arc<Line>>>;
@@ -119,6 +134,7 @@ struct Inner {
     connector: Arc<dyn Connector>,
     /// The address of each node.
     known: Mutex<BTreeMap<NodeId, Endpoint>>,
+    admission: Mutex<Admission>,
     lines: ArcSwap<Lines>,
     responders: Arc<Responders>,
     tally: Arc<Tally>,
@@ -150,6 +166,7 @@ impl Wire {
                 speaker,
                 connector,
                 known: Mutex::default(),
+                admission: Mutex::default(),
                 lines: ArcSwap::default(),
                 responders: Arc::default(),
                 tally: Arc::default(),
@@ -170,6 +187,49 @@ impl Wire {
     /// Records a node's address.
     pub fn learn(&self, node: NodeId, endpoint: Endpoint) {
         self.inner.known.lock().insert(node, endpoint);
+    }
+
+    /// Whether a node's address is recorded.
+    pub fn knows(&self, node: NodeId) -> bool {
+        self.inner.known.lock().contains_key(&node)
+    }
+
+    /// Sets this process's claim, and the rules for new connections. The feature level never goes down.
+    pub fn admit(&self, admission: Admission) {
+        let mut current = self.inner.admission.lock();
+        *current = Admission { level: admission.level.max(current.level), ..admission };
+    }
+
+    /// Finds out whether another process with this node's ID listens at an address.
+    pub async fn probe(&self, endpoint: &Endpoint) -> Occupant {
+        let (speaker, me) = (&self.inner.speaker, self.introduction(None, None));
+        let Ok(Ok(connected)) = timeout(CONNECT_TIMEOUT, self.inner.connector.connect(endpoint)).await else {
+            return Occupant::None;
+        };
+        let greeting = async {
+            let encrypted = speaker.tls.call_node(connected).await.ok()?;
+            hello::call(&mut FramedStream::new(encrypted), &me, &speaker.key).await.err()
+        };
+        match timeout(HANDSHAKE_TIMEOUT, greeting).await {
+            Ok(Some(HelloError::Refused(reason))) if reason.ends_with(hello::DUPLICATE) => Occupant::Duplicate,
+            Ok(_) => Occupant::None,
+            Err(_) => Occupant::Stalled,
+        }
+    }
+
+    fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>) -> Introduction {
+        let claim = self.inner.admission.lock().own.clone();
+        self.inner.speaker.introduction(to, lane, claim)
+    }
+
+    /// Checks that a peer is the process that this node takes for its ID, and records its address if that is unknown.
+    fn check_claim(&self, peer: &Introduction) -> Result<(), String> {
+        let mut known = self.inner.known.lock();
+        self.inner.admission.lock().check(peer.claim.as_ref(), known.get(&peer.node))?;
+        if let Some(claim) = &peer.claim {
+            known.insert(peer.node, claim.rpc.clone());
+        }
+        Ok(())
     }
 
     /// The outcome counters of outgoing requests.
@@ -281,10 +341,10 @@ impl Wire {
         let encrypted = encrypted.map_err(|_| format!("TLS handshake with {endpoint} timed out"))?;
         let encrypted = encrypted.map_err(|error| format!("{endpoint}: {error}"))?;
         let mut stream = FramedStream::new(encrypted);
-        let me = speaker.introduction(Some(to), Some(lane));
+        let me = self.introduction(Some(to), Some(lane));
         let met = timeout(HANDSHAKE_TIMEOUT, hello::call(&mut stream, &me, &speaker.key)).await;
         match met.map_err(|_| format!("cluster handshake with {endpoint} timed out"))? {
-            Ok(other) if other.node == to => Ok(stream),
+            Ok(other) if other.node == to => self.check_claim(&other).map(|()| stream),
             Ok(other) => {
                 Err(format!("{endpoint} belongs to a different node: {} ({})", other.node, other.name))
             }
@@ -331,8 +391,10 @@ impl Wire {
             Err(_) => return Err("TLS handshake timed out".to_owned()),
         };
         let mut stream = FramedStream::new(stream);
-        let me = speaker.introduction(None, None);
-        match timeout(HANDSHAKE_TIMEOUT, hello::answer(&mut stream, &me, &speaker.key)).await {
+        let me = self.introduction(None, None);
+        let answering = hello::answer(&mut stream, &me, &speaker.key, |peer| self.check_claim(peer));
+        let answered = timeout(HANDSHAKE_TIMEOUT, answering).await;
+        match answered {
             Ok(Ok(other)) => {
                 other.node.record_name(&other.name);
                 self.wake_lines(other.node);
@@ -343,6 +405,7 @@ impl Wire {
                 Ok(())
             }
             Ok(Err(HelloError::Connection(_))) => Ok(()),
+            Ok(Err(HelloError::Refuses(reason))) if reason == hello::SELF => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("cluster handshake timed out".to_owned()),
         }

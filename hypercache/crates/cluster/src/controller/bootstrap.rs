@@ -8,6 +8,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::ClusterFormed;
 use hypercache_telemetry::events::cluster::ClusterNotFormed;
 use hypercache_telemetry::events::cluster::ClusterWaiting;
+use hypercache_telemetry::events::cluster::SeedsAwaited;
 use hypercache_telemetry::operation;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -72,6 +73,9 @@ impl Controller {
             }
             return;
         }
+        if !asks_already && self.awaits_seeds(live_nodes) {
+            return;
+        }
         let running = operation::CLUSTER_FORM.start();
         let join_promise =
             join_promise.unwrap_or_else(|| JoinPromise { cluster: ClusterId(rand::random()), asked_by: me });
@@ -80,6 +84,17 @@ impl Controller {
             self.pause(failure);
         }
         running.finish(&formed, |_| "not_formed");
+    }
+
+    /// Whether a seed that has not answered may belong to a cluster already.
+    fn awaits_seeds(&mut self, live_nodes: &LiveNodes) -> bool {
+        let seeds = self.gossip.seeds().awaited(self.expect).join(", ");
+        if !seeds.is_empty() && seeds != self.state.awaited_seeds {
+            SeedsAwaited { addresses: &seeds }.emit();
+        }
+        self.state.awaited_seeds = seeds;
+        // A seed may have answered since this round began.
+        !self.state.awaited_seeds.is_empty() || **self.gossip.live_nodes().borrow() != *live_nodes
     }
 
     /// Whether a cluster has formed without this node, which has keys that did not come from that cluster.

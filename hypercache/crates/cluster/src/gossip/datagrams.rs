@@ -7,13 +7,17 @@
 //! | 8 | The number of datagrams sent before, used as the nonce |
 //! | | The gossip message, encrypted with AES-256-GCM, and its 16-byte tag |
 //!
+//! While the secret is rotated, a node uses the key that the receiver last used, or both if it has not heard from it.
+//!
 //! A replayed datagram has no effect, because the gossip protocol has its own heartbeat and version counters.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use aws_lc_rs::aead::AES_256_GCM;
 use aws_lc_rs::aead::Aad;
@@ -30,8 +34,10 @@ use chitchat::transport::Transport;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::ForeignDatagramDropped;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::gossip::pacing::Pacing;
+use crate::gossip::seeds::Seeds;
 use crate::network::DatagramSocket;
 use crate::secret::Key;
 
@@ -42,6 +48,8 @@ const HEAD_BYTES: usize = MAGIC.len() + SALT_BYTES + COUNT_BYTES;
 const PURPOSE: &[u8] = b"gossip";
 /// The largest UDP payload over IPv4.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// How long a peer's choice of key is remembered. It may restart with another.
+const KEY_MEMORY: Duration = Duration::from_secs(2);
 
 /// Datagram counters.
 #[derive(Debug, Default)]
@@ -61,6 +69,7 @@ pub struct Datagrams {
     pub counts: Arc<Counts>,
     /// Decides which messages are omitted.
     pub pacing: Arc<Pacing>,
+    pub seeds: Arc<Seeds>,
 }
 
 #[async_trait::async_trait]
@@ -69,8 +78,10 @@ impl Transport for Datagrams {
         let socket = self.socket.lock().take();
         Ok(Box::new(Sealed {
             socket: socket.ok_or_else(|| io::Error::other(format!("{address} is already open")))?,
-            key: self.key.clone(),
-            seal: Seal::new(&self.key, rand::random())?,
+            keys: self.key.each().collect(),
+            seals: self.key.each().map(|key| Seal::new(&key, rand::random())).collect::<Result<_, _>>()?,
+            used: BTreeMap::new(),
+            seeds: Arc::clone(&self.seeds),
             counts: Arc::clone(&self.counts),
             pacing: Arc::clone(&self.pacing),
             incoming: vec![0; DATAGRAM_BYTES_MAX],
@@ -80,8 +91,12 @@ impl Transport for Datagrams {
 
 struct Sealed {
     socket: Box<dyn DatagramSocket>,
-    key: Key,
-    seal: Seal,
+    keys: Vec<Key>,
+    /// One for each key.
+    seals: Vec<Seal>,
+    /// The index of the key that each peer last used, and when.
+    used: BTreeMap<SocketAddr, (usize, Instant)>,
+    seeds: Arc<Seeds>,
     counts: Arc<Counts>,
     pacing: Arc<Pacing>,
     incoming: Vec<u8>,
@@ -94,9 +109,13 @@ impl Socket for Sealed {
         if self.pacing.is_redundant(to, &message) {
             return Ok(());
         }
-        let Ok(datagram) = self.seal.close(&message.serialize_to_vec()) else { return Ok(()) };
-        if datagram.len() <= DATAGRAM_BYTES_MAX && self.socket.send(&datagram, to).await.is_ok() {
-            self.counts.sent.fetch_add(1, Relaxed);
+        self.used.retain(|_, (_, at)| at.elapsed() < KEY_MEMORY);
+        let (message, used) = (message.serialize_to_vec(), self.used.get(&to).map(|(index, _)| *index));
+        for index in used.map_or(0..self.seals.len(), |index| index..index + 1) {
+            let Ok(datagram) = self.seals[index].close(&message) else { continue };
+            if datagram.len() <= DATAGRAM_BYTES_MAX && self.socket.send(&datagram, to).await.is_ok() {
+                self.counts.sent.fetch_add(1, Relaxed);
+            }
         }
         Ok(())
     }
@@ -105,12 +124,10 @@ impl Socket for Sealed {
         loop {
             // An error here means that an earlier datagram was not delivered.
             let Ok((length, from)) = self.socket.receive(&mut self.incoming).await else { continue };
-            let datagram = self.incoming.get_mut(..length).unwrap_or_default();
-            let message = open(&self.key, datagram).and_then(|message| {
-                ChitchatMessage::deserialize(&mut &*message).map_err(|_| "malformed gossip message")
-            });
-            match message {
-                Ok(message) => {
+            match decode(&self.keys, self.incoming.get(..length).unwrap_or_default()) {
+                Ok((index, message)) => {
+                    self.used.insert(from, (index, Instant::now()));
+                    self.seeds.received(from);
                     self.counts.received.fetch_add(1, Relaxed);
                     self.pacing.received(from);
                     return Ok((from, message));
@@ -158,6 +175,22 @@ fn nonce(count: [u8; COUNT_BYTES]) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[..COUNT_BYTES].copy_from_slice(&count);
     Nonce::assume_unique_for_key(nonce)
+}
+
+/// Returns a datagram's message, and the index of the key that it was encrypted with.
+fn decode(keys: &[Key], datagram: &[u8]) -> Result<(usize, ChitchatMessage), &'static str> {
+    let mut failure = "";
+    for (index, key) in keys.iter().enumerate() {
+        // A failed attempt overwrites the datagram.
+        match open(key, &mut datagram.to_vec()) {
+            Ok(mut message) => {
+                let message = ChitchatMessage::deserialize(&mut message);
+                return message.map(|message| (index, message)).map_err(|_| "malformed gossip message");
+            }
+            Err(reason) => failure = reason,
+        }
+    }
+    Err(failure)
 }
 
 /// Decrypts a datagram in place and returns its message.

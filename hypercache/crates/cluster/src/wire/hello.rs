@@ -13,9 +13,11 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::NodeId;
+use crate::claim::Claim;
 use crate::identity::ClusterId;
 use crate::peers::Lane;
 use crate::secret::Key;
+use crate::secret::PROOF_BYTES;
 use crate::wire::stream::FramedStream;
 
 /// The versions of the node protocol that this build speaks. A connection uses the highest one that both ends offer.
@@ -30,6 +32,11 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 const BYTES_MAX: usize = 4096;
 /// A peer's reason for a refusal is truncated to this length.
 const REASON_CHARS_MAX: usize = 300;
+
+/// Ends the refusal of a peer that has this node's ID. Every release sends this text, and `Wire::probe` looks for it.
+pub const DUPLICATE: &str = "one data directory is a copy of the other";
+/// The refusal of a connection from this very process.
+pub const SELF: &str = "the node has reached itself";
 
 const CALLER: &[u8] = b"caller";
 const LISTENER: &[u8] = b"door";
@@ -56,12 +63,18 @@ pub struct Introduction {
     pub to: Option<NodeId>,
     /// The lane that the caller opens the connection for.
     pub lane: Option<Lane>,
+    /// Builds below `features::SAFEGUARDS` send none.
+    #[serde(default)]
+    pub claim: Option<Claim>,
+    /// Whether the node accepts a proof for each of two secrets, one after the other.
+    #[serde(default)]
+    pub takes_two_proofs: bool,
 }
 
 /// A handshake message.
 #[derive(Debug, Serialize, Deserialize)]
 enum HandshakeMessage {
-    Hello(Introduction),
+    Hello(Box<Introduction>),
     Proof(Vec<u8>),
     Welcome,
     Refused(String),
@@ -114,10 +127,11 @@ impl Introduction {
             ));
         }
         if other.node == self.node {
-            return Err(format!(
-                "both nodes have ID {}: one data directory is a copy of the other",
-                self.node
-            ));
+            let process = |node: &Self| node.claim.as_ref().map(|claim| claim.process);
+            if process(self).is_some() && process(self) == process(other) {
+                return Err(SELF.to_owned());
+            }
+            return Err(format!("both nodes have ID {}: {DUPLICATE}", self.node));
         }
         match (self.belongs_to, other.belongs_to) {
             (Some(mine), Some(theirs)) if mine != theirs => Err(format!(
@@ -135,7 +149,7 @@ pub async fn call(
     me: &Introduction,
     key: &Key,
 ) -> Result<Introduction, HelloError> {
-    let mine = send(stream, &HandshakeMessage::Hello(me.clone())).await?;
+    let mine = send(stream, &HandshakeMessage::Hello(Box::new(me.clone()))).await?;
     let (theirs, message) = receive(stream).await?;
     let HandshakeMessage::Hello(other) = message else { return Err(unexpected(message)) };
     if let Err(reason) = me.check_peer(&other).and_then(|()| stream.certifies(&other.name)) {
@@ -143,21 +157,23 @@ pub async fn call(
     }
     let message = receive(stream).await?.1;
     let HandshakeMessage::Proof(proof) = message else { return Err(unexpected(message)) };
-    if !key.verify(LISTENER, &[&mine, &theirs], &proof) {
+    if !verify(key, LISTENER, &[&mine, &theirs], &proof) {
         return refuse(stream, format!("{} has a different cluster secret", other.name)).await;
     }
-    send(stream, &HandshakeMessage::Proof(key.prove(CALLER, &[&mine, &theirs]).to_vec())).await?;
+    send(stream, &HandshakeMessage::Proof(prove(key, CALLER, &[&mine, &theirs], &other))).await?;
     match receive(stream).await?.1 {
-        HandshakeMessage::Welcome => Ok(other),
+        HandshakeMessage::Welcome => Ok(*other),
         message => Err(unexpected(message)),
     }
 }
 
-/// Runs the listener's side of the handshake, and returns the peer's introduction.
+/// Runs the listener's side of the handshake, and returns the peer's introduction. `admit` has the last word on a peer
+/// that has proved the secret.
 pub async fn answer(
     stream: &mut FramedStream,
     me: &Introduction,
     key: &Key,
+    admit: impl FnOnce(&Introduction) -> Result<(), String>,
 ) -> Result<Introduction, HelloError> {
     let (theirs, message) = receive(stream).await?;
     let HandshakeMessage::Hello(other) = message else { return Err(unexpected(message)) };
@@ -169,15 +185,29 @@ pub async fn answer(
             format!("the connection reached node {} ({}) instead of the intended node", me.node, me.name);
         return refuse(stream, reason).await;
     }
-    let mine = send(stream, &HandshakeMessage::Hello(me.clone())).await?;
-    send(stream, &HandshakeMessage::Proof(key.prove(LISTENER, &[&theirs, &mine]).to_vec())).await?;
+    let mine = send(stream, &HandshakeMessage::Hello(Box::new(me.clone()))).await?;
+    send(stream, &HandshakeMessage::Proof(prove(key, LISTENER, &[&theirs, &mine], &other))).await?;
     let message = receive(stream).await?.1;
     let HandshakeMessage::Proof(proof) = message else { return Err(unexpected(message)) };
-    if !key.verify(CALLER, &[&theirs, &mine], &proof) {
+    if !verify(key, CALLER, &[&theirs, &mine], &proof) {
         return refuse(stream, format!("{} has a different cluster secret", other.name)).await;
     }
+    if let Err(reason) = admit(&other) {
+        return refuse(stream, reason).await;
+    }
     send(stream, &HandshakeMessage::Welcome).await?;
-    Ok(other)
+    Ok(*other)
+}
+
+/// Proves each of this node's secrets. A build that takes one proof cannot have begun a rotation, so it gets the oldest.
+fn prove(key: &Key, purpose: &[u8], parts: &[&[u8]], to: &Introduction) -> Vec<u8> {
+    let mut proofs: Vec<u8> = key.each().flat_map(|key| key.prove(purpose, parts)).collect();
+    if to.takes_two_proofs { proofs } else { proofs.split_off(proofs.len() - PROOF_BYTES) }
+}
+
+/// Whether the nodes have a secret in common.
+fn verify(key: &Key, purpose: &[u8], parts: &[&[u8]], proofs: &[u8]) -> bool {
+    proofs.chunks(PROOF_BYTES).take(2).any(|proof| key.each().any(|key| key.verify(purpose, parts, proof)))
 }
 
 async fn send(stream: &mut FramedStream, message: &HandshakeMessage) -> Result<Vec<u8>, HelloError> {
@@ -233,6 +263,8 @@ mod tests {
             nonce: [1, node.into()],
             to: None,
             lane: None,
+            claim: None,
+            takes_two_proofs: true,
         }
     }
 
@@ -251,7 +283,7 @@ mod tests {
         let connecting = TcpStream::connect(listener.local_addr().unwrap());
         let (connected, accepted) = tokio::join!(connecting, listener.accept());
         let (mut connected, mut accepted) = (framed(connected.unwrap()), framed(accepted.unwrap().0));
-        tokio::join!(call(&mut connected, &caller.0, &caller.1), answer(&mut accepted, &server.0, &server.1))
+        tokio::join!(call(&mut connected, &caller.0, &caller.1), answer(&mut accepted, &server.0, &server.1, |_| Ok(())))
     }
 
     #[tokio::test]
@@ -260,6 +292,25 @@ mod tests {
             (introduction(1), Introduction { belongs_to: Some(ClusterId(5)), ..introduction(2) });
         let (met, answered) = handshake((one.clone(), key("s")), (two.clone(), key("s"))).await;
         assert_eq!((met.unwrap(), answered.unwrap()), (two, one));
+    }
+
+    #[tokio::test]
+    async fn one_common_secret_is_enough() {
+        let two = |new: &str, old: &str| key(new).with_previous("shop", Some(&Secret(old.to_owned())));
+        for (other, takes_two_proofs, is_common) in [
+            (key("old"), true, true),
+            (key("old"), false, true),
+            (key("new"), true, true),
+            (two("newer", "new"), true, true),
+            (two("other", "older"), true, false),
+        ] {
+            let one = (introduction(1), two("new", "old"));
+            let other = (Introduction { takes_two_proofs, ..introduction(2) }, other);
+            for (caller, listener) in [(one.clone(), other.clone()), (other, one)] {
+                let (met, answered) = handshake(caller, listener).await;
+                assert_eq!([met.is_ok(), answered.is_ok()], [is_common; 2]);
+            }
+        }
     }
 
     #[tokio::test]
@@ -333,7 +384,7 @@ mod tests {
             tokio::io::AsyncWriteExt::write_all(&mut outsider, junk).await.unwrap();
             drop(outsider);
             let mut accepted = framed(listener.accept().await.unwrap().0);
-            assert!(answer(&mut accepted, &introduction(1), &key("s")).await.is_err());
+            assert!(answer(&mut accepted, &introduction(1), &key("s"), |_| Ok(())).await.is_err());
         }
     }
 }
