@@ -1,6 +1,7 @@
 //! Nodes whose ports and directories outlive their processes.
 
 pub mod builder;
+mod copies;
 mod faults;
 pub mod status;
 
@@ -152,7 +153,8 @@ impl Cluster {
                 ("--rpc-addr", &slot.rpc),
                 ("--gossip-addr", &slot.gossip),
             ]);
-            let seeds: Vec<_> = self.slots.iter().map(|slot| slot.gossip.address().to_string()).collect();
+            let seeds: Vec<_> = options.seeds.clone().unwrap_or_else(|| self.seeds());
+            let seeds: Vec<_> = seeds.iter().map(ToString::to_string).collect();
             command.args(["--cluster-enabled", "true", "--cluster-seeds", &seeds.join(",")]);
             command.args(["--cluster-expect", &options.founders.unwrap_or(options.size).to_string()]);
         }

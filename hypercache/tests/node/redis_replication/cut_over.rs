@@ -69,8 +69,7 @@ mod cluster {
     fn a_node_that_joins_with_the_flag_does_not_make_the_cluster_follow() {
         let (mut cluster, primary) = (Cluster::builder().size(1).factor(1).start(), Port::reserve());
         assert_eq!(cluster[0].client().text_when_served("SET own 1"), "OK");
-        // With `expect` 1, the new node could form its own cluster before it hears from the first.
-        cluster.configure(|it| it.founders(2).flags(&["--replicaof", &primary.address().to_string()]));
+        cluster.configure(|it| it.flags(&["--replicaof", &primary.address().to_string()]));
         let joined = cluster.add();
         cluster.start(joined);
         assert_declined(&cluster[joined]);

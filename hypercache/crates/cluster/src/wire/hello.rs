@@ -33,7 +33,7 @@ const BYTES_MAX: usize = 4096;
 /// A peer's reason for a refusal is truncated to this length.
 const REASON_CHARS_MAX: usize = 300;
 
-/// Ends the refusal of a peer that has this node's ID. Every release sends this text, and `Wire::probe` looks for it.
+/// Ends the refusal of a peer that has this node's ID. `Wire::probe` looks for this text, also from older builds.
 pub const DUPLICATE: &str = "one data directory is a copy of the other";
 /// The refusal of a connection from this very process.
 pub const SELF: &str = "the node has reached itself";

@@ -1,5 +1,7 @@
 //! The options that all nodes of a cluster share.
 
+use std::net::SocketAddr;
+
 use crate::Cluster;
 
 /// A configuration in which a node that a loaded machine stalls for seconds is not marked down.
@@ -11,6 +13,7 @@ pub const STABLE_LEADERS: &str = "cluster: {election_timeout: 5s}";
 pub struct ClusterBuilder {
     pub(super) size: usize,
     pub(super) founders: Option<usize>,
+    pub(super) seeds: Option<Vec<SocketAddr>>,
     pub(super) is_standalone: bool,
     pub(super) has_faults: bool,
     pub(super) flags: Vec<String>,
@@ -27,6 +30,11 @@ impl ClusterBuilder {
     /// The number of nodes that form the cluster. The default is all of them.
     pub fn founders(self, count: usize) -> Self {
         Self { founders: Some(count), ..self }
+    }
+
+    /// The seeds. The default is all nodes.
+    pub fn seeds(self, seeds: &[SocketAddr]) -> Self {
+        Self { seeds: Some(seeds.to_vec()), ..self }
     }
 
     /// One node with clustering disabled.

@@ -1,0 +1,30 @@
+//! Copies of a cluster's nodes.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use crate::Cluster;
+use crate::ClusterBuilder;
+use crate::Outcome;
+
+impl Cluster {
+    /// Nodes with the same names, options and secret, on their own ports and directories. None is started.
+    pub fn lookalike(&self) -> Self {
+        let founders = self.options.founders.or(Some(self.options.size));
+        ClusterBuilder { size: self.size(), founders, has_faults: false, ..self.options.clone() }.build()
+    }
+
+    /// The gossip addresses of all nodes.
+    pub fn seeds(&self) -> Vec<SocketAddr> {
+        self.slots.iter().map(|slot| slot.gossip.address()).collect()
+    }
+
+    /// Replaces the data directory of a stopped node with a copy of another directory.
+    pub fn copy_data_from(&self, index: usize, source: &Path) {
+        assert!(!self.is_running(index), "{} is running", Self::name(index));
+        drop(fs::remove_dir_all(self.data_dir(index)));
+        Outcome::of(Command::new("cp").arg("-R").arg(source).arg(self.data_dir(index))).success();
+    }
+}

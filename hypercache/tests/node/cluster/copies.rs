@@ -1,0 +1,189 @@
+//! Copies of data directories, slow seeds, and the rotation of the secret.
+
+use hypercache_test_support::Cluster;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_until;
+use serde_json::Value;
+
+fn durable() -> ClusterBuilder {
+    Cluster::builder().factor(3).sharded(false).persistence("aof+snapshot")
+}
+
+fn set(node: &TestNode, value: &str) {
+    assert_eq!(node.client().text_when_served(&format!("SET key {value}")), "OK");
+}
+
+fn assert_value(cluster: &Cluster, value: &str) {
+    cluster.running().for_each(|node| assert_eq!(node.client().text_when_served("GET key"), value));
+}
+
+/// Every running node serves this value, and knows the members at their own addresses.
+fn assert_intact(cluster: &Cluster, value: &str) {
+    cluster.wait_until_healthy();
+    assert_value(cluster, value);
+    let expected: Vec<Value> =
+        (0..cluster.size()).map(|index| cluster.addresses(index).1.to_string().into()).collect();
+    for status in cluster.running().map(TestNode::status) {
+        let members = status["nodes"].as_array().unwrap();
+        assert_eq!(members.len(), expected.len());
+        assert!(members.iter().all(|member| expected.contains(&member["addresses"]["http"])), "{status}");
+    }
+}
+
+fn wait_for_event(node: &TestNode, action: &str) {
+    wait_until(action, || node.events().iter().any(|it| it == action));
+}
+
+fn assert_exits_as_a_copy(node: &mut TestNode) {
+    assert_eq!(node.wait_for_exit().code(), Some(1));
+    let errors = node.stderr();
+    assert!(["is a copy", "as a new node", "a new cluster"].iter().all(|it| errors.contains(it)), "{errors}");
+}
+
+/// A stopped cluster with the key `before`, and a copy of it.
+fn stopped_and_copied(options: ClusterBuilder) -> (Cluster, Cluster) {
+    let mut original = options.start();
+    set(&original[0], "before");
+    original.stop_all();
+    let copy = original.lookalike();
+    (0..copy.size()).for_each(|index| copy.copy_data_from(index, &original.data_dir(index)));
+    (original, copy)
+}
+
+#[test]
+fn a_restore_drill_becomes_a_separate_cluster() {
+    let mut production = durable().start();
+    set(&production[0], "before");
+    let mut drill = production.lookalike();
+    for index in 0..3 {
+        let file = production.directory(index).join("node.tar.zst");
+        let (file, url) = (file.to_str().unwrap(), format!("http://{}", production[index].http));
+        production.cli(index, &["archive", "create", "--single", "--url", &url, "--output", file]).success();
+        drill.cli(index, &["archive", "restore", file, "--data-dir", "data"]).success();
+    }
+    set(&production[0], "production");
+    drill.start_nodes(&[0, 1]);
+    drill.wait_for_event("cluster-forked");
+    // The drill's metadata still has this node's address.
+    production.restart(2);
+    assert_intact(&production, "production");
+    drill.start(2);
+    assert_intact(&drill, "before");
+    set(&drill[2], "drill");
+    assert_intact(&production, "production");
+
+    // A node of the drill cannot stand in for a stopped one, although its Raft log is valid.
+    drill.stop_all();
+    production.stop(0);
+    drill.configure(|options| options.seeds(&production.seeds()));
+    drill.start(0);
+    wait_for_event(&production[1], "cluster-node-not-admitted");
+    assert_intact(&production, "production");
+    production.start(0);
+    assert_intact(&production, "production");
+}
+
+#[test]
+fn copies_that_start_first_do_not_capture_the_original() {
+    let (mut production, mut copy) = stopped_and_copied(durable());
+    let seeds = [copy.seeds(), production.seeds()].concat();
+    copy.configure(|options| options.seeds(&seeds));
+    copy.start_nodes(&[0, 1]);
+    wait_until("the copies have recorded their addresses", || {
+        let addresses = copy[0].status()["nodes"].to_string();
+        copy.running().all(|node| addresses.contains(&node.http.to_string()))
+    });
+    production.start(2);
+    wait_for_event(&production[2], "cluster-node-not-admitted");
+    production.start_all();
+    assert_intact(&production, "before");
+}
+
+#[test]
+fn copies_with_the_seeds_of_the_original_exit() {
+    let (mut production, mut copy) = stopped_and_copied(durable());
+    production.start_all();
+    set(&production[0], "production");
+    let seeds = [copy.seeds(), production.seeds()].concat();
+    copy.configure(|options| options.seeds(&seeds));
+    copy.start_nodes(&[0, 1]);
+    (0..2).for_each(|index| assert_exits_as_a_copy(&mut copy[index]));
+
+    // A cloned machine also advertises the address of the original.
+    let status = production[0].status();
+    let member = status["nodes"].as_array().unwrap().iter().find(|it| it["name"] == "node-3").unwrap();
+    let port = member["addresses"]["rpc"].as_str().unwrap().rsplit_once(':').unwrap().1;
+    copy.configure(|options| options.yaml(&format!("cluster: {{announce: {{rpc_port: {port}}}}}")));
+    copy.start(2);
+    assert_exits_as_a_copy(&mut copy[2]);
+    assert_intact(&production, "production");
+}
+
+#[test]
+fn a_forced_quorum_on_a_copy_does_not_reach_the_original() {
+    let (mut production, mut copy) = stopped_and_copied(durable());
+    production.start_nodes(&[1, 2]);
+    set(&production[1], "production");
+    copy.cli(0, &["cluster", "force-quorum", "--data-dir", "data"]).success();
+    copy.configure(|options| options.seeds(&production.seeds()));
+    copy.start(0);
+    wait_for_event(&copy[0], "peer-refuses");
+    assert_intact(&production, "production");
+    assert!(!production.running().flat_map(TestNode::events).any(|it| it == "cluster-raft-state-discarded"));
+}
+
+#[test]
+fn a_copy_replaces_a_stopped_node_which_then_exits() {
+    let (mut production, mut copy) = stopped_and_copied(durable());
+    production.start_all();
+    production.wait_until_settled();
+    production.stop(2);
+    set(&production[0], "after");
+    copy.configure(|options| options.seeds(&production.seeds()));
+    copy.start(2);
+    copy[2].wait_until_ready();
+    assert_value(&copy, "after");
+    production.start(2);
+    assert_exits_as_a_copy(&mut production[2]);
+    set(&copy[2], "last");
+    assert_value(&production, "last");
+}
+
+#[test]
+fn a_node_waits_for_a_slow_seed_instead_of_founding_a_cluster() {
+    let mut cluster = Cluster::builder().size(1).start();
+    set(&cluster[0], "first");
+    let added = cluster.add();
+    cluster[0].freeze();
+    cluster.start(added);
+    wait_for_event(&cluster[added], "cluster-seeds-awaited");
+    cluster[0].resume();
+    assert_intact(&cluster, "first");
+}
+
+#[test]
+fn the_secret_is_rotated_one_node_at_a_time() {
+    let [old, new] = ["the secret before the rotation", "the secret after the rotation"];
+    let mut cluster = durable().secret(old).start();
+    for previous in [old, ""] {
+        cluster.configure(|options| options.secret(new).env("HYPERCACHE_CLUSTER_PREVIOUS_SECRET", previous));
+        for index in 0..3 {
+            cluster.restart(index);
+            cluster.wait_until_in_sync();
+            let value = format!("{index}-{}", previous.len());
+            set(&cluster[index], &value);
+            assert_value(&cluster, &value);
+        }
+    }
+    cluster.configure(|options| options.secret(old));
+    let outsider = cluster.add();
+    cluster.start(outsider);
+    let address = cluster.seeds()[outsider].to_string();
+    wait_until("its gossip is dropped", || {
+        let is_drop = |line: &Value| line["event.action"] == "gossip-stranger-ignored";
+        let mut lines = cluster.running().flat_map(|node| node.lines("node"));
+        lines.any(|line| is_drop(&line) && line["client.address"] == address)
+    });
+    assert_eq!(cluster[outsider].status()["sighted"].as_array().unwrap().len(), 1);
+}
