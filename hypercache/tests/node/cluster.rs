@@ -4,6 +4,7 @@
 mod bulk_work;
 #[cfg(target_os = "linux")]
 mod clocks;
+mod copies;
 mod counting;
 mod databases;
 mod failover;

@@ -70,11 +70,11 @@ impl Claim {
 
     /// Whether this process may talk to another. `seeded` has the IDs of the lineages that its own seeds belong to.
     ///
-    /// A node that has missed a fork follows it only if its operator has moved it or pointed it there, and never while
-    /// its own cluster works.
+    /// A node that has missed a fork follows it only if its operator has moved it or pointed it there while its own
+    /// cluster does not work.
     pub fn accepts(&self, other: &Self, seeded: &BTreeSet<u64>) -> bool {
         let Some((own, other)) = self.lineages(other) else { return true };
-        let may_follow = !self.has_lease && (self.is_moved || seeded.contains(&other.id()));
+        let may_follow = self.is_moved || !self.has_lease && seeded.contains(&other.id());
         own.descends_from(other) || other.descends_from(own) && may_follow
     }
 

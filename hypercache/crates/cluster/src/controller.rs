@@ -1,6 +1,7 @@
 //! The background task that finds the other nodes, forms the cluster with them, and admits new nodes while this one
 //! leads Raft.
 
+mod addresses;
 mod bootstrap;
 mod join;
 mod voters;
@@ -89,6 +90,8 @@ pub struct ControllerState {
     pause_until: Option<Instant>,
     /// The number of live nodes when `ClusterWaiting` was last logged.
     waited_with: usize,
+    /// The seeds that had not answered in the last round.
+    awaited_seeds: String,
     /// The Unix time in milliseconds at which founders compare their keys. It is fixed, so they can cache the result.
     compared_at: Option<u64>,
     leader: Option<NodeId>,
@@ -115,7 +118,7 @@ impl Controller {
             }
             let now = Arc::clone(&live_nodes.borrow_and_update());
             let metadata = Arc::clone(&metadata_updates.borrow_and_update());
-            self.learn(&now, &metadata);
+            self.learn(&now, &metadata).await;
             let has_formed = self.raft_group.has_formed().await;
             let view = self.raft_group.view();
             self.log_leader(view.leader, view.term);
@@ -150,16 +153,6 @@ impl Controller {
         self.identity.node()
     }
 
-    /// Records each node's address: the one that it announces, or else the one in the metadata.
-    fn learn(&self, live_nodes: &LiveNodes, metadata: &ClusterMetadata) {
-        metadata.map.members.values().for_each(|member| member.id.record_name(&member.name));
-        live_nodes.values().for_each(|node| node.id.record_name(&node.name));
-        let recorded = metadata.map.members.values().map(|member| (member.id, &member.endpoints.rpc));
-        let unseen = recorded.filter(|(node, _)| !live_nodes.contains_key(node));
-        let seen = live_nodes.values().map(|node| (node.id, &node.endpoints.rpc));
-        unseen.chain(seen).for_each(|(node, endpoint)| self.wire.learn(node, endpoint.clone()));
-    }
-
     fn log_leader(&mut self, leader: Option<NodeId>, term: u64) {
         if leader != self.state.leader {
             let name = leader.map(NodeId::name);
@@ -190,6 +183,9 @@ impl Controller {
             if self.raft_group.propose(raise, CHANGE_TIMEOUT).await.is_ok() {
                 return;
             }
+        }
+        if !self.fork_if_moved(live_nodes, metadata).await {
+            return;
         }
         let was_just_refused = |node: &&Announcement| {
             self.state.refusals.get(&node.id).is_some_and(|(_, tried)| tried.elapsed() < RETRY_DELAY)

@@ -19,6 +19,7 @@ use chitchat::ChitchatHandle;
 use chitchat::ChitchatId;
 use chitchat::FailureDetectorConfig;
 use chitchat::NodeState;
+use hypercache_config as config;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use parking_lot::Mutex;
@@ -109,6 +110,18 @@ pub struct Setup {
     pub key: Key,
     /// Increases with each start of the node.
     pub generation: u64,
+}
+
+impl Setup {
+    pub fn new(
+        config: &config::Cluster,
+        socket: Box<dyn DatagramSocket>,
+        at: Endpoint,
+        generation: u64,
+    ) -> Self {
+        let (seeds, cluster) = (config.seeds.clone(), config.name.clone());
+        Self { socket, at, seeds, expect: config.expect, cluster, key: Key::of(config), generation }
+    }
 }
 
 pub struct Gossip {
@@ -295,7 +308,8 @@ impl Gossip {
         loop {
             let states = live.borrow_and_update().clone();
             let (now, foreign) = self.read(&states);
-            let announced = |(id, state): (&ChitchatId, &NodeState)| state.get(KEY).map(|_| id.gossip_advertise_addr);
+            let announced =
+                |(id, state): (&ChitchatId, &NodeState)| state.get(KEY).map(|_| id.gossip_advertise_addr);
             let addresses = states.iter().filter_map(announced).collect();
             for name in foreign.difference(&ignored) {
                 NodeNotAdmitted { node: name, message: OTHER_LINEAGE }.emit();

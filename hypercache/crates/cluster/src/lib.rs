@@ -7,8 +7,10 @@
 pub mod backoff;
 mod blocking;
 pub mod capacity;
+pub mod claim;
 pub mod clock;
 pub mod controller;
+mod duplicates;
 pub mod features;
 #[cfg(test)]
 mod fixture;
@@ -62,6 +64,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::claim::Admission;
+use crate::claim::Claim;
 use crate::controller::Controller;
 use crate::controller::ControllerState;
 use crate::controller::JoinHandler;
@@ -183,6 +187,8 @@ struct Shared {
     lease: Arc<Holder>,
     /// See `Cluster::hold_lease`.
     is_lease_held: watch::Sender<bool>,
+    /// Set once no other process with this node's ID was found; from the start, if the node is at its recorded address.
+    is_cleared: watch::Sender<bool>,
     /// The metadata version up to which the local stores have been updated.
     followed: watch::Sender<u64>,
 }
@@ -439,16 +445,19 @@ impl Shared {
         let Setup { config, common, name, endpoints, disk, directory, .. } = setup;
         let identity = Arc::new(Identity::open(Arc::clone(&disk), &directory, rand::random)?);
         raft::stored::discard_if_incomplete(&*disk, &directory, &identity)?;
-        let key = Key::new(&config.name, config.secret.as_ref());
+        let stored = raft::stored::metadata(&*disk, &directory)?;
+        let claim = Claim::new(identity.node(), endpoints.rpc.clone(), setup.generation, stored.as_ref());
         let speaker = Speaker {
             version: setup.version,
             cluster: config.name.clone(),
             name: name.clone(),
             identity: Arc::clone(&identity),
-            key: key.clone(),
+            key: Key::of(&config),
             tls: setup.tls,
         };
         let wire = Wire::start(speaker, network.connector, network.listener);
+        let level = stored.map_or(0, |stored| stored.feature_level);
+        wire.admit(Admission { own: Some(claim.clone()), level, ..Admission::default() });
         let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
         let view = Arc::<View>::default();
         view.join(identity.node());
@@ -472,6 +481,7 @@ impl Shared {
             returned: watch::Sender::new(None),
             lease: Arc::new(lease),
             is_lease_held: watch::Sender::new(false),
+            is_cleared: watch::Sender::new(!claim.is_moved),
             followed: watch::Sender::new(0),
         });
         shared.serve(common.clone(), setup.can_persist, was_member);
@@ -479,7 +489,7 @@ impl Shared {
         let own = Announcement {
             id: identity.node(),
             name,
-            zone: config.zone,
+            zone: config.zone.clone(),
             endpoints,
             join_promise: identity.join_promise(),
             has_formed: false,
@@ -489,16 +499,9 @@ impl Shared {
             commit: Some(setup.commit.to_owned()),
             sentinel_port: Some(config.announce.sentinel_port).filter(|port| *port != 0),
             reported_zone: None,
+            claim: Some(claim),
         };
-        let gossip = gossip::Setup {
-            socket: network.datagrams,
-            at: setup.gossip_endpoint,
-            seeds: config.seeds,
-            expect: config.expect,
-            cluster: config.name,
-            key,
-            generation: setup.generation,
-        };
+        let gossip = gossip::Setup::new(&config, network.datagrams, setup.gossip_endpoint, setup.generation);
         // In its own task, because this node's advertised name may not resolve yet.
         tokio::spawn(Arc::clone(&shared).start_discovery(gossip, own, common));
         Ok(shared)
@@ -521,6 +524,7 @@ impl Shared {
             if was_member && !shared.identity.is_upgraded() {
                 shared.await_upgrade().await;
             }
+            drop(shared.is_cleared.subscribe().wait_for(|is_cleared| *is_cleared).await);
             shared.await_stores().await;
             Arc::clone(&shared.lease).run(shared.returned.subscribe()).await;
         });
@@ -539,6 +543,11 @@ impl Shared {
         };
         self.gossip.get_or_init(|| Arc::clone(&gossip));
         tokio::spawn(tasks::announce_zone(self.reported_zone.subscribe(), Arc::clone(&gossip)));
+        if !self.rule_out_duplicates(&gossip).await {
+            return;
+        }
+        self.is_cleared.send_replace(true);
+        tokio::spawn(Arc::clone(&self).watch_for_duplicates(Arc::clone(&gossip), gossip.claim().is_moved));
         let controller = Controller {
             identity: Arc::clone(&self.identity),
             common,

@@ -4,6 +4,7 @@ pub mod change;
 mod databases;
 mod failover;
 mod leadership;
+pub mod lineage;
 mod members;
 pub mod migration;
 mod migration_steps;
@@ -41,6 +42,7 @@ use crate::features::Level;
 use crate::map::Member;
 use crate::map::MemberStatus;
 use crate::map::Partition;
+use crate::metadata::lineage::Lineage;
 use crate::metadata::migration::Cancelled;
 use crate::metadata::migration::Migration;
 use crate::stores::FoundingConfig;
@@ -81,6 +83,8 @@ pub struct ClusterMetadata {
     /// The last migration that was cancelled, until the next one starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancelled_migration: Option<Cancelled>,
+    #[serde(default, skip_serializing_if = "Lineage::is_unused")]
+    pub lineage: Lineage,
     /// The Raft term of the lease grantor.
     pub term: u64,
     /// For each partition, the map version at which it last changed or one of its replicas restarted.
@@ -149,7 +153,11 @@ impl ClusterMetadata {
                 self.stores.extend(stores.clone());
                 (self.search_indexes, self.feature_level) = (search_indexes.clone(), *level);
             }
-            Change::Admit(member) => self.admit(member)?,
+            Change::Admit(member) => {
+                self.admit(member)?;
+                self.lineage.finish_fork();
+            }
+            Change::Fork { id } => self.lineage.begin_fork(*id),
             Change::Stand { node, standing } => {
                 let standing = Some(*standing).filter(|standing| *standing != MemberStatus::Down);
                 self.member(*node)?.standing = standing.ok_or(Refused::Superseded)?;

@@ -4,6 +4,7 @@ use std::fmt;
 
 use hmac::Hmac;
 use hmac::Mac;
+use hypercache_config as config;
 use hypercache_config::Secret;
 use sha2::Sha256;
 
@@ -28,6 +29,11 @@ impl Key {
         let secret = secret.map_or(&b""[..], |secret| secret.0.as_bytes());
         let bytes = over(secret, b"hypercache cluster", &[cluster.as_bytes()]).finalize().into_bytes().into();
         Self { bytes, previous: None }
+    }
+
+    pub fn of(config: &config::Cluster) -> Self {
+        Self::new(&config.name, config.secret.as_ref())
+            .with_previous(&config.name, config.previous_secret.as_ref())
     }
 
     /// Adds the secret that is being replaced, if there is one.

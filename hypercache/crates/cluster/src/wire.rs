@@ -211,7 +211,9 @@ impl Wire {
             hello::call(&mut FramedStream::new(encrypted), &me, &speaker.key).await.err()
         };
         match timeout(HANDSHAKE_TIMEOUT, greeting).await {
-            Ok(Some(HelloError::Refused(reason))) if reason.ends_with(hello::DUPLICATE) => Occupant::Duplicate,
+            Ok(Some(HelloError::Refused(reason))) if reason.ends_with(hello::DUPLICATE) => {
+                Occupant::Duplicate
+            }
             Ok(_) => Occupant::None,
             Err(_) => Occupant::Stalled,
         }

@@ -76,6 +76,8 @@ pub struct Cluster {
     pub spool_max_size: u64,
     /// The shared secret that authenticates nodes. If `None`, any host that can connect may join.
     pub secret: Option<Secret>,
+    /// The secret that `secret` replaces. Nodes that have either one are accepted.
+    pub previous_secret: Option<Secret>,
 }
 
 /// The addresses that a node announces if they differ from its listen addresses.
@@ -126,6 +128,7 @@ impl Default for Cluster {
             max_clock_offset: Duration::from_secs(1),
             spool_max_size: 4 << 30,
             secret: None,
+            previous_secret: None,
         }
     }
 }
@@ -153,6 +156,8 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     set_time(&mut cluster.max_clock_offset, section.max_clock_offset);
     set(&mut cluster.spool_max_size, section.spool_max_size.map(|Size(bytes)| bytes));
     cluster.secret = secret("cluster.secret", "secret", section.secret, section.secret_file, findings);
+    let (previous, file) = (section.previous_secret, section.previous_secret_file);
+    cluster.previous_secret = secret("cluster.previous_secret", "secret", previous, file, findings);
 }
 
 fn announce(announce: &mut Announce, section: AnnounceSection) {
@@ -201,8 +206,18 @@ pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings
         );
         findings.fault("cluster.election_timeout", message);
     }
-    if cluster.secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
-        findings.fault("cluster.secret", format!("is shorter than {SECRET_BYTES_MIN} bytes"));
+    for (key, secret) in
+        [("cluster.secret", &cluster.secret), ("cluster.previous_secret", &cluster.previous_secret)]
+    {
+        if secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
+            findings.fault(key, format!("is shorter than {SECRET_BYTES_MIN} bytes"));
+        }
+    }
+    if cluster.secret.is_none() && cluster.previous_secret.is_some() {
+        findings.fault(
+            "cluster.previous_secret",
+            "is set, but cluster.secret is not: set that to the new secret",
+        );
     }
     if cluster.enabled {
         check_ports(config, findings);

@@ -103,6 +103,8 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_ANNOUNCE_SENTINEL_PORT", "cluster.announce.sentinel_port"),
     ("HYPERCACHE_CLUSTER_SECRET", "cluster.secret"),
     ("HYPERCACHE_CLUSTER_SECRET_FILE", "cluster.secret_file"),
+    ("HYPERCACHE_CLUSTER_PREVIOUS_SECRET", "cluster.previous_secret"),
+    ("HYPERCACHE_CLUSTER_PREVIOUS_SECRET_FILE", "cluster.previous_secret_file"),
     ("HYPERCACHE_REPLICAOF", "replicaof.address"),
     ("HYPERCACHE_REPLICAOF_USER", "replicaof.user"),
     ("HYPERCACHE_REPLICAOF_PASSWORD", "replicaof.password"),

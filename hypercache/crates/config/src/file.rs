@@ -216,6 +216,8 @@ section! {
         spool_max_size: Size,
         secret: Secret,
         secret_file: PathBuf,
+        previous_secret: Secret,
+        previous_secret_file: PathBuf,
     }
 }
 

@@ -242,6 +242,14 @@ fn put_over(settings: &[Setting], mut given: File, reader: &mut Reader) -> File 
         cluster.secret = None;
         cluster.secret_file = None;
     }
+    let gives_previous_secret = layer
+        .cluster
+        .as_ref()
+        .is_some_and(|it| it.previous_secret.is_some() || it.previous_secret_file.is_some());
+    if let Some(cluster) = given.cluster.as_mut().filter(|_| gives_previous_secret) {
+        cluster.previous_secret = None;
+        cluster.previous_secret_file = None;
+    }
     let gives_primary_password =
         layer.replicaof.as_ref().is_some_and(|it| it.password.is_some() || it.password_file.is_some());
     if let Some(replicaof) = given.replicaof.as_mut().filter(|_| gives_primary_password) {

@@ -209,6 +209,10 @@ impl Config {
             Some(_) => page.text.push_str("  # secret: set, but not shown\n"),
             None => page.key(2, "secret", quoted("")),
         }
+        match cluster.previous_secret {
+            Some(_) => page.text.push_str("  # previous_secret: set, but not shown\n"),
+            None => page.key(2, "previous_secret", quoted("")),
+        }
     }
 
     fn render_stores(&self, page: &mut Page) {

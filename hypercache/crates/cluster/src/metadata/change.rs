@@ -58,6 +58,8 @@ pub enum Change {
     },
     /// Admits a node, or updates a member's addresses.
     Admit(Member),
+    /// Starts a new lineage with the next `Admit`. Needs `features::SAFEGUARDS`.
+    Fork { id: u64 },
     /// Marks a node up or draining. Only `Down` marks it down.
     Stand { node: NodeId, standing: MemberStatus },
     /// The Raft leader starts to grant leases.
@@ -228,6 +230,7 @@ impl fmt::Display for Proposal {
             Change::EditShared { .. } => "edit shared state",
             Change::Configure(_) => "configure",
             Change::RaiseFeatureLevel { .. } => "raise feature level",
+            Change::Fork { .. } => "fork",
             Change::CreateDatabase { .. } => "create database",
             Change::SwapDatabases { .. } => "swap databases",
             Change::EditIndexes { .. } => "edit indexes",

@@ -283,7 +283,10 @@ mod tests {
         let connecting = TcpStream::connect(listener.local_addr().unwrap());
         let (connected, accepted) = tokio::join!(connecting, listener.accept());
         let (mut connected, mut accepted) = (framed(connected.unwrap()), framed(accepted.unwrap().0));
-        tokio::join!(call(&mut connected, &caller.0, &caller.1), answer(&mut accepted, &server.0, &server.1, |_| Ok(())))
+        tokio::join!(
+            call(&mut connected, &caller.0, &caller.1),
+            answer(&mut accepted, &server.0, &server.1, |_| Ok(()))
+        )
     }
 
     #[tokio::test]

@@ -50,6 +50,10 @@ fn invalid_cluster_settings_are_rejected() {
         ("  partitions: 64\ncache: {shards: 32}", "x.yaml:3: cluster.partitions: is 64, must be at most"),
         ("  heartbeat: 1ms", "x.yaml:3: cluster.heartbeat: is 1ms, must be 20ms to 10s"),
         ("  heartbeat: 300ms", "x.yaml:1: cluster.election_timeout: is 750ms, must be at least three times"),
+        (
+            "  previous_secret: 0123456789abcdef",
+            "x.yaml:3: cluster.previous_secret: is set, but cluster.secret is not",
+        ),
         ("  secret: short", "x.yaml:3: cluster.secret: is shorter than 16 bytes"),
         ("  cluster_addr: 127.0.0.1:8080", "x.yaml:3: cluster.cluster_addr: 127.0.0.1:8080 is taken by"),
         ("  rpc_addr: 127.0.0.1:8180", "x.yaml:3: cluster.rpc_addr: 127.0.0.1:8180 is taken by"),

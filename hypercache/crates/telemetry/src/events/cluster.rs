@@ -39,6 +39,33 @@ events! {
         message: &'a str as "error.message",
     };
 
+    /// These seeds may belong to a cluster already. To form one without them, remove them from `cluster.seeds`.
+    WARN Node ["network"] ["info"] unknown "cluster.seeds_awaited" "not forming a cluster until these seeds answer"
+    SeedsAwaited<'a> {
+        addresses: &'a str as "hypercache.cluster.address",
+    };
+
+    /// The node has moved, or its data directory is a copy.
+    WARN Node ["network"] ["change"] unknown "cluster.address_changed" "this node's data directory was last used at another address"
+    AddressChanged<'a> {
+        address: &'a str as "hypercache.cluster.address",
+        message: &'a str as "error.message",
+    };
+
+    /// This process exits, and the other one stays.
+    ERROR Node ["configuration"] ["denied"] failure "cluster.duplicate_found" "another process has this node's ID"
+    DuplicateFound<'a> {
+        address: &'a str as "hypercache.cluster.address",
+        /// What the operator can do.
+        message: &'a str as "error.message",
+    };
+
+    /// The Raft leader logs it.
+    INFO Node ["configuration"] ["change"] success "cluster.forked" "the cluster started at new addresses, and is now separate from any at the old ones"
+    ClusterForked {
+        nodes: usize as "hypercache.cluster.nodes",
+    };
+
     /// This node's Raft state was incomplete, or older than a forced quorum. The node keeps its keys and a copy of
     /// the Raft files.
     WARN Node ["database"] ["change"] success "cluster.raft_state_discarded" "discarded this node's Raft state"

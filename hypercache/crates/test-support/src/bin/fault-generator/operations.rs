@@ -4,6 +4,7 @@ mod admin;
 mod bulk;
 mod clients;
 mod clocks;
+mod copies;
 mod faults;
 mod indexes;
 mod membership;
@@ -270,6 +271,14 @@ pub const OPERATIONS: &[Operation] = &[
         // A node that leaves needs room elsewhere.
         .when(|it| is_clustered(it) && !(it.shape.refuses() && it.shape.is_sharded()))
         .with(&[RemovesMember, Moves]),
+    Operation::new("drill", "Copies of a majority start with their own seeds", Online, copies::drill)
+        .when(|it| is_clustered(it) && !it.has(RemovesMember))
+        .with(&[WorksOnRelease])
+        .weight(0),
+    Operation::new("clone", "A copy of a node starts with the cluster's seeds", Online, copies::clone)
+        // A copy replaces a node that is away.
+        .when(|it| is_clustered(it) && it.disruptions() == 0)
+        .weight(0),
     Operation::new("slow-script", "A script writes for half of the duration", Online, clients::slow_script)
         .with(&[Blocks]),
     Operation::new(
