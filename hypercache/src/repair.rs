@@ -45,17 +45,22 @@ impl io::Write for Lines {
 }
 
 impl Lines {
-    /// Describes each corruption that recovery has logged.
-    fn damages(&self) -> Vec<String> {
+    /// Describes each corruption that recovery has logged, and where it has set the files aside.
+    fn report(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.0.lock()).into_owned();
         let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let damages = lines.filter(|line| line["event.action"] == "recovery-damage-found");
         let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let describe = |line: Value| {
             let (file, offset) = (word(&line["file.path"]), word(&line["hypercache.file.offset"]));
-            format!("{file} at byte {offset}: {}", word(&line["error.message"]))
+            match line["event.action"].as_str()? {
+                "recovery-damage-found" => {
+                    Some(format!("discarded: {file} at byte {offset}: {}", word(&line["error.message"])))
+                }
+                "recovery-files-set-aside" => Some(format!("The previous files are in {file}")),
+                _ => None,
+            }
         };
-        damages.map(describe).collect()
+        lines.filter_map(describe).collect()
     }
 }
 
@@ -68,7 +73,7 @@ fn partitions(directory: &Path) -> Result<usize, String> {
     loaded.map(|loaded| loaded.config.cluster.partitions).map_err(|errors| errors.to_string())
 }
 
-/// Repairs a data directory, and returns descriptions of what was discarded. The caller must hold the directory's lock.
+/// Repairs a data directory, and returns a report of what was discarded. The caller must hold the directory's lock.
 /// With `is_damaged`, the files are rewritten even if the intact ones contain all the data.
 pub fn repair_directory(directory: &Path, is_damaged: bool) -> Result<Vec<String>, String> {
     let manifest = OpenParams::manifest(&RealDisk, directory).map_err(|error| error.to_string())?;
@@ -101,5 +106,5 @@ pub fn repair_directory(directory: &Path, is_damaged: bool) -> Result<Vec<String
         storage.close()
     });
     guard.shutdown(FLUSH_TIME);
-    done.map(|()| lines.damages())
+    done.map(|()| lines.report())
 }

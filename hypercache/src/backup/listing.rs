@@ -37,6 +37,12 @@ pub struct Receipt {
     pub node: String,
     pub keys: u64,
     pub bytes: u64,
+    /// The scheduled time of the owner's next backup; 0 if it is unknown.
+    #[serde(default)]
+    pub next: u64,
+    /// The owner began with data that may be a copy of another owner's.
+    #[serde(default)]
+    pub is_copy: bool,
 }
 
 impl Receipt {
@@ -130,6 +136,21 @@ impl Listing {
             Condition::Verified(receipt) => Some(receipt),
             Condition::Pending | Condition::Unverified => None,
         })
+    }
+
+    /// The last verified archive. The listing must be that of one owner.
+    pub(super) fn newest(&self) -> Option<&Receipt> {
+        self.receipts().max_by_key(|receipt| (receipt.sequence, receipt.time))
+    }
+
+    /// An unfinished backup that began after this time.
+    pub(super) fn pending_after(&self, time: u64) -> Option<String> {
+        let limit = archive_name("", time);
+        let is_later = |archive: &&str| {
+            archive.rfind('-').is_some_and(|start| archive[start..] > *limit.as_str())
+                && !matches!(self.archives.get(*archive), Some((_, Condition::Verified(_))))
+        };
+        self.entries.keys().filter_map(|name| name.strip_suffix(MARKER_SUFFIX)).find(is_later).map(str::to_owned)
     }
 
     /// Removes what interrupted backups and deletions have left. The listing must be that of one owner, who is running no

@@ -5,6 +5,9 @@
 
 use crate::backup::listing::Receipt;
 
+/// The most seconds that a backup is expected to begin after its scheduled time.
+const DELAY_MAX: u64 = 3600;
+
 fn replaces(newer: &Receipt, older: &Receipt) -> bool {
     newer.keys.saturating_mul(2) >= older.keys
 }
@@ -37,11 +40,14 @@ pub fn latest<'a>(receipts: &[&'a Receipt]) -> Result<&'a Receipt, String> {
         candidates().max_by_key(|receipt| receipt.time).ok_or("there is no verified scheduled backup")?;
     let own = || candidates().filter(|receipt| receipt.owner == by_time.owner);
     let newest = own().max_by_key(|receipt| order(receipt)).unwrap_or(by_time);
-    // The archives of a cluster that was replaced end before those of its successor begin.
+    // The archives of a cluster that was replaced end before those of its successor begin, and it has missed a backup
+    // since. A copy never counts as a successor, because the original may only be down.
     let first_time = own().map(|receipt| receipt.time).min().unwrap_or(0);
     let is_rival = |other: &&Receipt| {
+        let overdue = other.next.saturating_add(other.next.saturating_sub(other.time).min(DELAY_MAX));
+        let may_be_running = other.time >= first_time || overdue >= newest.time;
         other.source != newest.source
-            || (other.owner != newest.owner && other.keys > 0 && other.time >= first_time)
+            || other.owner != newest.owner && (newest.is_copy || other.keys > 0 && may_be_running)
     };
     if let Some(other) = receipts.iter().copied().find(is_rival) {
         return Err(format!(
@@ -150,5 +156,14 @@ mod tests {
             assert!(error.contains(expected), "{error}");
         }
         assert!(latest_time(&[]).is_err());
+    }
+
+    #[test]
+    fn a_later_series_is_the_latest_only_if_it_has_replaced_the_earlier_one() {
+        let original = Receipt { next: 200, ..receipt("a1", (1, 100), 50) };
+        for (time, is_copy, is_chosen) in [(150, false, false), (210, false, false), (400, false, true), (400, true, false)] {
+            let later = Receipt { is_copy, ..receipt("a2", (1, time), 50) };
+            assert_eq!(latest(&[&original, &later]).ok(), is_chosen.then_some(&later));
+        }
     }
 }

@@ -6,8 +6,10 @@
 
 mod attempt;
 mod local;
+mod missing;
 mod output;
 mod record;
+mod series;
 mod status;
 mod turn;
 
@@ -31,6 +33,7 @@ use crate::backup::Source;
 use crate::backup::listing::Receipt;
 use crate::backup::scheduler::attempt::Attempt;
 use crate::backup::scheduler::record::Record;
+use crate::backup::scheduler::series::Peers;
 use crate::backup::scheduler::turn::Turn;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
@@ -77,7 +80,8 @@ impl SchedulerThread {
     pub fn start(config: &Config, node: Dependencies) -> io::Result<Self> {
         let ((end, ended), status) = (oneshot::channel::<()>(), Arc::clone(&node.status));
         if let Backup { schedule: Some(schedule), destination: Some(location), .. } = &config.backup {
-            let record = Record::load(&config.node.data_dir, location, unix_seconds());
+            let has_keys = node.source.durability.storage().is_some_and(|storage| storage.loaded_keys() > 0);
+            let record = Record::load(&config.node.data_dir, location, has_keys, unix_seconds());
             status.begin(schedule, &record);
             let scheduler = Scheduler {
                 config: config.backup.clone(),
@@ -89,6 +93,11 @@ impl SchedulerThread {
                 runtime: tokio::runtime::Builder::new_current_thread().enable_time().build()?,
                 node,
                 record,
+                peers: Peers::default(),
+                has_written: false,
+                has_only_name: false,
+                lost: None,
+                checked_at: Instant::now(),
                 due_since: None,
                 blocked_since: None,
                 retry_at: Instant::now(),
@@ -126,6 +135,15 @@ struct Scheduler {
     /// Waits for other nodes and for pages.
     runtime: Runtime,
     record: Record,
+    peers: Peers,
+    /// This process has begun a backup.
+    has_written: bool,
+    /// Nothing but `backup.name` connects this node with the archives of its series.
+    has_only_name: bool,
+    /// The time of a last archive that has gone missing, and that other nodes may still report.
+    lost: Option<u64>,
+    /// When `check_archives` last ran.
+    checked_at: Instant,
     due_since: Option<Instant>,
     blocked_since: Option<Instant>,
     retry_at: Instant,
@@ -161,6 +179,12 @@ impl Scheduler {
 
     /// Returns how long to sleep.
     fn step(&mut self) -> Duration {
+        if let Ok(cluster) = self.cluster_id() {
+            self.review_series(cluster);
+        }
+        if !self.is_due() {
+            self.check_archives();
+        }
         if self.is_due() {
             self.due_since.get_or_insert_with(Instant::now);
             match turn::take(self) {
@@ -193,14 +217,17 @@ impl Scheduler {
 
     /// Takes note of a verified archive. It is confirmed if a running node has written or listed it.
     fn learn(&mut self, receipt: &Receipt, is_confirmed: bool) {
+        if self.lost == Some(receipt.time) {
+            return;
+        }
         let horizon = unix_seconds() + CLOCK_SKEW;
         let is_newer = |known: Option<u64>| {
             receipt.time <= horizon && known.is_none_or(|time| time < receipt.time || time > horizon)
         };
         if is_newer(self.record.last.as_ref().map(|last| last.time)) {
             self.record.last = Some(receipt.clone());
-            self.node.status.update(|state| state.last = Some(receipt.clone()));
-            self.record.save();
+            self.record.kept.clear();
+            self.publish();
         }
         if is_confirmed && is_newer(self.node.status.update(|state| state.confirmed)) {
             let is_current = is_current(&self.schedule, receipt.time, unix_seconds());
@@ -228,18 +255,15 @@ impl Scheduler {
         self.retry_at = Instant::now() + retry_delay(self.fail(message)).min(self.time_to_next());
     }
 
-    /// The owner and the source of this node's archives.
-    fn names(&self) -> Result<(String, String), String> {
-        if let Some(name) = &self.config.name {
-            return Ok((name.clone(), name.clone()));
-        }
-        let id = match &self.node.cluster {
-            Some(cluster) => {
-                cluster.status().join_promise.ok_or("the cluster has not formed yet")?.cluster.0 as u32
-            }
-            None => self.record.id,
-        };
-        Ok((format!("{}-{id:08x}", self.source_name), self.source_name.clone()))
+    /// Persists the record, and shows it to other threads and nodes.
+    fn publish(&mut self) {
+        self.record.save();
+        self.node.status.update(|state| state.show(&self.record));
+    }
+
+    /// Whether an archive may be in a directory that only another node can read.
+    fn is_elsewhere(&self, receipt: &Receipt) -> bool {
+        matches!(self.location, Location::Path(_)) && receipt.node != self.node_name
     }
 }
 

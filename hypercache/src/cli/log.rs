@@ -42,7 +42,8 @@ It is safe to run on the data directory of a running node.
 Exit status: 0 if the data is intact, 1 if corruption was found, 2 if the directory is unusable.";
 
 const REPAIR_EXAMPLES: &str = "Without --yes, only reports what would be lost. With --yes, loads the \
-intact data and rewrites it, which needs as much memory as a node with this data. Back up the directory first.
+intact data and rewrites it, which needs as much memory as a node with this data. If data is lost, the previous files \
+stay in set-aside/.
 
 Exit status: 0 if the data is intact afterwards, 1 if not, 2 if the directory is unusable or in use.";
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Json;
 use axum::extract::State;
@@ -114,6 +115,7 @@ fn unready_reason(state: &HttpState, cluster: Option<&Availability>) -> Option<&
         () if cluster.is_some_and(|it| it.has_no_leader(state)) => Some("no partition has a leader"),
         () if cluster.is_some_and(|it| !it.unreachable_leaders.is_empty()) => Some("a leader is unreachable"),
         () if state.durability.replication().is_some_and(|it| !it.has_caught_up()) => Some("syncing"),
+        () if cluster.is_some_and(|it| !it.has_joined_raft(state)) => Some("joining the cluster"),
         () => None,
     }
 }
@@ -143,6 +145,15 @@ impl Availability {
 
     fn map(&self) -> &ClusterMap {
         &self.status.metadata.map
+    }
+
+    /// A node that returns without its data directory is a new member. While its old identity still votes, stopping another
+    /// node could cost the quorum.
+    fn has_joined_raft(&self, state: &HttpState) -> bool {
+        let Status { me, view, .. } = &self.status;
+        let is_member = |node: &NodeId| self.map().members.contains_key(node);
+        let has_joined = view.nodes.contains(me) && view.voters.iter().all(is_member);
+        state.has_joined_raft.fetch_or(has_joined, Relaxed) || has_joined
     }
 
     /// Whether no key of any store has a leader.

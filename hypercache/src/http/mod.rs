@@ -114,6 +114,8 @@ pub struct HttpState {
     pub telemetry: Telemetry,
     /// `node.data_dir`, where backups spool.
     pub data_dir: PathBuf,
+    /// The Raft group has had this node, and no voter that it replaces.
+    pub has_joined_raft: std::sync::atomic::AtomicBool,
     /// The size limit of a request body, in bytes.
     pub max_body: usize,
     pub started: Instant,

@@ -116,6 +116,7 @@ impl Fixture {
         let guarded = Guarded::new(engine, Arc::clone(&authenticator));
         let (stopping, seen) = watch::channel(false);
         let state = HttpState {
+            has_joined_raft: false.into(),
             bulk_jobs: BulkJobs::fixture(&registry, &telemetry),
             diagnosis: Diagnoser::fixture((&registry, &Arc::default()), &profiler, &telemetry),
             tls: Arc::default(),

@@ -17,7 +17,8 @@ use crate::tls::TlsError;
 pub const RESOURCES: &str =
     "; raise the limits on open files and processes (ulimit -n, ulimit -u), or lower --io-threads";
 const NEWER: &str = "; start the newer version again, or use an empty --data-dir and restore a backup";
-const RESTORE: &str = "; restore the data directory from a backup, or use another --data-dir";
+const RESTORE: &str = "; keep this data directory and start with an empty --data-dir. A cluster member then gets its \
+                       replicated data from the other nodes; otherwise restore the data from a backup";
 const DISK: &str = "; check the free space and the permissions of the data directory";
 
 /// For a file in the data directory.
@@ -42,17 +43,20 @@ pub(super) fn recovery(error: &RecoveryError) -> &'static str {
         RecoveryError::Manifest(ManifestError::Later { .. })
         | RecoveryError::Log(ReadError::Version { .. }) => NEWER,
         RecoveryError::Log(ReadError::OtherLog { .. }) => RESTORE,
-        RecoveryError::TooEarly { .. } => "; give --recover-to a later point, or restore an older backup",
+        RecoveryError::TooEarly { .. } => {
+            ". No files were changed. If the node has already been recovered, remove --recover-to; its earlier files \
+             are in set-aside/. Otherwise give --recover-to a later point, or restore an older backup into a new node"
+        }
         RecoveryError::Store { .. } => {
             "; start with the configuration and the version that wrote this data directory, or use another --data-dir"
         }
         RecoveryError::Panicked => {
-            "; keep a copy of the data directory for a bug report, and restore a backup"
+            "; keep the data directory for a bug report, and restore a backup into an empty --data-dir"
         }
         RecoveryError::Functions(_) => {
-            "; check that the data directory is readable and writable, or restore it from a backup"
+            "; check that the data directory is readable and writable, or restore a backup into an empty --data-dir"
         }
-        RecoveryError::Snapshot(_) => DISK,
+        RecoveryError::Snapshot(_) | RecoveryError::SetAside { .. } => DISK,
         RecoveryError::Manifest(ManifestError::Damaged { .. })
         | RecoveryError::Damaged { .. }
         | RecoveryError::Memory { .. }

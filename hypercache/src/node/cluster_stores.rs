@@ -22,6 +22,7 @@ use crate::telemetry::Event;
 use crate::telemetry::events::cluster::StoreFollowed;
 use crate::telemetry::events::cluster::StoreNotFollowed;
 use crate::telemetry::events::config::ConfigWarned;
+use crate::telemetry::events::persistence::FilesSetAside;
 
 /// The time between two attempts at a change that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,6 +93,9 @@ fn apply(
         !metadata.stores.contains_key(&store.index())
             || metadata.number_of(store.index()) != store.shared_as()
     };
+    if previous.is_none() {
+        set_aside_unknown_stores(state, metadata)?;
+    }
     let replication = state.durability.replication().filter(|_| registry.all().any(is_replaced));
     let _paused = replication.map(|replication| replication.pause_replica_reads());
     if !metadata.map.migrated.is_empty() {
@@ -131,6 +135,24 @@ fn apply(
     }
     registry.all().for_each(|store| apply_indexes(state, store, metadata));
     registry.note_stores_applied(metadata.next_number());
+    Ok(())
+}
+
+/// Preserves the keys of stores that are about to be dropped although the cluster may never have had them: they come from
+/// a standalone node, or are newer than the metadata of a forced quorum.
+fn set_aside_unknown_stores(state: &NodeState, metadata: &ClusterMetadata) -> Result<(), Failure> {
+    let is_unknown = |store: &&Store| {
+        let is_known = match store.assigned_cluster_id() {
+            Some(id) => id <= metadata.next_number(),
+            None => metadata.stores.get(&store.index()).is_some_and(|wanted| wanted.name == store.name()),
+        };
+        !is_known && store.disk_id() != 0 && store.census().keys > 0
+    };
+    if let Some((store, storage)) = state.registry.all().find(is_unknown).zip(state.durability.storage()) {
+        let failed = |error| (store.name(), format!("cannot set its keys aside: {error}"));
+        let directory = storage.set_aside().map_err(failed)?;
+        FilesSetAside { directory: &directory.to_string_lossy(), reason: "store unknown to the cluster" }.emit();
+    }
     Ok(())
 }
 

@@ -241,6 +241,7 @@ fn http_state(
     stopping: &watch::Receiver<bool>,
 ) -> HttpState {
     HttpState {
+        has_joined_raft: false.into(),
         node: state.config.node.id.clone(),
         redis_version: state.config.node.redis_version,
         executor: Arc::clone(executor),

@@ -57,8 +57,7 @@ impl Storage {
         if !stores.is_empty() {
             self.take_snapshots_while(&stores, (Reason::Command, work), keep_waiting)?;
         }
-        let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(['-', ':'], "");
-        let name = format!("{time}-{:08x}", rand::random::<u32>());
+        let name = unique_name();
         let directory = backup_directory(&self.directory).join(&name);
         let made = self.copy_to(&directory).map(|(record, files, bytes)| {
             let directory = directory.clone();
@@ -142,6 +141,12 @@ impl Storage {
         append_all(&*file, &end.encode())?;
         file.sync_data()
     }
+}
+
+/// The present time and a random number.
+pub(super) fn unique_name() -> String {
+    let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(['-', ':'], "");
+    format!("{time}-{:08x}", rand::random::<u32>())
 }
 
 /// The segments with records that some store needs. `next` is the first record after the last segment.

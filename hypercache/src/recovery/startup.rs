@@ -5,7 +5,9 @@ mod expiry;
 pub(super) mod integrity;
 mod overflow;
 mod reload;
+mod set_aside;
 mod stores;
+mod target;
 mod wal_replay;
 
 use std::io;
@@ -62,6 +64,7 @@ use crate::telemetry::Telemetry;
 use crate::telemetry::events::persistence::DamageFound;
 use crate::telemetry::events::persistence::RecoveryFinished;
 use crate::telemetry::events::persistence::RecoveryStarted;
+use crate::telemetry::events::persistence::RecoveryTargetUnreachable;
 use crate::telemetry::nanoseconds;
 use crate::telemetry::operation;
 
@@ -83,6 +86,9 @@ pub enum RecoveryError {
     /// The recovery target is older than the data on disk.
     #[error("cannot restore store {store} to {moment}: the oldest data on disk is more recent")]
     TooEarly { store: String, moment: RecoverTo },
+    /// The files that recovery would replace cannot be preserved.
+    #[error("cannot set the data files aside in {path}: {error}. No data was discarded")]
+    SetAside { path: PathBuf, error: io::Error },
     /// The recovery target means something else on each replica.
     #[error(
         "record numbers differ between the nodes of a cluster; give --recover-to the same time on every node. No files were changed"
@@ -173,6 +179,23 @@ impl OpenParams<'_> {
         let is_new = manifest.is_none();
         let mut manifest =
             manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
+        self.make_stores(&manifest)?;
+        let is_replicated =
+            positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
+        if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
+            return Err(RecoveryError::RecordInCluster);
+        }
+        if let Err(error) = self.check_target(&manifest) {
+            // The other replicas may reach the target, and they wait for this node.
+            let Some(positions) = positions.filter(|_| is_replicated && !self.has_other_rewind()) else {
+                return Err(error);
+            };
+            RecoveryTargetUnreachable { message: &error.to_string() }.emit();
+            positions.note_past_target();
+            let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
+            let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
+            return present.recover(Some(manifest), Some(positions));
+        }
         let directory = wal_directory(self.directory, manifest.log_id);
         let segments = if is_new { Vec::new() } else { read::segments(&*self.disk, &directory)? };
         if !is_new {
@@ -180,12 +203,6 @@ impl OpenParams<'_> {
             let bytes = segment::bytes_of(&segments) + newest.map(|snapshot| snapshot.bytes).sum::<u64>();
             self.loading.begin(unix_millis() / 1000, bytes);
             RecoveryStarted { bytes }.emit();
-        }
-        self.make_stores(&manifest)?;
-        let is_replicated =
-            positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
-        if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
-            return Err(RecoveryError::RecordInCluster);
         }
         let mut found = Found::nothing(self.registry);
         if !is_new && segments.is_empty() {
@@ -221,6 +238,19 @@ impl OpenParams<'_> {
             previous: places::read(&*self.disk, self.directory, manifest.log_id, next - 1),
             present: Run::present(self.directory, manifest.log_id),
         };
+        let loss = match () {
+            () if is_new => None,
+            () if is_rewinding => Some("point-in-time recovery"),
+            () if damages > harmless => Some("repair"),
+            () if has_evicted => Some("memory limit"),
+            () => self.unpersists_keys(&manifest).then_some("persistence disabled"),
+        };
+        if let Some(reason) = loss {
+            self.set_aside(&manifest, reason)?;
+        }
+        if is_replicated && !is_new {
+            self.record_rewind()?;
+        }
         let places = self.load_positions(evidence, positions.as_deref(), manifest.log_id)?;
         if is_rewinding {
             manifest.log_id = rand::random();
@@ -287,22 +317,7 @@ impl OpenParams<'_> {
         store: &Store,
         found: &mut Found,
     ) -> Result<Option<Sequence>, RecoveryError> {
-        let wanted = self.settings.recover_to;
-        let in_time = |covered: Option<Sequence>, taken_at: u64| match wanted {
-            None => true,
-            Some(RecoverTo::Time(time)) => taken_at <= time,
-            Some(RecoverTo::Record(record)) => covered.unwrap_or(0) <= record,
-        };
-        let bases = persisted.bases().filter(|base| {
-            in_time(
-                base.snapshot.map_or(base.covered, |snapshot| Some(snapshot.covered)),
-                base.snapshot.map_or(0, |snapshot| snapshot.taken_at),
-            )
-        });
-        let bases: Vec<_> = bases.collect();
-        if let (Some(moment), true, true) = (wanted, bases.is_empty(), persisted.bases().next().is_some()) {
-            return Err(RecoveryError::TooEarly { store: persisted.name.clone(), moment });
-        }
+        let bases: Vec<_> = persisted.bases().filter(|base| self.is_in_time(base)).collect();
         let mut damaged = None;
         for (skipped, base) in (0..).zip(&bases) {
             let loaded =

@@ -73,8 +73,9 @@ impl Replication {
 
     /// Records that the cluster counts this node's replica as in sync.
     pub(super) fn confirm_mark(&self, stream: &Stream) {
-        if let Some(mut slot) = self.positions.lock(stream.partition)
-            && (slot.mark.integrity < Integrity::Complete || slot.mark.rewound)
+        let Some(mut slot) = self.positions.lock(stream.partition) else { return };
+        slot.was_in_sync = true;
+        if (slot.mark.integrity < Integrity::Complete || slot.mark.rewound)
             && stream.state().copy.is_none()
         {
             slot.confirm(self.registry());

@@ -9,6 +9,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::AcqRel;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
@@ -99,6 +100,8 @@ pub struct Slot {
     saved: Mark,
     /// The latest entries in the WAL, until the partition's stream takes them.
     pub backlog: Option<Backlog>,
+    /// The replica has been in sync since the node started.
+    pub was_in_sync: bool,
 }
 
 impl Slot {
@@ -175,6 +178,8 @@ pub struct Positions {
     /// The marks that each group's slots start with.
     initial: Mutex<[Mark; PlacementGroup::COUNT]>,
     is_loaded: AtomicBool,
+    /// The node was started with a `--recover-to` that is older than its files.
+    is_past_target: AtomicBool,
 }
 
 impl Positions {
@@ -186,6 +191,7 @@ impl Positions {
             slots: [const { OnceLock::new() }; PlacementGroup::COUNT],
             initial: Mutex::new([Mark::default(); PlacementGroup::COUNT]),
             is_loaded: AtomicBool::new(false),
+            is_past_target: AtomicBool::new(false),
         }
     }
 
@@ -196,6 +202,16 @@ impl Positions {
     /// Ends the time in which marks can be loaded from disk. Returns whether it had not ended before.
     pub fn end_loading(&self) -> bool {
         !self.is_loaded.swap(true, AcqRel)
+    }
+
+    pub fn note_past_target(&self) {
+        self.is_past_target.store(true, Relaxed);
+    }
+
+    /// Whether a replica still has writes that the operator has asked to undo.
+    pub fn is_past_target(&self, partition: Partition) -> bool {
+        self.is_past_target.load(Relaxed)
+            && self.lock(partition).is_some_and(|slot| !slot.was_in_sync && !slot.mark.rewound)
     }
 
     /// Sets the marks of a group from disk.
@@ -223,7 +239,7 @@ impl Positions {
         let initial = self.initial.lock();
         let at = usize::from(group.id());
         let (mark, count) = (initial[at], if group.is_sharded() { self.partitions } else { 1 });
-        let slot = |number| Slot { partition: Partition { group, number }, mark, saved: mark, backlog: None };
+        let slot = |number| Slot { partition: Partition { group, number }, mark, saved: mark, backlog: None, was_in_sync: false };
         self.slots[at].get_or_init(|| (0..count).map(slot).map(Mutex::new).collect())
     }
 

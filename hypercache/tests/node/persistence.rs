@@ -169,3 +169,5 @@ fn a_corrupt_wal_is_reported_before_anything_is_changed() {
     });
     assert_eq!(node.client().text("DBSIZE"), "19");
 }
+
+mod set_aside;

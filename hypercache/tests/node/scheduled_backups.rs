@@ -51,7 +51,7 @@ pub fn files(directory: &Path) -> BTreeSet<String> {
     fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().display().to_string()).collect()
 }
 
-fn cli(directory: &Path, line: &str) -> Outcome {
+pub fn cli(directory: &Path, line: &str) -> Outcome {
     Outcome::of(hypercache(directory).args(line.split(' ')))
 }
 
@@ -168,5 +168,7 @@ fn a_bucket_needs_credentials_and_a_stalled_one_does_not_hold_up_a_shutdown() {
     assert_eq!(logged(&node, "interrupted")[0]["event.reason"], "the node is stopping");
 }
 
+mod checksums;
+pub mod copies;
 #[cfg(target_os = "linux")]
 mod privileged;

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +17,7 @@ use object_store::StaticCredentialProvider;
 use object_store::aws::AmazonS3;
 use object_store::aws::AmazonS3Builder;
 use object_store::aws::AwsCredential;
+use object_store::aws::Checksum;
 use object_store::list::PaginatedListOptions;
 use object_store::list::PaginatedListStore as _;
 use object_store::multipart::MultipartStore as _;
@@ -38,6 +41,10 @@ pub struct Bucket(Arc<Client>);
 struct Client {
     name: String,
     store: AmazonS3,
+    /// Sends a checksum header with each write, which a bucket with Object Lock requires.
+    checksum_store: AmazonS3,
+    /// Some compatible servers do not implement that header.
+    refuses_checksums: AtomicBool,
     access: S3Access,
     interrupt: Interrupt,
     /// Always set until the drop.
@@ -55,9 +62,14 @@ impl Bucket {
     /// Reads the credentials. Sends no request.
     pub fn open(name: &str, settings: &S3, interrupt: Interrupt) -> io::Result<Self> {
         let access = settings.access(|name| std::env::var(name).ok()).map_err(io::Error::other)?;
-        let store = build(name, &access)?;
+        let build = |builder: AmazonS3Builder| {
+            builder.build().map_err(|cause| error::describe("cannot set up the S3 client", &cause, &access))
+        };
+        let builder = builder(name, &access)?;
+        let checksum_store = build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?;
+        let (store, refuses_checksums) = (build(builder)?, AtomicBool::new(false));
         let runtime = Some(tokio::runtime::Builder::new_current_thread().enable_all().build()?);
-        Ok(Self(Arc::new(Client { name: name.to_owned(), store, access, interrupt, runtime })))
+        Ok(Self(Arc::new(Client { name: name.to_owned(), store, checksum_store, refuses_checksums, access, interrupt, runtime })))
     }
 
     pub(crate) fn list(&self, prefix: &str, start: &str) -> io::Result<Vec<Entry>> {
@@ -79,7 +91,26 @@ impl Bucket {
     }
 
     pub(crate) fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
-        self.run("write", key, self.store().put(&path(key)?, bytes.into())).map(drop)
+        let path = path(key)?;
+        self.write(|store| self.run("write", key, store.put(&path, bytes.clone().into()))).map(drop)
+    }
+
+    /// Runs a write with a checksum header, or without one if the server refuses that.
+    pub(crate) fn write<T>(&self, mut write: impl FnMut(&AmazonS3) -> io::Result<T>) -> io::Result<T> {
+        if !self.0.refuses_checksums.load(Relaxed) {
+            match write(&self.0.checksum_store) {
+                Err(error) if self.gives_up_checksums(&error) => {}
+                result => return result,
+            }
+        }
+        write(self.store())
+    }
+
+    /// Whether the error is about the checksum header. Later writes then omit it.
+    pub(crate) fn gives_up_checksums(&self, error: &io::Error) -> bool {
+        let is_refusal = error.kind() == io::ErrorKind::Unsupported;
+        self.0.refuses_checksums.fetch_or(is_refusal, Relaxed);
+        is_refusal
     }
 
     pub(crate) fn delete(&self, key: &str) -> io::Result<()> {
@@ -130,7 +161,7 @@ pub(crate) fn path(key: &str) -> io::Result<Path> {
     Path::parse(key).map_err(io::Error::other)
 }
 
-fn build(bucket: &str, access: &S3Access) -> io::Result<AmazonS3> {
+fn builder(bucket: &str, access: &S3Access) -> io::Result<AmazonS3Builder> {
     let credential = AwsCredential {
         key_id: access.credentials.access_key_id.0.clone(),
         secret_key: access.credentials.secret_access_key.0.clone(),
@@ -153,7 +184,7 @@ fn build(bucket: &str, access: &S3Access) -> io::Result<AmazonS3> {
         let host_prefix = if access.path_style { "://".to_owned() } else { format!("://{bucket}.") };
         builder = builder.with_endpoint(endpoint.replacen("://", &host_prefix, 1));
     }
-    builder.build().map_err(|cause| error::describe("cannot set up the S3 client", &cause, access))
+    Ok(builder)
 }
 
 fn client_options(access: &S3Access) -> io::Result<ClientOptions> {

@@ -10,13 +10,23 @@ const CHARACTERS_MAX: usize = 300;
 /// Precedes the status and the body of a response in the library's message.
 const STATUS_MARK: &str = "status code: ";
 
-/// The error has the kind `NotFound` only if an object or an upload is missing.
+/// The error has the kind `NotFound` only if an object or an upload is missing, and `Unsupported` if the server may
+/// have refused a checksum header.
 pub(crate) fn describe(context: &str, error: &object_store::Error, access: &S3Access) -> io::Error {
     let innermost = std::iter::successors(Some(error as &dyn Error), |error| (*error).source()).last();
     let text = redact(innermost.map_or_else(String::new, ToString::to_string), access);
     let code = element(&text, "Code");
     let is_missing = matches!(error, object_store::Error::NotFound { .. }) && code != Some("NoSuchBucket");
-    let kind = if is_missing { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
+    let is_unsupported = match code {
+        Some("NotImplemented") => true,
+        Some("BadDigest" | "XAmzContentChecksumMismatch") | None => false,
+        Some(_) => element(&text, "Message").is_some_and(|it| it.to_ascii_lowercase().contains("checksum")),
+    };
+    let kind = match () {
+        () if is_missing => io::ErrorKind::NotFound,
+        () if is_unsupported => io::ErrorKind::Unsupported,
+        () => io::ErrorKind::Other,
+    };
     io::Error::new(kind, format!("{context}: {}", explain(&text, access.endpoint.as_deref())))
 }
 

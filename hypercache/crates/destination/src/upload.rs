@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
+use object_store::aws::AmazonS3;
 use object_store::multipart::MultipartStore as _;
 use object_store::multipart::PartId;
 
@@ -23,6 +24,8 @@ pub struct Upload {
     bucket: Bucket,
     key: String,
     id: String,
+    /// The client that began it. All parts have a checksum header, or none has.
+    store: AmazonS3,
     first_part_bytes: usize,
     parts: Vec<PartId>,
     buffer: Vec<u8>,
@@ -45,8 +48,10 @@ fn part_bytes(first_part_bytes: usize, index: usize) -> usize {
 impl Bucket {
     /// Begins an upload. The object may become far larger than `expected_bytes`.
     pub fn upload(&self, key: &str, expected_bytes: u64) -> io::Result<Upload> {
+        let (id, store) = self.begin_upload(key)?;
         Ok(Upload {
-            id: self.run("write", key, self.store().create_multipart(&path(key)?))?,
+            id,
+            store,
             bucket: self.clone(),
             key: key.to_owned(),
             first_part_bytes: PART_BYTES_MIN.max((expected_bytes / (EQUAL_PARTS as u64 / 2)) as usize),
@@ -55,6 +60,11 @@ impl Bucket {
             checkpoint: Checkpoint::default(),
             is_complete: false,
         })
+    }
+
+    fn begin_upload(&self, key: &str) -> io::Result<(String, AmazonS3)> {
+        let path = path(key)?;
+        self.write(|store| Ok((self.run("write", key, store.create_multipart(&path))?, store.clone())))
     }
 }
 
@@ -110,16 +120,26 @@ impl Upload {
         self.send_part()?;
         let (bucket, path) = (&self.bucket, path(&self.key)?);
         let parts = std::mem::take(&mut self.parts);
-        bucket.run("write", &self.key, bucket.store().complete_multipart(&path, &self.id, parts))?;
+        bucket.run("write", &self.key, self.store.complete_multipart(&path, &self.id, parts))?;
         self.is_complete = true;
         Ok(())
     }
 
     fn send_part(&mut self) -> io::Result<()> {
-        let (bucket, path, index) = (&self.bucket, path(&self.key)?, self.parts.len());
+        let (path, index) = (path(&self.key)?, self.parts.len());
         let bytes = Bytes::from(std::mem::take(&mut self.buffer));
-        let request = bucket.store().put_part(&path, &self.id, index, bytes.clone().into());
-        let part = bucket.run("write", &self.key, request)?;
+        let send = |upload: &Self| {
+            let request = upload.store.put_part(&path, &upload.id, index, bytes.clone().into());
+            upload.bucket.run("write", &upload.key, request)
+        };
+        let part = match send(self) {
+            Err(error) if index == 0 && self.bucket.gives_up_checksums(&error) => {
+                self.bucket.abort(&self.key, &self.id)?;
+                (self.id, self.store) = self.bucket.begin_upload(&self.key)?;
+                send(self)?
+            }
+            sent => sent?,
+        };
         self.parts.push(part);
         if index == self.checkpoint.part && self.checkpoint.offset > 0 {
             self.checkpoint.sent = bytes;

@@ -58,7 +58,7 @@ pub fn full_sync_directory(directory: &Path) -> PathBuf {
     directory.join("full-sync")
 }
 
-/// The directory of data that a cluster node kept before a leader with less data replaced it. Each subdirectory is a data directory.
+/// The directory of data that a recovery or a full sync would have discarded. Each subdirectory is a data directory.
 pub fn set_aside_directory(directory: &Path) -> PathBuf {
     directory.join("set-aside")
 }

@@ -111,6 +111,7 @@ fn scheduled_backups(facts: &Facts<'_>, page: &mut Page) {
     page.line("backup_last_success_time", last.time);
     page.line("backup_last_keys", last.keys);
     page.line("backup_last_bytes", last.bytes);
+    page.line("backup_missing_archives", report.missing);
     page.line("backup_last_status", status(report.failures == 0));
     page.line("backup_last_error", report.error.unwrap_or_default().replace(char::is_control, " "));
     page.line("backup_consecutive_failures", report.failures);

@@ -17,7 +17,6 @@ use crate::backup::scheduler::Scheduler;
 use crate::backup::scheduler::local::LocalOrigin;
 use crate::backup::scheduler::output::LimitedOutput;
 use crate::backup::scheduler::unix_seconds;
-use crate::config::backup::Location;
 use crate::destination::Destination;
 use crate::destination::Interrupt;
 use crate::persistence::backup::verify_checksums;
@@ -49,6 +48,7 @@ impl<'a> Attempt<'a> {
         let mut attempt = Self { scheduler, interrupt };
         match attempt.inspect() {
             Ok(_) if !attempt.scheduler.is_due() => {}
+            Ok((_, listing, _)) if attempt.scheduler.yields_to_predecessor(&listing) => {}
             Ok((destination, listing, next)) => attempt.back_up(&destination, &listing, next),
             Err(message) => attempt.give_up(&message),
         }
@@ -57,24 +57,40 @@ impl<'a> Attempt<'a> {
     /// Lists the destination. Also returns the receipt of the next archive, without its totals.
     fn inspect(&mut self) -> Result<(Destination, Listing, Receipt), String> {
         let scheduler = &mut *self.scheduler;
-        let (owner, source) = scheduler.names()?;
+        let cluster = scheduler.cluster_id()?;
+        scheduler.review_series(cluster);
         let destination =
             Destination::open(&scheduler.location, &scheduler.config.s3, Arc::clone(&self.interrupt));
         let destination = destination.map_err(|error| error.to_string())?;
-        let listing = Listing::read(&destination, Some(&owner)).map_err(|error| error.to_string())?;
-        // The last archive may be in a directory that only another node can read.
-        let is_elsewhere = |last: &Receipt| {
-            matches!(scheduler.location, Location::Path(_)) && last.node != scheduler.node_name
+        let read = |owner: &str| Listing::read(&destination, Some(owner)).map_err(|error| error.to_string());
+        let mut series = match scheduler.record.series {
+            Some(series) => series,
+            None => {
+                let named = scheduler.config.name.as_deref().map(read).transpose()?;
+                scheduler.choose_series(cluster, named.is_some_and(|listing| !listing.archives.is_empty()))
+            }
         };
-        let elsewhere = scheduler.record.last.clone().filter(is_elsewhere);
+        let mut listing = read(&scheduler.owner(series))?;
+        let rival = scheduler.find_rival(&listing);
+        scheduler.report_missing(&listing, rival.is_some());
+        if let Some(reason) = rival {
+            (series, listing) = (scheduler.leave_series(series, &reason), Listing::default());
+        }
+        let elsewhere = scheduler.record.last.clone().filter(|last| scheduler.is_elsewhere(last));
         let mut receipts: Vec<_> = listing.receipts().chain(&elsewhere).collect();
         receipts.sort_by_key(|receipt| std::cmp::Reverse(receipt.time));
         for receipt in &receipts {
             scheduler.learn(receipt, true);
         }
         let sequence = receipts.iter().map(|receipt| receipt.sequence).max().unwrap_or(0).saturating_add(1);
-        let next =
-            Receipt { owner, source, sequence, node: scheduler.node_name.clone(), ..Receipt::default() };
+        let next = Receipt {
+            owner: scheduler.owner(series),
+            source: scheduler.source().to_owned(),
+            sequence,
+            node: scheduler.node_name.clone(),
+            is_copy: series.is_copy,
+            ..Receipt::default()
+        };
         Ok((destination, listing, next))
     }
 
@@ -86,9 +102,13 @@ impl<'a> Attempt<'a> {
         self.report_cleanup(listing.tidy(destination));
         let mut receipt = Receipt { time: unix_seconds(), ..next };
         // An archive that is not ours to delete must not be overwritten either.
-        while listing.archives.contains_key(&receipt.archive()) {
+        while listing.archives.contains_key(&receipt.archive()) || self.scheduler.lost == Some(receipt.time) {
             receipt.time += 1;
         }
+        receipt.next = self.scheduler.schedule.after(receipt.time);
+        (self.scheduler.has_written, self.scheduler.has_only_name) = (true, false);
+        self.scheduler.record.attempted = self.scheduler.record.attempted.max(Some(receipt.time));
+        self.scheduler.publish();
         let name = receipt.archive();
         let archive = &self.scheduler.location.join(&name).to_string();
         ScheduledBackupStarted { archive }.emit();
@@ -105,6 +125,9 @@ impl<'a> Attempt<'a> {
         let (keys, bytes, keep) = (receipt.keys, receipt.bytes, self.scheduler.config.keep);
         let receipts: Vec<_> = listing.receipts().cloned().chain([receipt]).collect();
         let expired = retention::expired(&receipts, keep);
+        let kept = receipts.iter().filter(|receipt| !expired.contains(receipt));
+        self.scheduler.record.kept = kept.map(Receipt::archive).collect();
+        self.scheduler.publish();
         let mut deleted = 0;
         let cleaned = destination.delete(&listing::marker_name(&name)).and_then(|()| {
             expired.iter().try_for_each(|receipt| receipt.delete(destination).map(|()| deleted += 1))

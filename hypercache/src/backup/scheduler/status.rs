@@ -14,6 +14,7 @@ use serde::Serialize;
 use crate::backup::listing::Receipt;
 use crate::backup::scheduler::CLOCK_SKEW;
 use crate::backup::scheduler::record::Record;
+use crate::backup::scheduler::series::Series;
 use crate::backup::scheduler::unix_seconds;
 use crate::cluster::Cluster;
 use crate::config::backup::Schedule;
@@ -25,6 +26,12 @@ pub struct State {
     /// False without a schedule, before the data is loaded, and during the shutdown.
     pub(super) is_active: bool,
     pub(super) destination: String,
+    pub(super) series: Option<Series>,
+    /// `Record::attempted`. None from a release without series.
+    pub(super) attempted: Option<u64>,
+    /// The archives that this process has found missing.
+    #[serde(skip)]
+    pub(super) missing: u64,
     /// The newest verified archive that this node knows of.
     pub(super) last: Option<Receipt>,
     /// The time of the newest archive that a running node has written or listed.
@@ -44,6 +51,10 @@ pub struct State {
 }
 
 impl State {
+    pub(super) fn show(&mut self, record: &Record) {
+        (self.series, self.attempted, self.last) = (record.series, record.attempted, record.last.clone());
+    }
+
     /// Returns the number of consecutive failures.
     pub(super) fn note_failure(&mut self, message: &str, now: u64) -> u32 {
         self.failing_since.get_or_insert(now);
@@ -74,6 +85,7 @@ pub struct Report {
     pub age_limit: u64,
     pub next_time: u64,
     pub failures: u32,
+    pub missing: u64,
     pub error: Option<String>,
     pub is_running: bool,
 }
@@ -110,14 +122,16 @@ impl Status {
             age_limit: schedule.after(schedule.after(start)).saturating_sub(start),
             next_time: schedule.after(now),
             failures: state.failures,
+            missing: state.missing,
             error: state.error,
             is_running: state.is_running,
         })
     }
 
     pub(super) fn begin(&self, schedule: &Schedule, record: &Record) {
-        let (destination, last) = (record.destination.clone(), record.last.clone());
-        *self.state.lock() = State { is_active: true, destination, last, ..State::default() };
+        let mut state = State { is_active: true, destination: record.destination.clone(), ..State::default() };
+        state.show(record);
+        *self.state.lock() = state;
         self.schedule.get_or_init(|| (schedule.clone(), record.since));
     }
 

@@ -18,6 +18,7 @@ use std::time::Instant;
 use crate::backup::rpc;
 use crate::backup::scheduler::Scheduler;
 use crate::backup::scheduler::StateQuery;
+use crate::backup::scheduler::series::Peers;
 use crate::cluster::Cluster;
 use crate::cluster::features::Support;
 use crate::survey::DOWN;
@@ -54,12 +55,22 @@ fn ask(scheduler: &mut Scheduler, cluster: &Cluster) -> Turn {
     let scope = Scope::all(&scheduler.node_name, Some(cluster));
     let survey = scheduler.runtime.block_on(scope.ask(StateQuery, Arc::clone(&scheduler.node.status)));
     let others = || survey.replies.iter().skip(1);
-    for (_, state) in others() {
-        if let Some(last) = state.last.as_ref().filter(|_| state.destination == scheduler.record.destination)
-        {
-            scheduler.learn(last, state.confirmed == Some(last.time));
+    if let Ok(cluster_id) = scheduler.cluster_id() {
+        scheduler.review_series(cluster_id);
+        for (_, state) in others() {
+            if scheduler.follow_series(state, cluster_id)
+                && state.destination == scheduler.record.destination
+                && let Some(last) = &state.last
+            {
+                scheduler.learn(last, state.confirmed == Some(last.time));
+            }
         }
     }
+    let silent = others().filter(|(_, state)| state.attempted.is_none()).map(|(name, _)| name.clone());
+    scheduler.peers = Peers {
+        attempted: others().filter_map(|(_, state)| state.attempted).max().unwrap_or(0),
+        unknown: silent.chain(survey.missing.iter().map(|missing| missing.node.clone())).collect(),
+    };
     if !scheduler.is_due() || others().any(|(_, state)| state.has_claim) {
         return Turn::Wait;
     }

@@ -8,8 +8,8 @@ use crate::persistence::DataDir;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::survey::find_manifest;
 
-/// Loads the intact data of a data directory, and rewrites it if needed or if `is_damaged` is set. Returns descriptions
-/// of what was discarded.
+/// Loads the intact data of a data directory, and rewrites it if needed or if `is_damaged` is set. Returns lines that
+/// say what was discarded, and where the previous files are.
 pub type Rewrite = fn(directory: &Path, is_damaged: bool) -> Result<Vec<String>, String>;
 
 /// Reports what a repair would discard, and repairs if `yes` is set. Returns whether the directory is then intact.
@@ -37,8 +37,8 @@ pub(super) fn repair(directory: &Path, yes: bool, rewrite: Rewrite) -> Result<bo
         );
         return Ok(!is_damaged);
     }
-    for discarded in rewrite(directory, is_damaged)? {
-        println!("discarded: {discarded}");
+    for line in rewrite(directory, is_damaged)? {
+        println!("{line}");
     }
     let survey = inspect(directory)?;
     print!("After the repair:\n{}", report(&survey));

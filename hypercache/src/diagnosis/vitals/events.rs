@@ -130,6 +130,13 @@ const RULES: &[Rule] = &[
         ..ERROR
     },
     Rule {
+        events: &["scheduled-backup-missing"],
+        seconds: 3600,
+        shows_message: true,
+        action: "Find out what deletes archives in backup.destination, such as a lifecycle rule or a script.",
+        ..ERROR
+    },
+    Rule {
         events: &["panic-caught"],
         seconds: 600,
         action: "Report a bug, with the line from the node's log.",

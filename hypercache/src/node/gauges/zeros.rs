@@ -40,6 +40,7 @@ pub fn create(state: &NodeState) {
     for outcome in ["ok", "error", "interrupted"] {
         catalogue::BACKUPS.of(&[outcome]).increment(0);
     }
+    catalogue::BACKUPS_MISSING.of(&[]).increment(0);
     catalogue::CONFIG_CHANGES.of(&[]).increment(0);
     drop(catalogue::EXPIRY_CYCLE_DURATION.of(&[]));
     drop(catalogue::EVICTION_DURATION.of(&[]));

@@ -343,6 +343,94 @@ fn recovering_one_node_to_a_point_in_time_loses_nothing() {
     assert_eq!(count(&cluster, "second"), KEYS);
 }
 
+/// Flushes all keys, and takes the snapshots after which these nodes cannot go back. Returns the time before that.
+fn flush_and_stop(cluster: &mut Cluster, forgetful: &[usize]) -> String {
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let before = now();
+    wait_until("the clock has moved on", || now() > before + 1);
+    assert_eq!(cluster.any().query("FLUSHALL"), "OK");
+    assert_eq!(cluster.any().query("SET later 1"), "OK");
+    for index in forgetful.iter().chain(forgetful) {
+        assert_eq!(cluster[*index].query("SAVE"), "OK");
+    }
+    cluster.stop_all();
+    format!("{before}ms")
+}
+
+fn start_at(cluster: &mut Cluster, indexes: &[usize], target: &str) {
+    for index in indexes {
+        cluster.start_with(*index, |command| _ = command.args(["--recover-to", target]));
+    }
+}
+
+#[test]
+fn a_node_that_cannot_go_back_gets_the_recovered_data_even_after_an_interruption() {
+    let mut cluster = filled(3, PERIODIC);
+    let target = flush_and_stop(&mut cluster, &[2]);
+    start_at(&mut cluster, &[0, 1], &target);
+    await_unavailable(&cluster, "the same --recover-to");
+    cluster.kill_all();
+    let other = Outcome::of(cluster.command(0).args(["--recover-to", "1000ms"])).failure();
+    assert!(other.contains("set-aside/"), "{other}");
+    start_at(&mut cluster, &[2, 0, 1], &target);
+    assert_eq!(count(&cluster, "first"), KEYS);
+    cluster.wait_until_settled();
+    cluster.wait_for_event("recovery-target-unreachable");
+    assert_eq!(cluster.any().query("EXISTS later"), "0");
+
+    // The flag is still there at the next restart of a node.
+    write(&cluster, "second");
+    cluster.stop(0);
+    start_at(&mut cluster, &[0], &target);
+    cluster.wait_until_settled();
+    assert_eq!(count(&cluster, "second"), KEYS);
+}
+
+#[test]
+fn a_target_that_no_node_reaches_changes_nothing() {
+    let mut cluster = filled(3, PERIODIC);
+    let target = flush_and_stop(&mut cluster, &[0, 1, 2]);
+    start_at(&mut cluster, &[0, 1, 2], &target);
+    wait_until("a node says what to do", || {
+        let mut messages = cluster[0].lines("node").into_iter().map(|line| line["error.message"].to_string());
+        messages.any(|message| message.contains("without --recover-to"))
+    });
+    cluster.kill_all();
+    cluster.start_all();
+    assert_eq!((count(&cluster, "first"), &*cluster.any().query("GET later")), (0, "1"));
+}
+
+#[test]
+fn recovered_data_is_set_aside_if_a_node_starts_without_the_target() {
+    let mut cluster = filled(3, PERIODIC);
+    let target = flush_and_stop(&mut cluster, &[]);
+    start_at(&mut cluster, &[0, 1], &target);
+    cluster.start(2);
+    assert_eq!(count(&cluster, "first"), 0);
+    cluster.wait_until_settled();
+    let lines = cluster[0].lines("node");
+    let first = lines.iter().find(|line| line["event.action"] == "replication-replica-set-aside").unwrap();
+    let directory = cluster.directory(0).join(first["file.path"].as_str().unwrap());
+    let kept = TestNode::start_with(|command| {
+        command.args(["--persistence", "aof+snapshot", "--data-dir"]).arg(&directory);
+    });
+    wait_until("the copy is loaded", || !kept.query("DBSIZE").contains("LOADING"));
+    assert!((0..KEYS).all(|key| kept.query(&format!("GET key:{key}")) == format!("first-{key}")));
+}
+
+#[test]
+fn a_node_that_returns_empty_is_ready_only_when_it_votes() {
+    let mut cluster = empty(3, "--persistence disabled");
+    for index in 0..3 {
+        cluster.kill(index);
+        cluster.wipe(index);
+        cluster.start(index);
+        wait_until("the node is ready", || cluster[index].get("/health/ready").status == 200);
+        let status = cluster[index].status();
+        assert!(status["nodes"].as_array().unwrap().iter().all(|node| node["votes"] == true), "{status}");
+    }
+}
+
 /// The runbooks for `DataDamaged` and `ReplicaMissing`.
 #[test]
 fn a_repaired_replica_never_wins_over_an_intact_one() {

@@ -35,6 +35,21 @@ events! {
         reason: &'a str as "event.reason",
     } => |_e| catalogue::BACKUPS.of(&["interrupted"]).increment(1);
 
+    /// Retention never deletes the archives of an earlier series.
+    INFO Node ["database"] ["creation"] success "scheduled_backup.series_started" "started a new series of backups"
+    ScheduledBackupSeriesStarted<'a> {
+        /// The pattern of its archives' paths.
+        archives: &'a str as "file.path",
+        reason: &'a str as "event.reason",
+    };
+
+    /// Something other than retention has deleted a verified archive.
+    ERROR Node ["database"] ["error"] failure "scheduled_backup.missing" "a backup archive is missing"
+    ScheduledBackupMissing<'a> {
+        archive: &'a str as "file.path",
+        message: &'a str as "error.message",
+    } => |_e| catalogue::BACKUPS_MISSING.of(&[]).increment(1);
+
     /// An old archive or the remains of an interrupted backup cannot be deleted. The next backup tries again.
     WARN Node ["database"] ["error"] failure "scheduled_backup.cleanup_failed" "cannot delete old backup files"
     ScheduledBackupCleanupFailed<'a> {

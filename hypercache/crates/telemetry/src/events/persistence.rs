@@ -150,6 +150,20 @@ events! {
         message: &'a str as "error.message",
     };
 
+    /// The node is about to discard data that may exist nowhere else.
+    WARN Node ["database"] ["creation"] success "recovery.files_set_aside" "the previous data files were set aside"
+    FilesSetAside<'a> {
+        /// It is a data directory. The node never deletes it.
+        directory: &'a str as "file.path",
+        reason: &'static str as "event.reason",
+    };
+
+    /// A cluster node was started with `--recover-to`, but its files are more recent.
+    WARN Node ["database"] ["error"] failure "recovery.target_unreachable" "this node cannot go back to the recovery target; it keeps its data until other replicas supply that time"
+    RecoveryTargetUnreachable<'a> {
+        message: &'a str as "error.message",
+    };
+
     INFO Node ["database"] ["end"] success "recovery.finished" "data loaded from disk"
     RecoveryFinished {
         keys: u64 as "hypercache.keys",

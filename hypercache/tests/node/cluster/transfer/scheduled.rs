@@ -3,8 +3,11 @@
 use std::fs;
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::temp_dir;
 use hypercache_test_support::wait_until;
 
+use crate::scheduled_backups::cli;
+use crate::scheduled_backups::copies::copy;
 use crate::scheduled_backups::files;
 use crate::scheduled_backups::info;
 use crate::scheduled_backups::logged;
@@ -34,4 +37,49 @@ fn one_node_runs_a_backup_to_its_own_directory_and_one_that_cannot_is_passed_ove
     assert_eq!(last(&cluster, 3 - runner), archive);
     cluster.wait_for_status("the cluster has a quorum", |status| status["state"] == "ok");
     assert_eq!(finished(&cluster, 0) + finished(&cluster, 3 - runner), 0);
+}
+
+#[test]
+fn a_cluster_keeps_its_series_through_restarts_and_a_copy_of_it_starts_another() {
+    let place = temp_dir();
+    let builder = Cluster::builder().factor(3).persistence("aof+snapshot");
+    let builder = builder.env("HYPERCACHE_BACKUP_DESTINATION", place.path().to_str().unwrap());
+    let mut cluster = builder.env("HYPERCACHE_BACKUP_SCHEDULE", "1s").env("HYPERCACHE_BACKUP_KEEP", "1").start();
+    assert_eq!(cluster.any().query("SET a 1"), "OK");
+    let series = || -> Vec<String> {
+        let mut names: Vec<_> =
+            files(place.path()).iter().map(|name| name.rsplit_once('-').unwrap().0.to_owned()).collect();
+        names.dedup();
+        names
+    };
+    let back_up = |cluster: &Cluster| {
+        let finished = || cluster.running().map(|node| logged(node, "finished").len()).sum::<usize>();
+        let before = finished();
+        wait_until("two more backups have run", || finished() >= before + 2);
+    };
+    let replace_with_copy = |cluster: &Cluster, index: usize| {
+        let original = cluster.directory(index).join(format!("original-{}", files(cluster.directory(index)).len()));
+        fs::rename(cluster.data_dir(index), &original).unwrap();
+        copy(&original, &cluster.data_dir(index));
+    };
+    back_up(&cluster);
+    cluster.stop_all();
+    replace_with_copy(&cluster, 0);
+    cluster.start_nodes(&[1, 2]);
+    back_up(&cluster);
+    cluster.start(0);
+    wait_until("the copied node runs the backups", || {
+        info(&mut cluster[0].client(), "last_archive").starts_with(&series()[0])
+    });
+    back_up(&cluster);
+    cluster.stop_all();
+    assert_eq!(series().len(), 1, "{:?}", files(place.path()));
+
+    let before = files(place.path());
+    (0..3).for_each(|index| replace_with_copy(&cluster, index));
+    cluster.start_all();
+    back_up(&cluster);
+    assert!(files(place.path()).is_superset(&before) && series().len() == 2, "{:?}", files(place.path()));
+    assert!(cli(place.path(), "restore . --latest --verify-only").failure().contains("several clusters"));
+    assert!(cluster.running().all(|node| logged(node, "missing").is_empty()));
 }
