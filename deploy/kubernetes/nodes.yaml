@@ -66,6 +66,9 @@ spec:
             # Kubernetes 1.35 and later copy this label from the pod's node. Without it, the node has no zone.
             - name: HYPERCACHE_CLUSTER_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            # The key exists only while the cluster secret is rotated.
+            - name: HYPERCACHE_CLUSTER_PREVIOUS_SECRET
+              valueFrom: { secretKeyRef: { name: "hypercache", key: previous-cluster-secret, optional: true } }
           ports:
             - { name: resp, containerPort: 8080 }
             - { name: http, containerPort: 9080 }

@@ -14,3 +14,4 @@ python=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/lint/helm"
 scripts/kubernetes-manifests.sh --check
 install_python scripts/ci/helm-requirements.txt "$python"
 "$python/bin/python" scripts/ci/helm_test.py
+"$python/bin/python" scripts/ci/helm_upgrade_test.py

@@ -104,6 +104,15 @@ class Chart(unittest.TestCase):
         version = load((CHART / "Chart.yaml").read_text())[0]["appVersion"]
         self.assertEqual(image(self.everything), (f"example.test/cache/hypercache:{version}", "IfNotPresent"))
 
+    def test_a_tag_may_be_a_number(self):
+        for flag, tag in (("--set", "20261230"), ("--set-json", "20261230"), ("--set", "0"), ("--set", "1.10")):
+            container = pod(render(flag, f"image.tag={tag}"))["spec"]["containers"][0]
+            self.assertEqual(container["image"], f"hypercache:{tag}")
+
+    def test_the_previous_cluster_secret_is_optional(self):
+        variable = environment(render("--set", "cluster.existingSecret=mine"))["HYPERCACHE_CLUSTER_PREVIOUS_SECRET"]
+        self.assertEqual(variable["secretKeyRef"], {"name": "mine", "key": "previous-cluster-secret", "optional": True})
+
     def test_a_misspelt_key_is_rejected_at_every_level(self):
         maps = "image auth cluster tls persistence resources resources.limits service service.ports sentinel spread"
         maps += " podDisruptionBudget zone backup backup.s3 metrics metrics.serviceMonitor metrics.prometheusRule"

@@ -38,6 +38,10 @@ def environment(spec, pod):
     found = {"HYPERCACHE_SERVICE_HOST": "10.0.0.1"} if spec.get("enableServiceLinks", True) else {}
     for variable in spec["containers"][0]["env"]:
         value = variable.get("value")
+        if reference := variable.get("valueFrom", {}).get("secretKeyRef"):
+            if reference.get("optional") and reference["key"] not in SECRETS:
+                continue
+            value = SECRETS[reference["key"]]
         if value is None:
             fields = {"metadata.name": pod, "metadata.namespace": "cache", "metadata.labels['topology.kubernetes.io/zone']": f"zone-{pod[-1]}"}
             value = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]

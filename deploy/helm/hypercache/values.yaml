@@ -6,6 +6,10 @@ mode: cluster
 # The number of nodes: at least 3 in a cluster. Drain a node before you lower it.
 # replicas: 3
 
+# The chart refuses an upgrade that could lose the quorum or the volumes. To go ahead, set this to the
+# revision that the refusal names. It has no effect on later upgrades.
+confirmRevision: 0
+
 image:
   # No image is published. Build the Dockerfile, push the image and name it here. The default,
   # hypercache:local, must already be on every Kubernetes node, and is never pulled.
@@ -42,7 +46,8 @@ cluster:
   # If false, applications can treat the cluster as one Redis.
   sharded: false
   # The secret that authenticates nodes to each other, of at least 16 bytes. If empty, the chart
-  # generates one, as it does the password.
+  # generates one, as it does the password. During a rotation, the key previous-cluster-secret of the
+  # same Secret has the old one.
   existingSecret: ""
   existingSecretKey: cluster-secret
 
@@ -62,7 +67,7 @@ tls:
 persistence:
   # If false, there is no volume, and a pod's data ends with the pod.
   enabled: true
-  # Kubernetes does not allow an upgrade to change the next three.
+  # An upgrade cannot change `enabled` or the next three.
   size: 10Gi
   # Empty means the default storage class.
   storageClass: ""

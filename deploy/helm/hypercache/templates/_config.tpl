@@ -75,6 +75,11 @@ security:
 - name: HYPERCACHE_CLUSTER_ZONE
   valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
 {{- end }}
+{{- if eq .Values.mode "cluster" }}
+# The key exists only while the cluster secret is rotated.
+- name: HYPERCACHE_CLUSTER_PREVIOUS_SECRET
+  valueFrom: { secretKeyRef: { name: {{ .Values.cluster.existingSecret | default $name | quote }}, key: previous-cluster-secret, optional: true } }
+{{- end }}
 {{- if .Values.sentinel.enabled }}
 - { name: HYPERCACHE_SENTINEL_ADDR, value: "0.0.0.0:26379" }
 {{- end }}

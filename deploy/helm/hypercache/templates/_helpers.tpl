@@ -75,7 +75,9 @@ svc{{ with .Values.clusterDomain }}.{{ trimSuffix "." . }}{{ end }}
 {{- if .digest -}}
 {{ .repository }}@{{ .digest }}
 {{- else -}}
-{{ .repository }}:{{ .tag | default (ternary "local" $.Chart.AppVersion (eq .repository "hypercache")) }}
+{{- /* `--set` makes a number of a tag such as 20261230, and a stored value becomes a float. */ -}}
+{{- $tag := ternary (.tag | int64 | toString) (.tag | default "") (has (kindOf .tag) (list "int64" "float64")) -}}
+{{ .repository }}:{{ $tag | default (ternary "local" $.Chart.AppVersion (eq .repository "hypercache")) }}
 {{- end -}}
 {{- end -}}
 {{- end }}
@@ -84,6 +86,16 @@ svc{{ with .Values.clusterDomain }}.{{ trimSuffix "." . }}{{ end }}
 {{- define "hypercache.password" -}}
 name: {{ .Values.auth.existingSecret | default (include "hypercache.fullname" .) | quote }}
 key: {{ ternary "password" .Values.auth.existingSecretKey (empty .Values.auth.existingSecret) | quote }}
+{{- end }}
+
+{{- define "hypercache.clusterSecretKey" -}}
+{{- ternary "cluster-secret" .Values.cluster.existingSecretKey (empty .Values.cluster.existingSecret) -}}
+{{- end }}
+
+{{/* Changes whenever an upgrade may restart the pods. */}}
+{{- define "hypercache.podChecksum" -}}
+{{- $values := omit .Values "replicas" "confirmRevision" "metrics" "podDisruptionBudget" "service" -}}
+{{- list $values .Chart.Version (include "hypercache.config" .) (include "hypercache.env" .) | toJson | sha256sum -}}
 {{- end }}
 
 {{- define "hypercache.clusterLabel" -}}
@@ -100,7 +112,7 @@ key: {{ ternary "password" .Values.auth.existingSecretKey (empty .Values.auth.ex
 {{- $text := ternary (toString .) (toJson .) (kindIs "string" .) | lower | nospace -}}
 {{- $unit := regexFind "[a-z]*$" $text -}}
 {{- $bytes := trimSuffix $unit $text | float64 -}}
-{{- range until (get (dict "k" 1 "m" 2 "g" 3 "t" 4) (trunc 1 $unit) | int) -}}
+{{- range until (get (dict "k" 1 "m" 2 "g" 3 "t" 4 "p" 5) (trunc 1 $unit) | int) -}}
 {{- $bytes = mulf $bytes (ternary 1000 1024 (eq (len $unit) 1)) -}}
 {{- end -}}
 {{- int64 $bytes -}}

@@ -62,6 +62,7 @@
   "cluster.enabled" "mode" "cluster.seeds" "replicas" "cluster.expect" "replicas" "cluster.announce" "clusterDomain"
   "cluster.sharded" "cluster.sharded" "cluster.replication_factor" "cluster.replicationFactor"
   "cluster.secret" "cluster.existingSecret" "cluster.secret_file" "cluster.existingSecret"
+  "cluster.previous_secret" "cluster.existingSecret" "cluster.previous_secret_file" "cluster.existingSecret"
   "security.requirepass" "auth" "security.requirepass_file" "auth" "security.protected_mode" "auth.enabled"
   "backup.schedule" "backup.schedule" "backup.destination" "backup.destination" "backup.keep" "backup.keep" -}}
 {{- range $key, $value := $owned -}}

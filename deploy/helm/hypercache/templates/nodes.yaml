@@ -8,13 +8,17 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "hypercache.metadata" (dict "root" .) | nindent 2 }}
+  {{- if not $plain }}
+  annotations:
+    checksum/pods: {{ include "hypercache.podChecksum" . | quote }}
+  {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ include "hypercache.replicas" . }}
   # Pods start in parallel because no node is ready until the cluster has formed, or without a quorum.
   podManagementPolicy: Parallel
   {{- if and $clustered (not .Values.persistence.enabled) }}
-  # A pod without a volume returns as a new member, and needs time to become a voter.
+  # A pod without a volume returns as a new member. Older images are ready before it is a voter.
   minReadySeconds: 10
   {{- end }}
   selector:
@@ -180,7 +184,7 @@ spec:
               {{- with .Values.cluster }}
               - secret:
                   name: {{ .existingSecret | default $name | quote }}
-                  items: [{ key: {{ ternary "cluster-secret" .existingSecretKey (empty .existingSecret) | quote }}, path: cluster-secret }]
+                  items: [{ key: {{ include "hypercache.clusterSecretKey" $ | quote }}, path: cluster-secret }]
               {{- end }}
               {{- end }}
         {{- end }}
