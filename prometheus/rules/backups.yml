@@ -25,3 +25,16 @@ groups:
           description: "No node can write a backup. The existing archives are kept. The node log has the cause (event.action:scheduled-backup-failed), often wrong credentials or a full destination."
           runbook: docs/runbooks.md#backupfailing
           dashboard: "http://localhost:3000/d/hc-persistence"
+
+      - alert: BackupMissing
+        # A node that finds it at startup has counted it before the first scrape.
+        expr: |
+          hypercache_backup_missing_archives_total > 0
+          and on (cluster, node) time() - process_start_time_seconds{job="hypercache"} < 3600
+          or round(increase(hypercache_backup_missing_archives_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} found {{ $value }} backup archives missing"
+          description: "Something other than retention has deleted verified archives. The node log names them (event.action:scheduled-backup-missing)."
+          runbook: docs/runbooks.md#backupmissing
+          dashboard: "http://localhost:3000/d/hc-persistence"

@@ -49,3 +49,21 @@ tests:
               runbook: docs/runbooks.md#backupfailing
               dashboard: "http://localhost:3000/d/hc-persistence"
       - { eval_time: 24m, alertname: BackupFailing, exp_alerts: [] }
+
+  - name: an archive is missing
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_backup_missing_archives_total{cluster="prod",node="node-1"}', values: "0x70 2x80" }
+      - { series: 'hypercache_backup_missing_archives_total{cluster="prod",node="node-2"}', values: "0x150" }
+    alert_rule_test:
+      - { eval_time: 69m, alertname: BackupMissing, exp_alerts: [] }
+      - eval_time: 75m
+        alertname: BackupMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: prod, node: node-1 }
+            exp_annotations:
+              summary: "node-1 found 2 backup archives missing"
+              description: "Something other than retention has deleted verified archives. The node log names them (event.action:scheduled-backup-missing)."
+              runbook: docs/runbooks.md#backupmissing
+              dashboard: "http://localhost:3000/d/hc-persistence"
+      - { eval_time: 140m, alertname: BackupMissing, exp_alerts: [] }
