@@ -13,6 +13,8 @@ use crate::cluster::features;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
 use crate::cluster::metadata::Change;
+use crate::cluster::recovery::Election;
+use crate::cluster::recovery::Integrity;
 use crate::cluster::recovery::Outcome;
 use crate::cluster::recovery::Report;
 use crate::cluster::recovery::Verdict;
@@ -39,6 +41,9 @@ const LOG_AFTER: Duration = Duration::from_secs(2);
 /// empty.
 const VOLATILE_WAIT: Duration = Duration::from_secs(10);
 
+const PAST_TARGET: &str = "no replica has reported data as old as --recover-to; once all nodes are up, restart this node \
+                           without --recover-to to keep the present data of this partition";
+
 /// A copy of the data directory, and the marks that the partitions had in it.
 pub(super) type SetAside = (PathBuf, Vec<(Partition, Mark)>);
 
@@ -58,7 +63,7 @@ pub(super) async fn run(replication: Weak<Replication>) {
         let map = view.map().clone();
         let mut decided = ProposalOutcome::Made;
         if let Some(me) = view.me().filter(|_| replication.supports(features::RECOVERY)) {
-            let expired = note_outages(&mut outages, &map, me);
+            let expired = note_outages(&replication, &mut outages, &map, me);
             let change = replication.reports(&map, me).or(expired);
             if let Some(change) = change {
                 decided = replication.metadata_client().decide(change).await;
@@ -76,10 +81,17 @@ pub(super) async fn run(replication: Weak<Replication>) {
 }
 
 /// Logs each outage once. Returns the change that ends those of non-persistent stores which have waited long enough.
-fn note_outages(outages: &mut BTreeMap<PartitionId, Outage>, map: &ClusterMap, me: NodeId) -> Option<Change> {
+fn note_outages(replication: &Replication, outages: &mut BTreeMap<PartitionId, Outage>, map: &ClusterMap, me: NodeId) -> Option<Change> {
     let mut expired = Vec::new();
     for (id, partition) in map.partitions() {
-        let Some(reason) = partition.unavailable_because(map) else {
+        let is_withheld = || {
+            let stream = replication.stream(Partition { group: id.group, number: id.number });
+            partition.leader.is_none()
+                && !partition.recovery.reports.contains_key(&me)
+                && stream.is_some_and(|stream| replication.election_report(stream, partition, me).is_none())
+        };
+        let reason = partition.unavailable_because(map).or_else(|| is_withheld().then(|| PAST_TARGET.to_owned()));
+        let Some(reason) = reason else {
             outages.remove(&id);
             continue;
         };
@@ -115,10 +127,25 @@ impl Replication {
             // Entries of the last leader may still be applied. Later ones are refused, because the generation has
             // changed.
             let _turn = stream.turn.try_lock().filter(|_| !stream.state().is_installing)?;
-            Some((id, partition.generation, self.report(stream)))
+            Some((id, partition.generation, self.election_report(stream, partition, me)?))
         };
         let reports: Vec<_> = map.partitions().filter_map(report).collect();
         (!reports.is_empty() && map.is_live(me)).then_some(Change::Report { node: me, reports })
+    }
+
+    /// What this node reports, or none while it must wait. A replica that is more recent than `--recover-to` would undo
+    /// the recovery, so it reports no data, but only once another has data to take its place.
+    fn election_report(&self, stream: &Stream, partition: &map::Partition, me: NodeId) -> Option<Report> {
+        let report = self.report(stream);
+        if report.volatile || !self.positions.is_past_target(stream.partition) {
+            return Some(report);
+        }
+        let has_data = |other: &Report| {
+            other.integrity > Integrity::Missing && (other.rank.generation > 0 || report.keys == 0)
+        };
+        let candidates = partition.candidates();
+        let mut others = candidates.iter().filter_map(|node| partition.recovery.reports.get(node));
+        (!candidates.contains(&me) || others.any(has_data)).then(Report::default)
     }
 
     fn report(&self, stream: &Stream) -> Report {
@@ -166,13 +193,19 @@ impl Replication {
     /// Returns whether it can be emptied now. The caller holds the stream's turn.
     pub(super) fn protect(&self, stream: &Stream, wanted: &map::Partition) -> bool {
         let (report, elections) = (self.report(stream), &wanted.recovery.elections);
-        if report.rewound && elections.last().is_none_or(|election| election.outcome != Outcome::Rewound) {
+        let is_rewind = |election: &Election| {
+            election.outcome == Outcome::Rewound && election.generation > report.rank.generation
+        };
+        let is_rewind_ignored = report.rewound && !elections.last().is_some_and(is_rewind);
+        if is_rewind_ignored {
             RewindIgnored { partition: &stream.name() }.emit();
         }
-        // Keys that a release left behind on a node which no longer had their partition exist nowhere else.
-        let is_orphan = stream.partition.group.factor() == 1 && report.is_unranked();
+        // Keys without a position may exist nowhere else: a release has left them behind on a node which no longer had
+        // their partition, or they were written under another identity or on a standalone node.
+        let is_orphan = report.is_unranked()
+            && (stream.partition.group.factor() == 1 || report.integrity == Integrity::Restored);
         let is_ahead = wanted.recovery.has_passed_over(&report) || report.rank.generation > wanted.generation;
-        if report.keys == 0 || report.volatile || !is_ahead && !is_orphan {
+        if report.keys == 0 || report.volatile || !is_ahead && !is_orphan && !is_rewind_ignored {
             return true;
         }
         let (name, own) = (stream.name(), (stream.partition, self.positions.mark(stream.partition)));

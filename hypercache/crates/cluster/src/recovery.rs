@@ -16,6 +16,9 @@ use crate::ClusterMap;
 use crate::NodeId;
 use crate::map::Partition;
 
+/// The number of elections that a partition remembers for replicas that return late.
+pub(crate) const ELECTIONS_MAX: usize = 4;
+
 /// What a node can prove about its replica, from the least to the most.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Integrity {
@@ -150,7 +153,9 @@ impl Recovery {
         let passed_over = |election: &Election| {
             replica.rank.generation < election.generation && (is_unknown || replica.rank > election.rank)
         };
-        self.elections.iter().any(passed_over)
+        let may_be_forgotten = self.elections.len() >= ELECTIONS_MAX
+            && (1..self.elections[0].generation).contains(&replica.rank.generation);
+        may_be_forgotten || self.elections.iter().any(passed_over)
     }
 }
 
@@ -253,8 +258,11 @@ impl Partition {
             Verdict::Elect(..) | Verdict::Pending(_) => None,
             Verdict::Absent(nodes) => {
                 let names: Vec<_> = nodes.iter().map(|node| map.name_of(*node)).collect();
+                let is_rewound = self.recovery.reports.values().any(|report| report.rewound);
+                let flag = if is_rewound { " and the same --recover-to as the others" } else { "" };
                 Some(format!(
-                    "waiting for {}, which may have acknowledged writes that no other node has{held}",
+                    "waiting for {}, which may have acknowledged writes that no other node has{held}; \
+                     start each missing node with its data directory{flag}",
                     names.join(", ")
                 ))
             }

@@ -379,6 +379,9 @@ catalogue! {
     CounterDef BACKUPS ["outcome"] Facade "hypercache_backups_total";
     "Scheduled backups that this node has attempted; outcome is ok, error or interrupted."
 
+    CounterDef BACKUPS_MISSING [] Facade "hypercache_backup_missing_archives_total";
+    "Verified archives that this node has found deleted by something other than retention."
+
     GaugeDef BACKUP_AGE [] Facade "hypercache_backup_age_seconds";
     "Time since the last verified backup began on any node, or since backups were scheduled if there is none; absent without a schedule."
 

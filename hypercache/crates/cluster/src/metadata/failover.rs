@@ -12,13 +12,11 @@ use crate::map::Partition;
 use crate::map::PartitionId;
 use crate::metadata::ClusterMetadata;
 use crate::metadata::Refused;
+use crate::recovery::ELECTIONS_MAX;
 use crate::recovery::Election;
 use crate::recovery::Integrity;
 use crate::recovery::Report;
 use crate::recovery::Verdict;
-
-/// The number of elections that a partition remembers for replicas that return late.
-const ELECTIONS_MAX: usize = 4;
 
 #[cfg(test)]
 thread_local! {

@@ -112,5 +112,7 @@ fn a_replica_was_passed_over_if_it_is_ahead_of_an_election() {
     ] {
         assert_eq!(recovery.has_passed_over(&replica), expected, "{replica:?}");
     }
+    let forgetful = Recovery { elections: vec![election; ELECTIONS_MAX], ..Recovery::default() };
+    assert!(forgetful.has_passed_over(&report(2, 5, Complete)));
     assert!(!Recovery::default().has_passed_over(&report(3, 51, Damaged)));
 }

@@ -122,7 +122,7 @@ events! {
     };
 
     /// A partition has no leader, and cannot get one until a node returns or the operator accepts the loss.
-    ERROR Node ["database"] ["error"] failure "replication.partition_unavailable" "partition unavailable to avoid data loss; start the missing node, or run `hypercache cluster recover`"
+    ERROR Node ["database"] ["error"] failure "replication.partition_unavailable" "partition unavailable to avoid data loss; error.message says what it waits for, and `hypercache cluster recover` shows what each node holds"
     PartitionUnavailable<'a> {
         partition: &'a str as "hypercache.cluster.partition",
         /// Which nodes are missing, and what the others hold.
@@ -164,7 +164,7 @@ events! {
     } => |_event| catalogue::REPLICATION_SET_ASIDE.of(&[]).increment(1);
 
     /// This node was started with `--recover-to`, but another replica of the partition was not.
-    ERROR Node ["database"] ["error"] failure "replication.rewind_ignored" "point-in-time recovery had no effect on this partition; stop all nodes and start each with --recover-to"
+    ERROR Node ["database"] ["error"] failure "replication.rewind_ignored" "point-in-time recovery had no effect on this partition, because another replica has later data; to roll the cluster back, stop all nodes and start each with the same --recover-to"
     RewindIgnored<'a> {
         partition: &'a str as "hypercache.cluster.partition",
     };
