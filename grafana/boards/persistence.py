@@ -216,6 +216,7 @@ BOARD = board(
             "One node runs each backup. The node log has the cause of a failure.",
             {
                 "{{node}} {{outcome}}": more("hypercache_backups_total", "node", "outcome"),
+                "{{node}} missing archives": more("hypercache_backup_missing_archives_total", "node"),
                 "{{node}} running": gauge("hypercache_backup_running", "node"),
                 "{{node}} consecutive failures": gauge("hypercache_backup_consecutive_failures", "node"),
             },

@@ -150,7 +150,11 @@ impl Listing {
             archive.rfind('-').is_some_and(|start| archive[start..] > *limit.as_str())
                 && !matches!(self.archives.get(*archive), Some((_, Condition::Verified(_))))
         };
-        self.entries.keys().filter_map(|name| name.strip_suffix(MARKER_SUFFIX)).find(is_later).map(str::to_owned)
+        self.entries
+            .keys()
+            .filter_map(|name| name.strip_suffix(MARKER_SUFFIX))
+            .find(is_later)
+            .map(str::to_owned)
     }
 
     /// Removes what interrupted backups and deletions have left. The listing must be that of one owner, who is running no

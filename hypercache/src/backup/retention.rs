@@ -161,7 +161,9 @@ mod tests {
     #[test]
     fn a_later_series_is_the_latest_only_if_it_has_replaced_the_earlier_one() {
         let original = Receipt { next: 200, ..receipt("a1", (1, 100), 50) };
-        for (time, is_copy, is_chosen) in [(150, false, false), (210, false, false), (400, false, true), (400, true, false)] {
+        for (time, is_copy, is_chosen) in
+            [(150, false, false), (210, false, false), (400, false, true), (400, true, false)]
+        {
             let later = Receipt { is_copy, ..receipt("a2", (1, time), 50) };
             assert_eq!(latest(&[&original, &later]).ok(), is_chosen.then_some(&later));
         }

@@ -151,7 +151,8 @@ fn set_aside_unknown_stores(state: &NodeState, metadata: &ClusterMetadata) -> Re
     if let Some((store, storage)) = state.registry.all().find(is_unknown).zip(state.durability.storage()) {
         let failed = |error| (store.name(), format!("cannot set its keys aside: {error}"));
         let directory = storage.set_aside().map_err(failed)?;
-        FilesSetAside { directory: &directory.to_string_lossy(), reason: "store unknown to the cluster" }.emit();
+        FilesSetAside { directory: &directory.to_string_lossy(), reason: "store unknown to the cluster" }
+            .emit();
     }
     Ok(())
 }

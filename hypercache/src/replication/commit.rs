@@ -75,9 +75,7 @@ impl Replication {
     pub(super) fn confirm_mark(&self, stream: &Stream) {
         let Some(mut slot) = self.positions.lock(stream.partition) else { return };
         slot.was_in_sync = true;
-        if (slot.mark.integrity < Integrity::Complete || slot.mark.rewound)
-            && stream.state().copy.is_none()
-        {
+        if (slot.mark.integrity < Integrity::Complete || slot.mark.rewound) && stream.state().copy.is_none() {
             slot.confirm(self.registry());
             drop(slot);
             // Otherwise a crash before the next write would look like a lost disk. A WAL that fails reports that

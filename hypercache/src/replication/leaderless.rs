@@ -81,7 +81,12 @@ pub(super) async fn run(replication: Weak<Replication>) {
 }
 
 /// Logs each outage once. Returns the change that ends those of non-persistent stores which have waited long enough.
-fn note_outages(replication: &Replication, outages: &mut BTreeMap<PartitionId, Outage>, map: &ClusterMap, me: NodeId) -> Option<Change> {
+fn note_outages(
+    replication: &Replication,
+    outages: &mut BTreeMap<PartitionId, Outage>,
+    map: &ClusterMap,
+    me: NodeId,
+) -> Option<Change> {
     let mut expired = Vec::new();
     for (id, partition) in map.partitions() {
         let is_withheld = || {
@@ -90,7 +95,8 @@ fn note_outages(replication: &Replication, outages: &mut BTreeMap<PartitionId, O
                 && !partition.recovery.reports.contains_key(&me)
                 && stream.is_some_and(|stream| replication.election_report(stream, partition, me).is_none())
         };
-        let reason = partition.unavailable_because(map).or_else(|| is_withheld().then(|| PAST_TARGET.to_owned()));
+        let reason =
+            partition.unavailable_because(map).or_else(|| is_withheld().then(|| PAST_TARGET.to_owned()));
         let Some(reason) = reason else {
             outages.remove(&id);
             continue;

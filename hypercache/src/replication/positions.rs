@@ -239,7 +239,13 @@ impl Positions {
         let initial = self.initial.lock();
         let at = usize::from(group.id());
         let (mark, count) = (initial[at], if group.is_sharded() { self.partitions } else { 1 });
-        let slot = |number| Slot { partition: Partition { group, number }, mark, saved: mark, backlog: None, was_in_sync: false };
+        let slot = |number| Slot {
+            partition: Partition { group, number },
+            mark,
+            saved: mark,
+            backlog: None,
+            was_in_sync: false,
+        };
         self.slots[at].get_or_init(|| (0..count).map(slot).map(Mutex::new).collect())
     }
 

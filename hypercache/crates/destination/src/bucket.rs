@@ -69,7 +69,15 @@ impl Bucket {
         let checksum_store = build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?;
         let (store, refuses_checksums) = (build(builder)?, AtomicBool::new(false));
         let runtime = Some(tokio::runtime::Builder::new_current_thread().enable_all().build()?);
-        Ok(Self(Arc::new(Client { name: name.to_owned(), store, checksum_store, refuses_checksums, access, interrupt, runtime })))
+        Ok(Self(Arc::new(Client {
+            name: name.to_owned(),
+            store,
+            checksum_store,
+            refuses_checksums,
+            access,
+            interrupt,
+            runtime,
+        })))
     }
 
     pub(crate) fn list(&self, prefix: &str, start: &str) -> io::Result<Vec<Entry>> {

@@ -58,7 +58,8 @@ impl Scheduler {
         }
         self.node.status.update(|state| state.missing += expected.len() as u64);
         if expected.contains(&last.archive()) {
-            (self.lost, self.record.last) = (Some(last.time), listing.newest().cloned().filter(|_| !has_rival));
+            (self.lost, self.record.last) =
+                (Some(last.time), listing.newest().cloned().filter(|_| !has_rival));
             self.node.status.update(|state| state.confirmed = None);
         }
         self.publish();

@@ -129,7 +129,8 @@ impl Status {
     }
 
     pub(super) fn begin(&self, schedule: &Schedule, record: &Record) {
-        let mut state = State { is_active: true, destination: record.destination.clone(), ..State::default() };
+        let mut state =
+            State { is_active: true, destination: record.destination.clone(), ..State::default() };
         state.show(record);
         *self.state.lock() = state;
         self.schedule.get_or_init(|| (schedule.clone(), record.since));

@@ -27,7 +27,8 @@ fn restart_with(home: &Arc<TempDir>, flags: &str) -> TestNode {
     let node = start(home, flags);
     assert_eq!(node.query("SET c 3"), "OK");
     let directory: PathBuf = wait_for("the log names the directory", || {
-        let line = node.lines("node").into_iter().find(|it| it["event.action"] == "recovery-files-set-aside")?;
+        let line =
+            node.lines("node").into_iter().find(|it| it["event.action"] == "recovery-files-set-aside")?;
         Some(home.path().join(line["file.path"].as_str()?))
     });
     let kept = start(&temp_dir(), &format!("--persistence aof+snapshot --data-dir {}", directory.display()));

@@ -46,12 +46,14 @@ const OBJECT_LOCK: Policy = |request| {
 const REFUSES_UPLOADS: Policy =
     |request| request.head.contains("x-amz-checksum").then_some(("NotImplemented", "Not implemented"));
 const REFUSES_PARTS: Policy = |request| {
-    let refusal = ("InvalidArgument", "Unsupported header 'x-amz-checksum-sha256' received for this API call");
+    let refusal =
+        ("InvalidArgument", "Unsupported header 'x-amz-checksum-sha256' received for this API call");
     request.header("x-amz-checksum-sha256").map(|_| refusal)
 };
 
 fn serve(mut stream: &TcpStream, policy: Policy) -> Option<Request> {
-    let (mut reader, mut request) = (BufReader::new(stream), Request { head: String::new(), body: String::new() });
+    let (mut reader, mut request) =
+        (BufReader::new(stream), Request { head: String::new(), body: String::new() });
     while !request.head.ends_with("\r\n\r\n") {
         reader.read_line(&mut request.head).ok().filter(|count| *count > 0)?;
     }
@@ -60,10 +62,13 @@ fn serve(mut stream: &TcpStream, policy: Policy) -> Option<Request> {
     request.body = String::from_utf8_lossy(&body).into_owned();
     let refusal = policy(&request);
     let (status, xml) = match refusal {
-        Some((code, message)) => (400, format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>")),
+        Some((code, message)) => {
+            (400, format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"))
+        }
         None => (200, "<Result><UploadId>1</UploadId><ETag>e</ETag></Result>".to_owned()),
     };
-    let checksum = request.header("x-amz-checksum-sha256").map(|it| format!("x-amz-checksum-sha256: {it}\r\n"));
+    let checksum =
+        request.header("x-amz-checksum-sha256").map(|it| format!("x-amz-checksum-sha256: {it}\r\n"));
     let head = format!("HTTP/1.1 {status} \r\nconnection: close\r\netag: e\r\ncontent-length: {}", xml.len());
     write!(stream, "{head}\r\n{}\r\n{xml}", checksum.unwrap_or_default()).ok()?;
     refusal.is_none().then_some(request)
@@ -75,7 +80,11 @@ fn mock(command: &mut Command, policy: Policy) -> mpsc::Receiver<Request> {
     command.env("AWS_ENDPOINT_URL", format!("http://{}", listener.local_addr().unwrap()));
     command.env("AWS_ACCESS_KEY_ID", "mock").env("AWS_SECRET_ACCESS_KEY", "mock");
     thread::spawn(move || {
-        listener.incoming().flatten().filter_map(|stream| serve(&stream, policy)).try_for_each(|it| sender.send(it))
+        listener
+            .incoming()
+            .flatten()
+            .filter_map(|stream| serve(&stream, policy))
+            .try_for_each(|it| sender.send(it))
     });
     accepted
 }
@@ -94,7 +103,8 @@ fn backups_reach_a_bucket_that_requires_checksums_and_one_that_refuses_them() {
         let directory = temp_dir();
         let mut command = hypercache(directory.path());
         let manual = mock(&mut command, policy);
-        Outcome::of(command.args(["backup", "s3://bucket/a.hcb", "--url", &format!("http://{}", node.http)])).success();
+        Outcome::of(command.args(["backup", "s3://bucket/a.hcb", "--url", &format!("http://{}", node.http)]))
+            .success();
         wait_until("the manual upload is complete", || manual.try_iter().any(|it| it.is_completion()));
     }
 }

@@ -110,7 +110,10 @@ fn a_missing_archive_is_reported_and_replaced() {
     let node = start(&home, place.path(), "366d", "");
     wait_until("the backup is repeated", || logged(&node, "finished").len() == 2);
     let missing = logged(&node, "missing");
-    assert!(missing.len() == 1 && missing[0]["file.path"].as_str().unwrap().ends_with(&archive), "{missing:?}");
+    assert!(
+        missing.len() == 1 && missing[0]["file.path"].as_str().unwrap().ends_with(&archive),
+        "{missing:?}"
+    );
 
     // A running node notices it without a restart.
     fs::remove_file(place.path().join(info(&mut node.client(), "last_archive"))).unwrap();

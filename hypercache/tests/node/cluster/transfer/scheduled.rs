@@ -44,7 +44,8 @@ fn a_cluster_keeps_its_series_through_restarts_and_a_copy_of_it_starts_another()
     let place = temp_dir();
     let builder = Cluster::builder().factor(3).persistence("aof+snapshot");
     let builder = builder.env("HYPERCACHE_BACKUP_DESTINATION", place.path().to_str().unwrap());
-    let mut cluster = builder.env("HYPERCACHE_BACKUP_SCHEDULE", "1s").env("HYPERCACHE_BACKUP_KEEP", "1").start();
+    let mut cluster =
+        builder.env("HYPERCACHE_BACKUP_SCHEDULE", "1s").env("HYPERCACHE_BACKUP_KEEP", "1").start();
     assert_eq!(cluster.any().query("SET a 1"), "OK");
     let series = || -> Vec<String> {
         let mut names: Vec<_> =
@@ -58,7 +59,8 @@ fn a_cluster_keeps_its_series_through_restarts_and_a_copy_of_it_starts_another()
         wait_until("two more backups have run", || finished() >= before + 2);
     };
     let replace_with_copy = |cluster: &Cluster, index: usize| {
-        let original = cluster.directory(index).join(format!("original-{}", files(cluster.directory(index)).len()));
+        let original =
+            cluster.directory(index).join(format!("original-{}", files(cluster.directory(index)).len()));
         fs::rename(cluster.data_dir(index), &original).unwrap();
         copy(&original, &cluster.data_dir(index));
     };
