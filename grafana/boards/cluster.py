@@ -156,7 +156,8 @@ BOARD = board(
         ),
         graph(
             "Replicas by state",
-            "The replicas on all running nodes. A stalled or failing replica has a disk problem, and its node gives up leadership.",
+            "The replicas on all running nodes. A stalled or failing replica has a disk problem and a skewed one a wrong clock, "
+            "so its node gives up leadership.",
             {"{{state}}": "sum by (state) (" + select("hypercache_replication_replicas") + ")"},
             empty="No cluster data",
         ),
@@ -313,6 +314,22 @@ BOARD = board(
             "Time since a peer's last heartbeat, divided by its mean heartbeat interval. Above 8, gossip marks the peer dead.",
             {"{{node}} → {{peer}}": select("hypercache_gossip_phi"), "phi limit": f"8 * group({select('hypercache_gossip_phi')})"},
             overrides=[limit()],
+            empty="No cluster data",
+        ),
+    ],
+    [
+        graph(
+            "Clock offset",
+            "Each node's clock minus the cluster time, which is the median of the members' clocks.",
+            {"{{node}}": gauge("hypercache_cluster_clock_offset_seconds", "node")},
+            unit="s",
+            smallest=None,
+            empty="No cluster data",
+        ),
+        graph(
+            "Nodes with a skewed clock",
+            "1 while a node's clock offset exceeds cluster.max_clock_offset. It then leads only where no other node can.",
+            {"{{node}}": gauge("hypercache_cluster_clock_skewed", "node")},
             empty="No cluster data",
         ),
     ],

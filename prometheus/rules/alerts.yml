@@ -65,6 +65,16 @@ groups:
           runbook: docs/runbooks.md#replicamemorymissing
           dashboard: "http://localhost:3000/d/hc-capacity"
 
+      - alert: ClockSkewed
+        expr: max by (cluster, node) (abs(hypercache_cluster_clock_offset_seconds) and hypercache_cluster_clock_skewed == 1)
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.node }} is {{ $value | humanizeDuration }} off the cluster time"
+          description: "The node uses the cluster time, and leads only partitions that no other node can. Repair the time synchronization (NTP) of its host. No restart is needed."
+          runbook: docs/runbooks.md#clockskewed
+          dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
+
       - alert: ReplicaDiffers
         expr: increase(hypercache_replication_compared_keys_total{result="different"}[10m]) > 0
         labels: { severity: warning }
