@@ -147,7 +147,7 @@ impl Watch {
 
     /// Allocator statistics matter only near the limit. Otherwise all resident memory is assumed to be allocated.
     fn usage(&self, limit: u64) -> Option<process::MemoryUsage> {
-        let resident_bytes = process::resident_bytes()?;
+        let resident_bytes = process::footprint_bytes()?;
         if limit != 0 && self.is_near(resident_bytes, limit) {
             return process::memory();
         }

@@ -30,7 +30,8 @@ pub static IDLE_BYTES: LazyLock<u64> = LazyLock::new(|| {
         let values = history["series"][0]["values"].as_array().into_iter().flatten();
         values.filter(|value| !value.is_null()).count() >= 2
     });
-    line(&mut node.client(), "used_memory_rss").parse().unwrap()
+    // The kernel may have paged out code since, which the node still counts.
+    node.resident_bytes_max()
 });
 
 /// A limit that leaves at least half for data.

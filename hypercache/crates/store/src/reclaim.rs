@@ -52,7 +52,7 @@ impl std::fmt::Debug for Reclaim {
 impl Registry {
     /// Works until the process takes at most `goal_bytes`, for about `cpu_time` at most. The caller holds no lock.
     pub fn reclaim(&self, goal_bytes: u64, urgency: Urgency, cpu_time: Duration) -> Relief {
-        let excess = || process::resident_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
+        let excess = || process::footprint_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
         let worthwhile = self.pressure().limit().bytes / if urgency == Urgency::Full { 256 } else { 64 };
         let mut began = None;
         while excess().is_some() {

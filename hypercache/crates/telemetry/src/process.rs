@@ -3,11 +3,13 @@
 use hypercache_system::allocator;
 pub use hypercache_system::os::CpuTime;
 pub use hypercache_system::os::ProcessStats;
+pub use hypercache_system::os::footprint_bytes;
 pub use hypercache_system::os::resident_bytes;
 
 /// The process's memory use, for comparison with its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUsage {
+    /// As `footprint_bytes` returns it.
     pub resident_bytes: u64,
     /// The bytes in live allocations, or `resident_bytes` without allocator statistics.
     pub allocated_bytes: u64,
@@ -17,7 +19,7 @@ pub struct MemoryUsage {
 
 /// Returns `None` if the resident size is unavailable. Takes tens of microseconds.
 pub fn memory() -> Option<MemoryUsage> {
-    let resident_bytes = resident_bytes()?;
+    let resident_bytes = footprint_bytes()?;
     let states = allocator::States::read();
     let in_use = states.of("active").unwrap_or(0) + states.of("metadata").unwrap_or(0);
     Some(MemoryUsage {

@@ -233,6 +233,11 @@ impl TestNode {
         self.memory_bytes("VmRSS:")
     }
 
+    /// The part of resident memory that is code, in bytes. Linux only.
+    pub fn code_bytes(&self) -> u64 {
+        self.memory_bytes("RssFile:")
+    }
+
     /// Peak resident memory in bytes. Linux only.
     pub fn resident_bytes_max(&self) -> u64 {
         self.memory_bytes("VmHWM:")

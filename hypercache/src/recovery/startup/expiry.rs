@@ -37,7 +37,7 @@ impl<'a> Lookahead<'a> {
         let is_short = || {
             registry.held_bytes() > registry.data_limit_bytes() / 4 * 3
                 || limit != 0
-                    && process::resident_bytes().is_some_and(|bytes| bytes >= Level::Elevated.mark(limit))
+                    && process::footprint_bytes().is_some_and(|bytes| bytes >= Level::Elevated.mark(limit))
         };
         // In a cluster, expiry is recorded, and a leader may yet send a write with an earlier time.
         if registry.streams().is_some()

@@ -63,7 +63,7 @@ impl Overflow {
             evictor: Mutex::new(Evictor::for_recovery(Arc::clone(registry), Box::new(note))),
             evicted,
             removed_bytes: AtomicU64::new(0),
-            empty_bytes: process::resident_bytes().unwrap_or(0),
+            empty_bytes: process::footprint_bytes().unwrap_or(0),
             has_overflowed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         })

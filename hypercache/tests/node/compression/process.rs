@@ -89,8 +89,8 @@ fn a_transaction_and_a_script_over_cold_values_fit_and_are_replayed() {
 
 #[test]
 fn a_transaction_and_a_script_over_cold_values_fit_on_the_replicas() {
-    // A member also has backlogs, and more of its code is resident.
-    let room = ROOM + ROOM / 2;
+    // An idle member takes about `ROOM` more than a standalone node.
+    let room = 2 * ROOM;
     let yaml = for_tests(&format!("cluster: {{election_timeout: 10s}}\n{}", yaml("none", room)));
     let builder = Cluster::builder().factor(3).sharded(false).env("HYPERCACHE_VALUE_COMPRESSION", "yes");
     let cluster = builder.yaml(&yaml).start();
@@ -226,9 +226,14 @@ fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
     wait_until("the level is critical", || {
         set(count) != "OK" && node.query("INFO memory").contains("memory_pressure:critical")
     });
-    // The process stays above 90 % of its limit.
-    all_succeed(&node, (count - limit / 30 / 10_000..count).map(|it| wire(&["DEL", &it.to_string()])));
-    wait_until("writes are accepted", || node.query("INCR counter") == "1");
+    // The process stays above 90 % of its limit. Code that runs for the first time takes memory too.
+    let (code, mut kept) = (node.code_bytes(), count);
+    wait_until("writes are accepted", || {
+        let wanted = count.saturating_sub((limit / 30 + node.code_bytes().saturating_sub(code)) / 10_000);
+        all_succeed(&node, (wanted..kept).map(|it| wire(&["DEL", &it.to_string()])));
+        kept = kept.min(wanted);
+        node.query("INCR counter") == "1"
+    });
 }
 
 #[test]

@@ -9,6 +9,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use rustix::fs::Advice;
 use rustix::param::clock_ticks_per_second;
@@ -32,6 +34,21 @@ pub fn prepare_process(disable_huge_pages: bool) {
 
 /// The resident size of the process. Costs one system call.
 pub fn resident_bytes() -> Option<u64> {
+    read_statm()?.0.checked_mul(rustix::param::page_size() as u64)
+}
+
+/// The size that counts towards a memory limit: the resident size, and the code that the kernel has paged out. That code
+/// comes back when it runs, or at the next start, so data must not take its place. Costs one system call.
+pub fn footprint_bytes() -> Option<u64> {
+    static FILE_PAGES_MAX: AtomicU64 = AtomicU64::new(0);
+    footprint_pages(read_statm()?, &FILE_PAGES_MAX).checked_mul(rustix::param::page_size() as u64)
+}
+
+fn footprint_pages((resident, file): (u64, u64), file_max: &AtomicU64) -> u64 {
+    resident + file_max.fetch_max(file, Relaxed).saturating_sub(file)
+}
+
+fn read_statm() -> Option<(u64, u64)> {
     // Opening the file is slower than reading it, and fails when no descriptor is left.
     static STATM: OnceLock<File> = OnceLock::new();
     if STATM.get().is_none() {
@@ -39,11 +56,13 @@ pub fn resident_bytes() -> Option<u64> {
     }
     let mut line = [0; 128];
     let bytes = STATM.get()?.read_at(&mut line, 0).ok()?;
-    resident_pages(str::from_utf8(&line[..bytes]).ok()?)?.checked_mul(rustix::param::page_size() as u64)
+    parse_statm(str::from_utf8(&line[..bytes]).ok()?)
 }
 
-fn resident_pages(statm: &str) -> Option<u64> {
-    statm.split_ascii_whitespace().nth(1)?.parse().ok()
+/// Returns the resident pages, and how many of them belong to files.
+fn parse_statm(statm: &str) -> Option<(u64, u64)> {
+    let mut fields = statm.split_ascii_whitespace().skip(1).map(|field| field.parse().ok());
+    fields.next()?.zip(fields.next()?)
 }
 
 pub fn process_stats() -> ProcessStats {
@@ -195,7 +214,14 @@ mod tests {
 
     #[test]
     fn the_resident_size_is_the_second_field() {
-        assert_eq!(["9 8 7", "9 x", ""].map(resident_pages), [Some(8), None, None]);
+        assert_eq!(["9 8 7", "9 x 7", "9 8", ""].map(parse_statm), [Some((8, 7)), None, None, None]);
+    }
+
+    #[test]
+    fn code_that_was_paged_out_still_counts() {
+        let file_max = AtomicU64::new(0);
+        let readings = [(30, 20), (15, 5), (65, 5), (80, 20), (82, 22), (32, 22)];
+        assert_eq!(readings.map(|pages| footprint_pages(pages, &file_max)), [30, 30, 80, 80, 82, 32]);
     }
 
     #[test]

@@ -41,6 +41,11 @@ pub fn resident_bytes() -> Option<u64> {
     epoch::advance().and_then(|_| stats::resident::read()).ok().map(|bytes| bytes as u64)
 }
 
+/// The size that counts towards a memory limit.
+pub fn footprint_bytes() -> Option<u64> {
+    resident_bytes()
+}
+
 pub(super) fn peak_resident_bytes() -> Option<u64> {
     u64::try_from(getrusage(UsageWho::RUSAGE_SELF).ok()?.max_rss()).ok()?.checked_mul(MAX_RSS_UNIT_BYTES)
 }
