@@ -44,6 +44,7 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::compression;
 use crate::store::diagnostics;
+use crate::store::eviction::Evictor;
 use crate::store::prediction;
 use crate::store::traffic;
 use crate::telemetry::Telemetry;
@@ -105,6 +106,11 @@ pub struct NodeState {
 }
 
 impl NodeState {
+    /// An evictor that notifies this node's clients.
+    pub fn evictor(&self) -> Evictor {
+        Evictor::new(Arc::clone(&self.registry), Arc::<Notifier>::clone(&self.notifier))
+    }
+
     /// Samples the rates and peaks for `INFO`, ages key statistics and enforces client limits. Call it about once per
     /// second.
     pub fn tick(&self) {

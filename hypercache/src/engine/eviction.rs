@@ -116,6 +116,9 @@ impl Engine {
         if reached.is_some() {
             reached = self.reconsider(reached, (store, call), session.now(), &mut freed);
         }
+        if reached.is_none() {
+            self.make_room_for_request(call, store, &mut freed);
+        }
         (freed.map(|freed| self.note_freed(freed)), reached)
     }
 
@@ -155,7 +158,7 @@ impl Engine {
     }
 
     #[cold]
-    fn note_freed(&self, freed: Freed) -> Effects {
+    pub(super) fn note_freed(&self, freed: Freed) -> Effects {
         if !freed.garbage.is_empty() {
             self.disposal.discard(Garbage::of_values(freed.garbage));
         }

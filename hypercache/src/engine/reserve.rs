@@ -11,6 +11,7 @@ use crate::clock::unix_millis;
 use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
+use crate::command::context::Effects;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::memory::ELEMENT_BYTES;
@@ -23,6 +24,7 @@ use crate::command::spec::Route;
 use crate::engine::Engine;
 use crate::resp::Args;
 use crate::store::Store;
+use crate::store::eviction::Freed;
 
 /// The size of one or more write requests.
 #[derive(Debug, Default, Clone, Copy)]
@@ -45,6 +47,20 @@ impl WriteSize {
 }
 
 impl Engine {
+    /// Makes room for what `reserve_request` will reserve. The caller holds no lock.
+    #[inline(always)]
+    pub(super) fn make_room_for_request(&self, call: &Call<'_>, store: &Store, freed: &mut Option<Freed>) {
+        if call.args.extent() >= WRITE_BYTES_MIN {
+            let bytes = WriteSize::default().with(call.args).memory(self.registry.record_copies(store));
+            self.make_room(bytes, freed.get_or_insert_default());
+        }
+    }
+
+    #[cold]
+    fn make_room(&self, bytes: usize, freed: &mut Freed) {
+        self.evictor.make_room((bytes + BUDGET.reserved_bytes()) as u64, unix_millis(), freed);
+    }
+
     /// Reserves memory for a single command, until it commits.
     #[inline(always)]
     pub(super) fn reserve_request(
@@ -101,9 +117,10 @@ impl Engine {
         self.check_replicas(call.command, call.args, store, size)
     }
 
-    /// Reserves memory for all writes of a transaction, so that none of them fails for its size.
+    /// Reserves memory for all writes of a transaction, so that none of them fails for its size. Adds any eviction to
+    /// `effects`.
     #[inline]
-    pub fn reserve_transaction(&self, transaction: &Transaction, store: usize) -> Reserved {
+    pub fn reserve_transaction(&self, transaction: &Transaction, store: usize, effects: &mut Effects) -> Reserved {
         if transaction.bytes < WRITE_BYTES_MIN {
             return Ok(Reservation::default());
         }
@@ -116,7 +133,9 @@ impl Engine {
         // The transaction may select another store.
         let copies = self.registry.all().map(|store| self.registry.record_copies(store)).max();
         let bytes = size.memory(copies.unwrap_or(0));
-        self.evictor.make_room((bytes + BUDGET.reserved_bytes()) as u64, unix_millis());
+        let mut freed = Freed::default();
+        self.make_room(bytes, &mut freed);
+        effects.add(self.note_freed(freed));
         let reservation = BUDGET.charge(Purpose::Write, bytes)?;
         self.check_replicas(first.command, first.args.view(), store, size).map(|()| reservation)
     }

@@ -10,9 +10,7 @@ use crate::admin::NodeState;
 use crate::clock::unix_millis;
 use crate::node::NodeError;
 use crate::store::Registry;
-use crate::store::events::Listener;
 use crate::store::eviction::EvictionReporter;
-use crate::store::eviction::Evictor;
 use crate::telemetry::nanoseconds;
 
 /// How long the thread sleeps unless it is woken. This also bounds the delay of eviction reports.
@@ -32,7 +30,7 @@ pub struct EvictionThread {
 impl EvictionThread {
     pub fn start(state: &NodeState) -> Result<Self, NodeError> {
         let (registry, profiler) = (Arc::clone(&state.registry), Arc::clone(&state.profiler));
-        let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&state.notifier) as Arc<dyn Listener>);
+        let evictor = state.evictor();
         let reporter = EvictionReporter::new(Arc::clone(&registry), state.telemetry.clone());
         let stopping = Arc::new(AtomicBool::new(false));
         let (stores, stopped) = (Arc::clone(&registry), Arc::clone(&stopping));

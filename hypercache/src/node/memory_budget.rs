@@ -1,6 +1,5 @@
 //! Connects the memory budget to the process, the allocator and telemetry.
 
-use std::sync::Arc;
 use std::sync::Weak;
 
 use crate::admin::NodeState;
@@ -9,8 +8,7 @@ use crate::budget::BUDGET;
 use crate::budget::Process;
 use crate::budget::Purpose;
 use crate::clock::unix_millis;
-use crate::store::events::Listener;
-use crate::store::eviction::Evictor;
+use crate::store::eviction::Freed;
 use crate::telemetry::Event;
 use crate::telemetry::catalogue;
 use crate::telemetry::events::memory::ReservationRefused;
@@ -33,7 +31,7 @@ struct ThisProcess {
 
 impl Process for ThisProcess {
     fn resident_bytes(&self) -> usize {
-        process::resident_bytes().unwrap_or(0) as usize
+        process::footprint_bytes().unwrap_or(0) as usize
     }
 
     fn reclaim(&self, missing_bytes: usize) {
@@ -45,11 +43,9 @@ impl Process for ThisProcess {
     }
 
     fn make_room(&self, bytes: usize) {
-        let Some(node) = self.node.upgrade().filter(|node| !node.durability.loading.is_active()) else {
-            return;
-        };
-        let listener = Arc::clone(&node.notifier) as Arc<dyn Listener>;
-        Evictor::new(Arc::clone(&node.registry), listener).make_room(bytes as u64, unix_millis());
+        if let Some(node) = self.node.upgrade().filter(|node| !node.durability.loading.is_active()) {
+            node.evictor().make_room(bytes as u64, unix_millis(), &mut Freed::default());
+        }
     }
 
     fn refused(&self, purpose: Purpose, wanted_bytes: usize) {

@@ -470,14 +470,14 @@ impl Dispatch {
         call: &Call<'_>,
         session: &Session,
     ) -> Result<(Effects, Reservation<'static>), ReplyError> {
-        let eviction_effects =
+        let mut eviction_effects =
             transaction.queued.iter().try_fold(Effects::default(), |mut eviction_effects, queued| {
                 let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
                 let evicted = self.engine.evict_for(&inner, session).map_err(|error| aborted(&error))?;
                 eviction_effects.add(evicted.unwrap_or_default());
                 Ok::<_, ReplyError>(eviction_effects)
             })?;
-        let reserved = self.engine.reserve_transaction(transaction, session.store);
+        let reserved = self.engine.reserve_transaction(transaction, session.store, &mut eviction_effects);
         Ok((eviction_effects, reserved.map_err(|error| aborted(&error))?))
     }
 

@@ -2,30 +2,20 @@
 
 mod process;
 mod replicas;
+mod victims;
 
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache_config::Eviction as Rule;
-use hypercache_data::keyspace::LockedShard;
-use hypercache_data::keyspace::departure::Departure;
-use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_data::keyspace::eviction::Candidate;
-use hypercache_data::keyspace::eviction::Policy;
 use hypercache_data::value::Value;
 use hypercache_telemetry::nanoseconds;
-use smallvec::SmallVec;
 
 use crate::Registry;
 use crate::Store;
 use crate::compression::Relief;
-use crate::events::Cause;
-use crate::events::EventClass;
 use crate::events::Listener;
-use crate::events::Notices;
-use crate::eviction::Stripe;
 use crate::eviction::overtime;
 use crate::pressure::Level;
 use crate::registry::LimitReached;
@@ -35,6 +25,8 @@ use crate::registry::LimitReached;
 const QUOTA_BYTES_MIN: u64 = 1024;
 /// A command evicts more than its own quota only if usage exceeds the limit by more than this.
 const BATCH_BYTES: u64 = 1 << 20;
+/// Without memory pressure, the process has room for a write of this size.
+const UNMEASURED_BYTES_MAX: u64 = 1 << 20;
 /// While values wait to be compressed in locked shards, a limit may be exceeded by this fraction or the minimum.
 const WAITING_DIVISOR: u64 = 64;
 const WAITING_BYTES_MIN: u64 = 64 << 10;
@@ -45,8 +37,6 @@ const WAITING_PAUSE: Duration = Duration::from_micros(100);
 const COMPRESSION_STEP_BYTES: u64 = 16 << 10;
 /// Steps between two clock checks.
 const STEPS_PER_CLOCK_CHECK: u32 = 16;
-/// The most shards that are sampled for one victim, if each has few entries.
-const SHARDS_PER_STEP: usize = 16;
 
 /// The result of an eviction.
 #[derive(Debug, Default)]
@@ -56,15 +46,6 @@ pub struct Freed {
     pub took: Duration,
     /// Large values, for the caller to free in the background.
     pub garbage: Vec<Value>,
-}
-
-enum Step {
-    /// An entry of this many bytes was evicted.
-    Freed(u64),
-    /// No key is evictable.
-    Nothing,
-    /// The shards with evictable keys are locked.
-    Busy,
 }
 
 /// Why eviction stopped.
@@ -84,12 +65,6 @@ enum Scope<'a> {
     One(&'a Store),
     All,
 }
-
-/// The stores with evictable keys, and their sizes.
-type Shares<'a> = SmallVec<[(&'a Store, u64); 4]>;
-
-/// Restricts eviction to some shards. `None` means all that this node leads.
-type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 pub struct Evictor {
     registry: Arc<Registry>,
@@ -140,12 +115,12 @@ impl Evictor {
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         match self.exceeded_limits(store, wanted) {
-            (false, false) if self.fits_in_process(wanted) => (None, None),
+            (false, false) if self.registry.pressure().level() == Level::Normal => (None, None),
             exceeded => self.evict_over_limit(store, exceeded, wanted, now),
         }
     }
 
-    /// Whether `evict_for_write` would do nothing.
+    /// Whether `evict_for_write` and `make_room` would do nothing.
     #[inline(always)]
     pub fn has_room(&self, store: &Store, wanted: u64) -> bool {
         self.exceeded_limits(store, wanted) == (false, false) && self.fits_in_process(wanted)
@@ -153,7 +128,7 @@ impl Evictor {
 
     #[inline(always)]
     fn fits_in_process(&self, wanted: u64) -> bool {
-        self.registry.pressure().level() == Level::Normal && wanted < BATCH_BYTES
+        self.registry.pressure().level() == Level::Normal && wanted < UNMEASURED_BYTES_MAX
     }
 
     /// Whether a write would exceed the store's limit, and the node's.
@@ -196,9 +171,7 @@ impl Evictor {
             };
             reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
-        // A write that its limit refuses needs no room.
-        let wanted = if reached.is_some() { 0 } else { wanted };
-        reached = self.clear_process(store, wanted, now, &mut freed).or(reached);
+        reached = self.clear_process(now, &mut freed).or(reached);
         freed.took = began.elapsed();
         if freed.keys > 0 {
             store.evictions().stripe().tally.worked(nanoseconds(freed.took));
@@ -363,275 +336,4 @@ impl Evictor {
             && used_bytes - (freed.bytes - before).min(used_bytes) + Registry::ENTRY_BYTES_MIN > limit_bytes)
             .then_some(reached)
     }
-
-    /// Evicts until `target` bytes are freed, in at most `steps` steps.
-    fn free(&self, scope: Scope<'_>, target: u64, steps: u32, now: UnixMillis, freed: &mut Freed) -> End {
-        self.free_among((scope, None), target, steps, now, freed)
-    }
-
-    fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
-        !self.registry.following().is_active()
-            && (self.registry.leads(store, shard) || matches!(self.audience, Audience::Recovery(_)))
-            && among.is_none_or(|among| among(store, shard))
-    }
-
-    /// As `free`, from some shards only.
-    fn free_among(
-        &self,
-        (scope, among): (Scope<'_>, Among<'_>),
-        target: u64,
-        steps: u32,
-        now: UnixMillis,
-        freed: &mut Freed,
-    ) -> End {
-        let (mut sum, mut busy) = (0, 0);
-        // The sizes change little during these steps, and summing them would cost more than a step.
-        let shares = match scope {
-            Scope::One(_) => Shares::new(),
-            Scope::All => self.shares(),
-        };
-        for _ in 0..steps {
-            if sum >= target {
-                return End::Enough;
-            }
-            let step = match scope {
-                Scope::One(store) => self.evict_one(store, among, now, freed),
-                Scope::All => self.evict_anywhere(&shares, among, now, freed),
-            };
-            match step {
-                Step::Freed(bytes) => sum += bytes,
-                Step::Nothing => return End::Nothing,
-                Step::Busy if busy >= 3 => return End::Later,
-                Step::Busy => busy += 1,
-            }
-        }
-        if sum >= target { End::Enough } else { End::Later }
-    }
-
-    fn shares(&self) -> Shares<'_> {
-        let may_evict = self.registry.all().filter(|store| store.may_evict());
-        may_evict.map(|store| (store, store.approximate_bytes(0))).collect()
-    }
-
-    /// Evicts one entry from a store that is chosen at random, weighted by size.
-    fn evict_anywhere(
-        &self,
-        shares: &Shares<'_>,
-        among: Among<'_>,
-        now: UnixMillis,
-        freed: &mut Freed,
-    ) -> Step {
-        let Some((first, _)) = shares.first() else { return Step::Nothing };
-        if shares.len() == 1 {
-            return self.evict_one(first, among, now, freed);
-        }
-        let total = shares.iter().map(|(_, bytes)| bytes).sum::<u64>().max(1);
-        let mut at = first.evictions().stripe().random() % total;
-        let chosen = shares.iter().position(|(_, bytes)| {
-            let here = at < *bytes;
-            at = at.saturating_sub(*bytes);
-            here
-        });
-        let chosen = chosen.unwrap_or(0);
-        // Try the next store if this one has no evictable key or all its shards are locked.
-        let mut busy = false;
-        for offset in 0..shares.len() {
-            match self.evict_one(shares[(chosen + offset) % shares.len()].0, among, now, freed) {
-                Step::Nothing => {}
-                Step::Busy => busy = true,
-                freed => return freed,
-            }
-        }
-        if busy { Step::Busy } else { Step::Nothing }
-    }
-
-    fn evict_one(&self, store: &Store, among: Among<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
-        let Some(policy) = store.policy() else { return self.evict_session(store, among, now, freed) };
-        let mut stripe = store.evictions().stripe();
-        if stripe.policy != Some(policy) {
-            stripe.policy = Some(policy);
-            stripe.pool.clear();
-        }
-        let (held, mut busy) = self.sample((store, among), policy, &mut stripe, now);
-        match self.take_best((store, among), policy, &mut stripe, held, now, &mut busy) {
-            Some((at, mut shard, hash)) => {
-                let index_bytes = shard.index_bytes();
-                let removed = shard.evict(hash, policy, now);
-                let index_bytes = (index_bytes - shard.index_bytes()) as u64;
-                let (entry, is_expired) = removed.expect("the entry was ranked under the same lock");
-                self.announce_removal((store, at), &entry, is_expired, now);
-                drop(shard);
-                let bytes = entry.footprint() as u64 + index_bytes;
-                freed.bytes += index_bytes;
-                count_removed(entry, is_expired, &mut stripe, now, freed);
-                Step::Freed(bytes)
-            }
-            None if busy => Step::Busy,
-            None => Step::Nothing,
-        }
-    }
-
-    /// Evicts one session with all its keys.
-    fn evict_session(&self, store: &Store, among: Among<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
-        if store.eviction() != Rule::Session {
-            return Step::Nothing;
-        }
-        let mut stripe = store.evictions().stripe();
-        let (keyspace, mut busy) = (store.keyspace(), false);
-        let start = stripe.random() as usize;
-        for offset in 0..keyspace.shards() {
-            let at = start.wrapping_add(offset) % keyspace.shards();
-            if keyspace.census_of(at).keys == 0 {
-                continue;
-            }
-            let Some(mut shard) = keyspace.try_lock_for(at, Duration::ZERO) else {
-                busy = true;
-                continue;
-            };
-            if !self.may_evict_from((store, among), at) {
-                continue;
-            }
-            let (mut removed, index_bytes) = (Vec::new(), shard.index_bytes());
-            let mut take = |entry: Entry, why: Departure| removed.push((entry, why == Departure::Expired));
-            let Some(session) = shard.evict_session(now, &mut || stripe.random(), &mut take) else {
-                continue;
-            };
-            removed
-                .iter()
-                .for_each(|(entry, is_expired)| self.announce_removal((store, at), entry, *is_expired, now));
-            let index_bytes = (index_bytes - shard.index_bytes()) as u64;
-            drop(shard);
-            freed.bytes += index_bytes;
-            for (entry, is_expired) in removed {
-                count_removed(entry, is_expired, &mut stripe, now, freed);
-            }
-            return Step::Freed(session.bytes + index_bytes);
-        }
-        if busy { Step::Busy } else { Step::Nothing }
-    }
-
-    /// Fills the pool from uncontended shards. Returns the last one, still locked, and whether any shard was contended.
-    fn sample<'a>(
-        &self,
-        (store, among): (&'a Store, Among<'_>),
-        policy: Policy,
-        stripe: &mut Stripe,
-        now: UnixMillis,
-    ) -> (Option<(usize, LockedShard<'a>)>, bool) {
-        let (keyspace, wanted) = (store.keyspace(), self.registry.eviction().samples());
-        let (mut held, mut busy, mut seen, mut shards_sampled) = (None, false, 0, 0);
-        let start = stripe.random() as usize;
-        for offset in 0..keyspace.shards() {
-            let at = start.wrapping_add(offset) % keyspace.shards();
-            let census = keyspace.census_of(at);
-            if census.keys == 0 || policy.expiring_only && census.expiring == 0 {
-                continue;
-            }
-            let Some(mut shard) = keyspace.try_lock_for(at, Duration::ZERO) else {
-                busy = true;
-                continue;
-            };
-            if !self.may_evict_from((store, among), at) {
-                continue;
-            }
-            let random = stripe.random();
-            seen += shard.candidates(policy, now, random, wanted - seen, |hash, rank| {
-                stripe.pool.offer(Candidate { rank, shard: at, hash });
-            });
-            shards_sampled += 1;
-            held = Some((at, shard));
-            if seen >= wanted || shards_sampled >= SHARDS_PER_STEP {
-                break;
-            }
-        }
-        (held, busy)
-    }
-
-    /// Takes the best candidate that is still evictable, and returns it with its shard locked. `held` is already
-    /// locked.
-    fn take_best<'a>(
-        &self,
-        (store, among): (&'a Store, Among<'_>),
-        policy: Policy,
-        stripe: &mut Stripe,
-        mut held: Option<(usize, LockedShard<'a>)>,
-        now: UnixMillis,
-        busy: &mut bool,
-    ) -> Option<(usize, LockedShard<'a>, u64)> {
-        let mut in_use = Vec::new();
-        let mut found = None;
-        while let Some(best) = stripe.pool.take_best() {
-            let locked = match held.take() {
-                Some((at, shard)) if at == best.shard => Some(shard),
-                other => {
-                    drop(other);
-                    store.keyspace().try_lock_for(best.shard, Duration::ZERO)
-                }
-            };
-            let Some(shard) = locked else {
-                *busy = true;
-                in_use.push(best);
-                continue;
-            };
-            let rank = shard
-                .rank_at(best.hash, policy, now)
-                .filter(|_| self.may_evict_from((store, among), best.shard));
-            let Some(rank) = rank else {
-                held = Some((best.shard, shard));
-                continue;
-            };
-            // The key was used after it was sampled, and another candidate is now better.
-            if rank < best.rank && stripe.pool.best_rank().is_some_and(|next| next > rank) {
-                stripe.pool.offer(Candidate { rank, ..best });
-                held = Some((best.shard, shard));
-                continue;
-            }
-            found = Some((best.shard, shard, best.hash));
-            break;
-        }
-        in_use.into_iter().for_each(|candidate| stripe.pool.offer(candidate));
-        found
-    }
-
-    /// Persists, replicates and publishes the removal. The shard is locked.
-    fn announce_removal(
-        &self,
-        (store, shard): (&Store, usize),
-        entry: &Entry,
-        is_expired: bool,
-        now: UnixMillis,
-    ) {
-        let listener = match &self.audience {
-            Audience::Node(listener) => listener,
-            Audience::Recovery(on_eviction) => return on_eviction(store, entry.key()),
-        };
-        self.registry.record_departure((store, shard), entry.key(), now);
-        if !is_expired {
-            store.prefixes().evicted(self.registry.prefix_settings(), entry, now);
-        }
-        let interest = self.registry.interests().now();
-        if interest.is_none() {
-            return;
-        }
-        let event =
-            if is_expired { (EventClass::Expired, "expired") } else { (EventClass::Evicted, "evicted") };
-        let cause = if is_expired { Cause::Expiry } else { Cause::Eviction };
-        let mut notices = Notices::default();
-        notices.add(interest, (store.index(), entry.key()), Some(cause), Some(event));
-        if !notices.is_empty() {
-            listener.on_changes(notices);
-        }
-    }
-}
-
-/// Counts a removed entry, and frees it unless that is slow.
-fn count_removed(entry: Entry, is_expired: bool, stripe: &mut Stripe, now: UnixMillis, freed: &mut Freed) {
-    if is_expired {
-        stripe.tally.expired += 1;
-    } else {
-        stripe.tally.evicted(&entry, now);
-        freed.keys += 1;
-    }
-    freed.bytes += entry.footprint() as u64;
-    freed.garbage.extend(entry.into_garbage());
 }

@@ -1,6 +1,7 @@
 //! Makes room for a write in a process that is near its memory limit.
 
 use std::time::Duration;
+use std::time::Instant;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::process;
@@ -8,15 +9,12 @@ use hypercache_telemetry::process;
 use super::Evictor;
 use super::Freed;
 use super::Scope;
-use crate::Store;
 use crate::admission::Arrival;
 use crate::compression::Relief;
 use crate::pressure::Level;
 use crate::reclaim::Urgency;
 use crate::registry::LimitReached;
 
-/// From this size on, a write also needs room for its copies, and for the step in which those are reserved.
-const LARGE_BYTES: u64 = 16 << 10;
 /// How much may be written between two attempts that have run out of time, and the step of a reservation.
 const CREDIT_BYTES: u64 = 512 << 10;
 /// The CPU time of an attempt, after which a small write proceeds if the process is below `PROCEED_PERCENT` of its limit.
@@ -31,39 +29,31 @@ const EVICTION_DIVISOR: u64 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Evictor {
-    /// Makes room for a write in the process. Returns the limit if it refuses the write.
-    pub(super) fn clear_process(
-        &self,
-        store: &Store,
-        wanted: u64,
-        now: UnixMillis,
-        freed: &mut Freed,
-    ) -> Option<LimitReached> {
+    /// Makes room for a small write in the process. Returns the limit if it refuses the write.
+    pub(super) fn clear_process(&self, now: UnixMillis, freed: &mut Freed) -> Option<LimitReached> {
         let (registry, pressure) = (&*self.registry, self.registry.pressure());
         if pressure.level() >= Level::High {
             registry.admit(Arrival::Write);
         }
-        if wanted >= LARGE_BYTES {
-            self.shrink_process(
-                wanted * (1 + registry.record_copies(store) as u64) + CREDIT_BYTES,
-                now,
-                freed,
-            );
-        } else if pressure.refuses(|| registry.used_bytes()).is_some() {
+        if pressure.refuses(|| registry.used_bytes()).is_some() {
             self.shrink_process(0, now, freed);
         }
         registry.pressure_limit()
     }
 
     /// Makes room for a reservation of `bytes` in the process, if it can. The caller holds no lock.
-    pub fn make_room(&self, bytes: u64, now: UnixMillis) {
-        self.shrink_process(bytes + CREDIT_BYTES, now, &mut Freed::default());
+    pub fn make_room(&self, bytes: u64, now: UnixMillis, freed: &mut Freed) {
+        if !self.fits_in_process(bytes) {
+            let began = Instant::now();
+            self.shrink_process(bytes + CREDIT_BYTES, now, freed);
+            freed.took += began.elapsed();
+        }
     }
 
     /// Reclaims pages, compresses values and evicts keys, in this order, until `peak` bytes are free.
     fn shrink_process(&self, peak: u64, now: UnixMillis, freed: &mut Freed) {
         let (registry, pressure) = (&*self.registry, self.registry.pressure());
-        let (limit, resident) = (pressure.limit().bytes, || process::resident_bytes().unwrap_or(0));
+        let (limit, resident) = (pressure.limit().bytes, || process::footprint_bytes().unwrap_or(0));
         let room = Level::Critical.mark(limit).saturating_sub(peak);
         let has_room = || peak > 0 && resident() <= room && registry.pressure_limit().is_none();
         // There is also no `room` if the process has no limit.
