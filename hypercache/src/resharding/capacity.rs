@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use std::time::Instant;
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -29,7 +30,10 @@ use crate::survey::Query;
 const PLANNED_PERCENT: u64 = 90;
 const EXHAUSTED_PERCENT: u64 = 95;
 /// How long a node may take to report its usage.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How much of that it may spend on compression, and what it frees between two clock checks.
+const COMPRESSION_TIME: Duration = Duration::from_secs(2);
+const COMPRESSION_STEP_BYTES: u64 = 64 << 10;
 
 /// A node's memory, in bytes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,15 +48,27 @@ pub(super) struct Usage {
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct UsageOf(pub(super) Vec<u64>);
 
+impl UsageOf {
+    /// Compresses values while this node has no room for a second copy of its part of the stores.
+    fn compress_for_copies(&self, registry: &Registry) {
+        let (planned, began) = (registry.limit_bytes() / 100 * PLANNED_PERCENT, Instant::now());
+        let copies = || self.0.iter().filter_map(|id| registry.shared(*id)).map(|store| store.approximate_bytes(0)).sum::<u64>();
+        while (1..registry.used_bytes() + copies()).contains(&planned)
+            && began.elapsed() < COMPRESSION_TIME
+            && registry.compress_to(registry.used_bytes().saturating_sub(COMPRESSION_STEP_BYTES))
+        {}
+    }
+}
+
 impl Query for UsageOf {
     const NAME: &'static str = "usage";
     const KIND: Kind = Kind::Migrate;
-    const BLOCKS: bool = false;
     type Source = Registry;
     type Reply = Usage;
 
     fn answer(&self, registry: &Registry) -> Result<Usage, String> {
         let (limit, pressure) = (registry.limit_bytes(), registry.pressure());
+        self.compress_for_copies(registry);
         let of_data =
             (limit != 0).then(|| (limit / 100 * PLANNED_PERCENT).saturating_sub(registry.used_bytes()));
         let of_process = Some(pressure.limit().bytes).filter(|limit| *limit != 0);

@@ -56,7 +56,9 @@ impl Receiver {
         let (batch, record) = match Call::read(&body).ok_or("malformed migration request")? {
             (Call::Write(batch), record) => (batch, record),
             (Call::Usage(stores), _) => {
-                return capacity::UsageOf(stores).encode_answer(self.engine.registry());
+                let registry = Arc::clone(self.engine.registry());
+                let answer = move || capacity::UsageOf(stores).encode_answer(&registry);
+                return tokio::task::spawn_blocking(answer).await.map_err(|error| error.to_string())?;
             }
         };
         let receiver = self.clone();

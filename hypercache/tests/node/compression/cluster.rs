@@ -93,6 +93,23 @@ fn a_store_is_resharded_if_its_compressed_data_fits() {
     let node = &cluster[0];
     write(node, order, 0..count);
     cluster.running().for_each(|node| wait_for_compressed_keys(node, count));
+    assert_reshards(&cluster, count);
+}
+
+/// Below half of the limit, nothing is compressed in the background.
+#[test]
+fn a_store_is_compressed_to_be_resharded() {
+    let (cluster, mut count) = (start("none", [2 * LIMIT; 3]), 0);
+    while used(&cluster[0]) < 2 * LIMIT * 46 / 100 {
+        write(&cluster[0], order, count..count + 10);
+        count += 10;
+    }
+    assert_reshards(&cluster, count);
+}
+
+#[track_caller]
+fn assert_reshards(cluster: &Cluster, count: u64) {
+    let node = &cluster[0];
     assert_eq!(node.query("STORE ALTER default SHARDED YES"), "OK");
     cluster.wait_for_status("the migration has ended", |status| status["migrations"][0].is_null());
     wait_until("the store is sharded", || crate::databases::setting(node, "default", "sharded") == "yes");
