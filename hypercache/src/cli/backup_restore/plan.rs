@@ -22,8 +22,8 @@ use crate::persistence::backup::inventory::Inventory;
 const OVERSHOOT_DIVISOR: u64 = 128;
 
 /// A node evicts keys before its process reaches `node.memory_limit`, so it needs this fraction more than its data.
-const OVERHEAD_DIVISOR: u64 = 7;
-const IDLE_PROCESS_BYTES: u64 = 32 << 20;
+pub(super) const OVERHEAD_DIVISOR: u64 = 7;
+pub(super) const IDLE_PROCESS_BYTES: u64 = 32 << 20;
 
 /// Where the data goes.
 #[derive(Debug, Default)]

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use crate::cli::backup_restore::compression::Candidates;
+use crate::cli::backup_restore::plan::IDLE_PROCESS_BYTES;
+use crate::cli::backup_restore::plan::OVERHEAD_DIVISOR;
 use crate::cli::backup_restore::summary;
 use crate::config::PARTITIONS_MAX;
 use crate::persistence::backup::Contents;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
 use crate::persistence::backup::inventory::Inventory;
+use crate::rdb::footprint;
 use crate::rdb::part::Splitter;
 use crate::rdb::part::WHOLE_BYTES_MAX;
 use crate::rdb::payload;
@@ -93,15 +96,33 @@ pub fn parts<'a>(key: &Key<'a>, accepts_parts: bool) -> Option<impl Iterator<Ite
 
 /// Describes a value that is too large for the target.
 pub fn oversized(key: &Key<'_>, target: &Inventory) -> Option<String> {
+    let problem = exceeds_value_limit(key, target).or_else(|| exceeds_process_limit(key, target))?;
+    let name: String = key.name.escape_ascii().take(100).map(char::from).collect();
+    Some(format!("key \"{name}\" {problem}"))
+}
+
+fn exceeds_value_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     let limit = target.max_value_bytes;
     if key.bytes <= limit / SERIALIZED_RATIO_MAX {
         return None;
     }
     let largest_part = parts(key, target.accepts_parts).and_then(|parts| parts.map(|part| part.len()).max());
     let bytes = largest_part.unwrap_or_else(|| payload::of_value(key.value).len()) as u64;
-    let name: String = key.name.escape_ascii().take(100).map(char::from).collect();
-    (bytes > limit)
-        .then(|| format!("key \"{name}\" has {bytes} bytes, but the target accepts at most {limit}"))
+    (bytes > limit).then(|| format!("has {bytes} bytes, but the target accepts at most {limit}"))
+}
+
+/// A value that is decoded in one step needs memory for its payload and for itself.
+fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
+    if key.bytes <= WHOLE_BYTES_MAX as u64 || target.accepts_parts && !Splitter::encodes(key.value) {
+        return None;
+    }
+    let limit = target.nodes.values().map(|node| node.memory_limit).filter(|limit| *limit != 0).min()?;
+    let payload = payload::of_value(key.value);
+    let bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
+    let needed = (bytes + bytes / OVERHEAD_DIVISOR + IDLE_PROCESS_BYTES).div_ceil(1 << 20);
+    (needed << 20 > limit).then(|| {
+        format!("needs a node.memory_limit of about {needed}MB to be restored, but the target has {}MB", limit >> 20)
+    })
 }
 
 impl Survey {

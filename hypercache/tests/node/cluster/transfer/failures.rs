@@ -197,6 +197,21 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
 }
 
 #[test]
+fn a_document_that_the_target_cannot_decode_is_refused_before_any_change() {
+    let (work, source) = (temp_dir(), TestNode::start());
+    let (mut client, item) = (source.client(), format!("\"{}\"", "x".repeat(1 << 20)));
+    assert_eq!(client.text("JSON.SET doc . []"), "OK");
+    for length in 1..=32 {
+        assert_eq!(text(&client.command(&["JSON.ARRAPPEND", "doc", ".", &item])), length.to_string());
+    }
+    succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
+    let target = TestNode::configured("node: {memory_limit: 128MB}\ncache: {max_memory: 0}");
+    assert_eq!(target.query("SET doc precious"), "OK");
+    fails(work.path(), &format!("restore all.hcb --replace {}", url(&target)), "key \"doc\" needs a node.memory_limit");
+    assert_eq!(target.query("GET doc"), "precious");
+}
+
+#[test]
 fn evicted_or_refused_keys_fail_a_restore() {
     let (work, source) = (temp_dir(), TestNode::start());
     let lines: Vec<String> = (0..3000).map(|number| format!("SET key:{number} 1")).collect();

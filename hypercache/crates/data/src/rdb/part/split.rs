@@ -56,12 +56,17 @@ impl Splitter {
         }
     }
 
+    /// Whether the parts of `value` hold its `DUMP` payload, which the receiver decodes in one step.
+    pub fn encodes(value: ValueRef<'_>) -> bool {
+        value.type_index() > part::CUCKOO
+    }
+
     /// The payload of the next part.
     pub fn next_part(&mut self, value: ValueRef<'_>) -> Option<Vec<u8>> {
         if let ValueRef::Str(string) = value {
             return self.string_part(string.len(), |start, count| string.bytes()[start..][..count].to_vec());
         }
-        if value.type_index() > part::CUCKOO {
+        if Self::encodes(value) {
             return self.encoded_part(value);
         }
         let mut writer = self.open(value.type_index(), |writer| match value {
