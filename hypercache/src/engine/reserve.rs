@@ -120,7 +120,12 @@ impl Engine {
     /// Reserves memory for all writes of a transaction, so that none of them fails for its size. Adds any eviction to
     /// `effects`.
     #[inline]
-    pub fn reserve_transaction(&self, transaction: &Transaction, store: usize, effects: &mut Effects) -> Reserved {
+    pub fn reserve_transaction(
+        &self,
+        transaction: &Transaction,
+        store: usize,
+        effects: &mut Effects,
+    ) -> Reserved {
         if transaction.bytes < WRITE_BYTES_MIN {
             return Ok(Reservation::default());
         }

@@ -52,7 +52,13 @@ impl UsageOf {
     /// Compresses values while this node has no room for a second copy of its part of the stores.
     fn compress_for_copies(&self, registry: &Registry) {
         let (planned, began) = (registry.limit_bytes() / 100 * PLANNED_PERCENT, Instant::now());
-        let copies = || self.0.iter().filter_map(|id| registry.shared(*id)).map(|store| store.approximate_bytes(0)).sum::<u64>();
+        let copies = || {
+            self.0
+                .iter()
+                .filter_map(|id| registry.shared(*id))
+                .map(|store| store.approximate_bytes(0))
+                .sum::<u64>()
+        };
         while (1..registry.used_bytes() + copies()).contains(&planned)
             && began.elapsed() < COMPRESSION_TIME
             && registry.compress_to(registry.used_bytes().saturating_sub(COMPRESSION_STEP_BYTES))

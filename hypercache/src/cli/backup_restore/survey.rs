@@ -121,7 +121,10 @@ fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     let bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
     let needed = (bytes + bytes / OVERHEAD_DIVISOR + IDLE_PROCESS_BYTES).div_ceil(1 << 20);
     (needed << 20 > limit).then(|| {
-        format!("needs a node.memory_limit of about {needed}MB to be restored, but the target has {}MB", limit >> 20)
+        format!(
+            "needs a node.memory_limit of about {needed}MB to be restored, but the target has {}MB",
+            limit >> 20
+        )
     })
 }
 

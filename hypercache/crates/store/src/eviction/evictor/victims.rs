@@ -42,7 +42,14 @@ type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 impl Evictor {
     /// Evicts until `target` bytes are freed, in at most `steps` steps.
-    pub(super) fn free(&self, scope: Scope<'_>, target: u64, steps: u32, now: UnixMillis, freed: &mut Freed) -> End {
+    pub(super) fn free(
+        &self,
+        scope: Scope<'_>,
+        target: u64,
+        steps: u32,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> End {
         self.free_among((scope, None), target, steps, now, freed)
     }
 

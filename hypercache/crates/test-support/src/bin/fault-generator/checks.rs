@@ -334,5 +334,5 @@ fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -
         let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
         history.verify(lane, &(lane.kind.decode)(&leaves(&reply)), shape.evicts_any_key())?;
     }
-    run.fill().verify(shape, history, &mut default)
+    run.fill().verify(run.scenario, history, &mut default)
 }

@@ -17,8 +17,8 @@ use crate::ledger::Write;
 use crate::operations::Trait;
 use crate::run::Run;
 use crate::run::ensure;
+use crate::scenario::Scenario;
 use crate::shape::MB;
-use crate::shape::Shape;
 use crate::shape::Size;
 use crate::strings::OVERWRITTEN;
 use crate::strings::Strings;
@@ -80,10 +80,11 @@ impl Fill {
 
     pub fn verify(
         &self,
-        shape: &Shape,
+        scenario: &Scenario,
         history: &History,
         connection: &mut Connection,
     ) -> Result<(), String> {
+        let shape = &scenario.shape;
         let expected = history.expects(Write { span: self.span, outcome: Outcome::Acknowledged });
         let allows = |found: u64, all: u64, is_evictable: bool| match expected {
             Expected::Present => found == all || is_evictable,
@@ -105,7 +106,9 @@ impl Fill {
         }
         let found = self.counting.iter().map(|it| connection.sum(it)).sum::<Result<u64, _>>()?;
         let all = self.count.saturating_sub(OVERWRITTEN);
-        ensure(allows(found, all, shape.evicts()), || {
+        // While the cold keys are locked, a burst cannot compress them to make room.
+        let is_locked_out = scenario.has(Trait::ChangesColdKeys) && shape.fill >= 90 && shape.burst_mb > 0;
+        ensure(allows(found, all, shape.evicts() || is_locked_out && shape.eviction != "none"), || {
             format!("{found} of {all} strings exist, not {expected:?}")
         })?;
         let step = all as usize / if shape.is_compressible() { 128 } else { 16 } + 1;

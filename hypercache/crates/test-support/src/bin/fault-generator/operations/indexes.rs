@@ -241,7 +241,11 @@ fn verify(run: &Run<'_>, indexes: Vec<Index>, kinds: &[Kind], middle: u64) {
                 run.fail("index", &format!("{name} must be {wanted:?}, but {through} lists {listed:?}"));
             } else if exists
                 && let Some(Err(problem)) =
-                    run.wait("search", || compare(&mut connection, name, *kind, middle))
+                    run.wait("search", || match compare(&mut connection, name, *kind, middle) {
+                        // A full store may have no room to complete the index.
+                        Err(error) if code(&error) == "OOM" && run.scenario.shape.refuses() => Ok(Ok(())),
+                        verdict => verdict,
+                    })
             {
                 run.fail("search", &format!("in {name} through {through}, {problem}"));
             }
