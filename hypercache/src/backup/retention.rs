@@ -46,8 +46,9 @@ pub fn latest<'a>(receipts: &[&'a Receipt]) -> Result<&'a Receipt, String> {
     let is_rival = |other: &&Receipt| {
         let overdue = other.next.saturating_add(other.next.saturating_sub(other.time).min(DELAY_MAX));
         let may_be_running = other.time >= first_time || overdue >= newest.time;
+        let may_be_original = newest.is_copy && other.time < first_time;
         other.source != newest.source
-            || other.owner != newest.owner && (newest.is_copy || other.keys > 0 && may_be_running)
+            || other.owner != newest.owner && (may_be_original || other.keys > 0 && may_be_running)
     };
     if let Some(other) = receipts.iter().copied().find(is_rival) {
         return Err(format!(
@@ -167,5 +168,7 @@ mod tests {
             let later = Receipt { is_copy, ..receipt("a2", (1, time), 50) };
             assert_eq!(latest(&[&original, &later]).ok(), is_chosen.then_some(&later));
         }
+        let (moved, empty) = (Receipt { is_copy: true, ..original }, receipt("a2", (1, 400), 0));
+        assert_eq!(latest(&[&moved, &empty]), Ok(&moved));
     }
 }

@@ -175,10 +175,8 @@ impl OpenParams<'_> {
         manifest: Option<Manifest>,
         positions: Option<Arc<Positions>>,
     ) -> Result<Arc<Storage>, RecoveryError> {
-        let began = Instant::now();
         let is_new = manifest.is_none();
-        let mut manifest =
-            manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
+        let manifest = manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
         self.make_stores(&manifest)?;
         let is_replicated =
             positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
@@ -194,8 +192,18 @@ impl OpenParams<'_> {
             positions.note_past_target();
             let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
             let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
-            return present.recover(Some(manifest), Some(positions));
+            return present.load(manifest, is_new, Some(positions));
         }
+        self.load(manifest, is_new, positions)
+    }
+
+    fn load(
+        &self,
+        mut manifest: Manifest,
+        is_new: bool,
+        positions: Option<Arc<Positions>>,
+    ) -> Result<Arc<Storage>, RecoveryError> {
+        let began = Instant::now();
         let directory = wal_directory(self.directory, manifest.log_id);
         let segments = if is_new { Vec::new() } else { read::segments(&*self.disk, &directory)? };
         if !is_new {
@@ -248,7 +256,7 @@ impl OpenParams<'_> {
         if let Some(reason) = loss {
             self.set_aside(&manifest, reason)?;
         }
-        if is_replicated && !is_new {
+        if positions.is_some() && !is_new {
             self.record_rewind()?;
         }
         let places = self.load_positions(evidence, positions.as_deref(), manifest.log_id)?;

@@ -31,7 +31,9 @@ impl Scheduler {
         if !self.record.kept.iter().all(|name| entries.iter().any(|entry| entry.name == *name))
             && let Ok(listing) = Listing::read(&destination, Some(&owner))
         {
-            self.report_missing(&listing, self.find_rival(&listing).is_some());
+            // In a cluster, an unknown archive may be that of a node which has not been asked yet.
+            let has_rival = self.node.cluster.is_none() && self.find_rival(&listing).is_some();
+            self.report_missing(&listing, has_rival);
         }
     }
 

@@ -91,6 +91,12 @@ pub const CASES: &[Case] = &[
         "sharded,factor=3,persistence=aof+snapshot,eviction=lru,fill=100,burst=0",
         "scheduled-backups@0+1000,kill:leader@300+2000,freeze:raft@1200+2000",
     ),
+    case("copied-backups", "standalone,persistence=aof+snapshot,fill=10,burst=0", "copied-backups@0+1000"),
+    case(
+        "undo-flush",
+        "sharded,factor=3,persistence=aof_only,memory=64,fill=10,burst=0",
+        "undo-flush:other@500",
+    ),
     case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
     case("transaction-when-full", "sharded,factor=3,partitions=1,eviction=lru,fill=100", "snapshot@0+1000"),
     case(

@@ -5,6 +5,7 @@ mod bulk;
 mod clients;
 mod clocks;
 mod copies;
+mod drills;
 mod faults;
 mod indexes;
 mod membership;
@@ -334,6 +335,24 @@ pub const OPERATIONS: &[Operation] = &[
     Operation::new("idle", "Only the steady load, for the duration", Online, |run, _, duration| {
         hold(run, duration)
     })
+    .weight(0),
+    Operation::new(
+        "copied-backups",
+        "A copy of the node backs up to its destination",
+        Restart,
+        drills::share_destination,
+    )
+    .when(|it| !is_clustered(it) && it.shape.has_wal() && it.steps.len() == 1)
+    .with(&[SchedulesBackups])
+    .weight(0),
+    Operation::new(
+        "undo-flush",
+        "FLUSHALL, two snapshots on one node, and --recover-to",
+        Outage,
+        drills::undo_flush,
+    )
+    // Another operation could take snapshots on the other nodes.
+    .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only" && it.steps.len() == 1)
     .weight(0),
     Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
         .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
