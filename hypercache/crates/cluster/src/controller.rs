@@ -90,7 +90,7 @@ pub struct ControllerState {
     pause_until: Option<Instant>,
     /// The number of live nodes when `ClusterWaiting` was last logged.
     waited_with: usize,
-    /// The seeds that had not answered in the last round.
+    /// The seeds that `SeedsAwaited` last named.
     awaited_seeds: String,
     /// The Unix time in milliseconds at which founders compare their keys. It is fixed, so they can cache the result.
     compared_at: Option<u64>,

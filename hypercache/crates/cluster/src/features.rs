@@ -111,6 +111,7 @@ mod tests {
                 commit: None,
                 sentinel_port: None,
                 reported_zone: None,
+                awaits_seeds: false,
                 claim: None,
             };
             (member.id, announcement)

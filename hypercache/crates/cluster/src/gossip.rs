@@ -83,6 +83,9 @@ pub struct Announcement {
     /// The zone that it reports to clients instead of `zone`, which alone places replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_zone: Option<String>,
+    /// Whether no cluster may be formed with it yet, because its seeds may have one.
+    #[serde(default)]
+    pub awaits_seeds: bool,
     /// Builds below `features::SAFEGUARDS` announce none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Claim>,

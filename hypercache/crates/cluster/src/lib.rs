@@ -499,6 +499,7 @@ impl Shared {
             commit: Some(setup.commit.to_owned()),
             sentinel_port: Some(config.announce.sentinel_port).filter(|port| *port != 0),
             reported_zone: None,
+            awaits_seeds: false,
             claim: Some(claim),
         };
         let gossip = gossip::Setup::new(&config, network.datagrams, setup.gossip_endpoint, setup.generation);

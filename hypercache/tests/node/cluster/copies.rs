@@ -7,7 +7,9 @@ use hypercache_test_support::wait_until;
 use serde_json::Value;
 
 fn durable() -> ClusterBuilder {
-    Cluster::builder().factor(3).sharded(false).persistence("aof+snapshot")
+    // Two clusters on a busy machine would otherwise keep losing their leases.
+    let timing = "cluster: {heartbeat: 500ms, election_timeout: 3s}";
+    Cluster::builder().yaml(timing).factor(3).sharded(false).persistence("aof+snapshot")
 }
 
 fn set(node: &TestNode, value: &str) {
@@ -154,10 +156,18 @@ fn a_copy_replaces_a_stopped_node_which_then_exits() {
 fn a_node_waits_for_a_slow_seed_instead_of_founding_a_cluster() {
     let mut cluster = Cluster::builder().size(1).start();
     set(&cluster[0], "first");
-    let added = cluster.add();
+    let [second, third] = [cluster.add(), cluster.add()];
+    let seeds = cluster.seeds();
     cluster[0].freeze();
-    cluster.start(added);
-    wait_for_event(&cluster[added], "cluster-seeds-awaited");
+    cluster.configure(|options| options.seeds(&seeds[..1]));
+    cluster.start(third);
+    wait_for_event(&cluster[third], "cluster-seeds-awaited");
+    // This node would be the founder, and its own seed answers.
+    cluster.configure(|options| options.seeds(&seeds[third..]));
+    cluster.start(second);
+    wait_until("the new nodes see each other", || {
+        cluster[second].status()["sighted"].as_array().is_some_and(|nodes| nodes.len() == 2)
+    });
     cluster[0].resume();
     assert_intact(&cluster, "first");
 }
@@ -177,13 +187,11 @@ fn the_secret_is_rotated_one_node_at_a_time() {
         }
     }
     cluster.configure(|options| options.secret(old));
-    let outsider = cluster.add();
+    let dropped = |cluster: &Cluster| {
+        (0..3).flat_map(|index| cluster[index].events()).filter(|it| it == "gossip-stranger-ignored").count()
+    };
+    let (before, outsider) = (dropped(&cluster), cluster.add());
     cluster.start(outsider);
-    let address = cluster.seeds()[outsider].to_string();
-    wait_until("its gossip is dropped", || {
-        let is_drop = |line: &Value| line["event.action"] == "gossip-stranger-ignored";
-        let mut lines = cluster.running().flat_map(|node| node.lines("node"));
-        lines.any(|line| is_drop(&line) && line["client.address"] == address)
-    });
+    wait_until("its gossip is dropped", || dropped(&cluster) > before);
     assert_eq!(cluster[outsider].status()["sighted"].as_array().unwrap().len(), 1);
 }

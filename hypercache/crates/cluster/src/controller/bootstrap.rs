@@ -59,6 +59,8 @@ impl Controller {
         if join_promise.is_none() && self.would_lose_keys(live_nodes).await {
             return self.founder.refuse();
         }
+        let awaits_seeds = self.awaits_seeds();
+        self.gossip.announce(|own| own.awaits_seeds = awaits_seeds).await;
         if self.is_paused() {
             return;
         }
@@ -73,7 +75,7 @@ impl Controller {
             }
             return;
         }
-        if !asks_already && self.awaits_seeds(live_nodes) {
+        if !asks_already && (awaits_seeds || live_nodes.values().any(|node| node.awaits_seeds && node.id != me)) {
             return;
         }
         let running = operation::CLUSTER_FORM.start();
@@ -86,15 +88,19 @@ impl Controller {
         running.finish(&formed, |_| "not_formed");
     }
 
-    /// Whether a seed that has not answered may belong to a cluster already.
-    fn awaits_seeds(&mut self, live_nodes: &LiveNodes) -> bool {
+    /// Whether a seed belongs to a cluster already, or has not answered and so might.
+    fn awaits_seeds(&mut self) -> bool {
         let seeds = self.gossip.seeds().awaited(self.expect).join(", ");
-        if !seeds.is_empty() && seeds != self.state.awaited_seeds {
-            SeedsAwaited { addresses: &seeds }.emit();
+        // Read them again, because a seed may have answered since this round began.
+        let live_nodes = self.gossip.live_nodes().borrow().clone();
+        if live_nodes.values().any(|node| node.has_formed) {
+            return true;
         }
-        self.state.awaited_seeds = seeds;
-        // A seed may have answered since this round began.
-        !self.state.awaited_seeds.is_empty() || **self.gossip.live_nodes().borrow() != *live_nodes
+        if !seeds.is_empty() && seeds != self.state.awaited_seeds && live_nodes.len() >= self.expect {
+            SeedsAwaited { addresses: &seeds }.emit();
+            self.state.awaited_seeds.clone_from(&seeds);
+        }
+        !seeds.is_empty()
     }
 
     /// Whether a cluster has formed without this node, which has keys that did not come from that cluster.

@@ -40,7 +40,7 @@ events! {
     };
 
     /// These seeds may belong to a cluster already. To form one without them, remove them from `cluster.seeds`.
-    WARN Node ["network"] ["info"] unknown "cluster.seeds_awaited" "not forming a cluster until these seeds answer"
+    INFO Node ["network"] ["info"] unknown "cluster.seeds_awaited" "not forming a cluster until these seeds answer"
     SeedsAwaited<'a> {
         addresses: &'a str as "hypercache.cluster.address",
     };
