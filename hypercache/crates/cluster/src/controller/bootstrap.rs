@@ -75,7 +75,9 @@ impl Controller {
             }
             return;
         }
-        if !asks_already && (awaits_seeds || live_nodes.values().any(|node| node.awaits_seeds && node.id != me)) {
+        if !asks_already
+            && (awaits_seeds || live_nodes.values().any(|node| node.awaits_seeds && node.id != me))
+        {
             return;
         }
         let running = operation::CLUSTER_FORM.start();
