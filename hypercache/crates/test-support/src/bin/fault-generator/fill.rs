@@ -150,8 +150,8 @@ fn write_strings(
         }
         // `overflowing` is far too many for short strings, and writing them is most of a large run's work.
         if shape.size == Size::Large && shape.evicts() && numbers.end > fitting && round % 16 == 0 {
-            let evicted = checks::info_field(connection, "stats", "evicted_keys").unwrap_or(0);
-            if evicted > numbers.end / 32 {
+            let evicted = |node| checks::info_field(&mut run.connect(node), "stats", "evicted_keys").ok();
+            if run.members().into_iter().filter_map(evicted).sum::<u64>() > numbers.end / 32 {
                 return Ok(numbers.end);
             }
         }
