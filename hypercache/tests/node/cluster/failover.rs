@@ -303,16 +303,14 @@ fn health_checks_report_unavailable_partitions_and_a_lost_quorum() {
 
 #[test]
 fn a_node_is_not_ready_while_no_partition_has_a_leader() {
-    let mut cluster = start(1);
-    for index in [0, 1] {
-        set_drained(&cluster, index, true);
-    }
-    cluster.kill(2);
+    let mut cluster = Cluster::builder().sharded(false).persistence("aof+snapshot").start();
+    cluster.wait_until_settled();
+    cluster.kill(cluster.leader_of("default", 0));
     let (code, body) = wait_for("all partitions are unavailable", || {
-        Some(health(&cluster[0], "/health")).filter(|(_, body)| {
-            body["cluster"]["quorum"] == true && body["cluster"]["unavailable_partitions"] == 16
+        Some(health(cluster.any(), "/health")).filter(|(_, body)| {
+            body["cluster"]["quorum"] == true && body["cluster"]["unavailable_partitions"] == 1
         })
     });
     assert_eq!((code, body["status"].as_str()), (503, Some("no partition has a leader")));
-    assert_eq!(health(&cluster[0], "/health/ready").0, 503);
+    assert_eq!(health(cluster.any(), "/health/ready").0, 503);
 }

@@ -1,6 +1,8 @@
 //! Leaders that fail repeatedly, or only in part.
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::Disk;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::member_state;
 use hypercache_test_support::wait_until;
 use hypercache_test_support::wire;
@@ -43,4 +45,27 @@ fn a_leader_that_hears_nothing_leaves_its_only_replica_in_sync() {
     client.send(wire(&["SET", "during", "1"]));
     wait_until("the replica leads", || cluster.leader_of("default", others[0]) != leader);
     assert_eq!(cluster[others[0]].client().text_when_served("GET before"), "1");
+}
+
+/// The node is the only in-sync replica of some new partitions, and cannot record that.
+#[test]
+fn a_crash_as_a_migration_begins_blocks_no_partition() {
+    let mut cluster = Cluster::builder().faults().persistence("aof_only").yaml(STABLE_LEADERS).start();
+    cluster.wait_until_settled();
+    let nodes = cluster[0].status()["nodes"].take();
+    let raft_leader = nodes.as_array().unwrap().iter().find(|node| node["leads"] == true).unwrap();
+    let healthy = (0..3).find(|index| raft_leader["name"] == Cluster::name(*index)).unwrap();
+    let crashed = (healthy + 1) % 3;
+    let (mut client, key) = (cluster[healthy].client(), cluster.tag_led_by(crashed));
+    assert_eq!(client.text_when_served(&format!("SET {key} 1")), "OK");
+    cluster.set_disk(crashed, Disk::FailingWrites);
+    client.send(wire(&["STORE", "ALTER", "default", "REPLICAS", "2"]));
+    wait_until("the migration has begun", || !cluster[healthy].status()["migrations"][0].is_null());
+    cluster.kill(crashed);
+    cluster.set_disk(crashed, Disk::Healthy);
+    cluster.start(crashed);
+    cluster.wait_for_status("the migration has ended", |status| status["migrations"][0].is_null());
+    cluster.wait_until_settled();
+    assert_eq!(cluster[healthy].client().text_when_served(&format!("GET {key}")), "1");
+    assert!(cluster.running().all(|node| !node.events().contains(&"cluster-data-lost".to_owned())));
 }

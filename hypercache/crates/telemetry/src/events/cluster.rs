@@ -81,12 +81,12 @@ events! {
     };
 
     /// The offset exceeds `cluster.max_clock_offset`.
-    WARN Node ["host"] ["error"] failure "cluster.clock_skewed" "the clock disagrees with the cluster; using the cluster time and handing over partitions"
+    WARN Node ["process"] ["error"] failure "cluster.clock_skewed" "the clock disagrees with the cluster; using the cluster time and handing over partitions"
     ClockSkewed<'a> {
         message: &'a str as "error.message",
     };
 
-    INFO Node ["host"] ["change"] success "cluster.clock_recovered" "the clock agrees with the cluster again"
+    INFO Node ["process"] ["change"] success "cluster.clock_recovered" "the clock agrees with the cluster again"
     ClockRecovered {};
 
     /// Some replicas fit on no node.
