@@ -278,9 +278,9 @@ impl Replication {
     pub async fn hand_over_all(&self) {
         self.retires.cancel();
         let until = Instant::now() + HANDOVER_TIMEOUT;
-        let has_successor = |stream: &Stream| {
-            stream.leads() && stream.state().followers.values().any(|follower| follower.required)
-        };
+        // A stream stops leading when its hand-over begins, and closes when that has ended.
+        let has_successor =
+            |stream: &Stream| stream.state().followers.values().any(|follower| follower.required);
         while Instant::now() < until
             && self.view().may_serve_at(Instant::now())
             && self.open_streams().any(has_successor)
