@@ -1,4 +1,4 @@
-"""Renders upgrades of the Helm chart against a mock of the Kubernetes API. Requires helm and PyYAML; helm-test.sh runs it."""
+"""Renders upgrades of the Helm chart against a mock of the Kubernetes API. helm-test.sh runs it."""
 
 import base64
 import http.server
@@ -30,7 +30,8 @@ class Api(http.server.BaseHTTPRequestHandler):
         if path in KINDS:
             resources = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in KINDS[path]]
             return {"kind": "APIResourceList", "groupVersion": path.split("/", 2)[2], "resources": resources}
-        groups = [{"name": name, "versions": [{"groupVersion": f"{name}/v1", "version": "v1"}]} for name in ("apps", "policy")]
+        names = ("apps", "policy")
+        groups = [{"name": name, "versions": [{"groupVersion": f"{name}/v1", "version": "v1"}]} for name in names]
         fixed = {
             "/version": {"major": "1", "minor": "35", "gitVersion": "v1.35.0"},
             "/api": {"kind": "APIVersions", "versions": ["v1"]},
@@ -79,7 +80,8 @@ class Upgrade(unittest.TestCase):
         objects = render("--set", values)
         for ordinal in range(first(objects, "StatefulSet")["spec"]["replicas"]):
             status = {"conditions": [{"type": "Ready", "status": str(ordinal not in unready)}]}
-            objects.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"{NAME}-{ordinal}"}, "status": status})
+            metadata = {"name": f"{NAME}-{ordinal}"}
+            objects.append({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": status})
         self.server.objects = [*objects, *others]
 
     def upgrade(self, values):

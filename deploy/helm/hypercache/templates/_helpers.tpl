@@ -92,10 +92,10 @@ key: {{ ternary "password" .Values.auth.existingSecretKey (empty .Values.auth.ex
 {{- ternary "cluster-secret" .Values.cluster.existingSecretKey (empty .Values.cluster.existingSecret) -}}
 {{- end }}
 
-{{/* Changes whenever an upgrade may restart the pods. */}}
+{{/* Changes when an upgrade restarts the pods. The installed pod template has defaults, and cannot be compared. */}}
 {{- define "hypercache.podChecksum" -}}
-{{- $values := omit .Values "replicas" "confirmRevision" "metrics" "podDisruptionBudget" "service" -}}
-{{- list $values .Chart.Version (include "hypercache.config" .) (include "hypercache.env" .) | toJson | sha256sum -}}
+{{- $root := dict "Values" .Values "Release" .Release "Chart" .Chart "omitsChecksum" true -}}
+{{- (include (print .Template.BasePath "/nodes.yaml") $root | fromYaml).spec.template | toJson | sha256sum -}}
 {{- end }}
 
 {{- define "hypercache.clusterLabel" -}}

@@ -8,7 +8,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "hypercache.metadata" (dict "root" .) | nindent 2 }}
-  {{- if not $plain }}
+  {{- if not (or $plain .omitsChecksum) }}
   annotations:
     checksum/pods: {{ include "hypercache.podChecksum" . | quote }}
   {{- end }}
