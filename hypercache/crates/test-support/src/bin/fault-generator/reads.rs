@@ -1,5 +1,6 @@
 //! Reads a number that only grows through every node. No read may return less than an earlier read or acknowledged write.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
@@ -19,6 +20,16 @@ pub struct Register {
     last_sent: AtomicU64,
     /// The highest number that a client has seen.
     floor: AtomicU64,
+    is_flushed: AtomicBool,
+}
+
+impl Register {
+    /// Runs `work`, which deletes the number and brings it back.
+    pub fn while_flushed(&self, work: impl FnOnce()) {
+        self.is_flushed.store(true, SeqCst);
+        work();
+        self.is_flushed.store(false, SeqCst);
+    }
 }
 
 /// Starts a writer and a reader for each node, if the scenario never takes a write back.
@@ -54,7 +65,7 @@ fn read(run: &Run<'_>, node: usize) {
         let Ok(reply) = connection.text("ZSCORE register number") else { continue };
         let number = match reply.parse() {
             Ok(number) => number,
-            Err(_) if run.scenario.shape.evicts() => continue,
+            Err(_) if run.scenario.shape.evicts() || register.is_flushed.load(SeqCst) => continue,
             Err(_) => 0,
         };
         if number < floor {

@@ -60,21 +60,23 @@ pub fn share_destination(run: &Run<'_>, node: usize, duration: Duration) {
 
 /// Undoes a `FLUSHALL` that one node's snapshots have already covered. The final comparison expects every key.
 pub fn undo_flush(run: &Run<'_>, node: usize, _: Duration) {
-    run.load.paused(|| {
-        let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        let target = now();
-        run.wait("clock", || ensure(now() > target + 1, || "the clock stands still".to_owned()));
-        for command in ["FLUSHALL", "SAVE", "SAVE"] {
-            run.operate(|| run.connect(node).text(command));
-        }
-        let members = run.members();
-        let mut nodes = run.nodes.lock();
-        members.iter().for_each(|member| nodes.kill(*member));
-        nodes.cluster.configure(|options| options.env("HYPERCACHE_RECOVER_TO", &format!("{target}ms")));
-        members.iter().for_each(|member| nodes.start(*member));
-        nodes.cluster.configure(|options| options.env("HYPERCACHE_RECOVER_TO", ""));
-        drop(nodes);
-        run.process_ended();
-        run.wait("readiness", || members.iter().try_for_each(|member| checks::is_ready(run, *member)));
-    });
+    run.load.paused(|| run.load.register.while_flushed(|| flush_and_recover(run, node)));
+}
+
+fn flush_and_recover(run: &Run<'_>, node: usize) {
+    let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let target = now();
+    run.wait("clock", || ensure(now() > target + 1, || "the clock stands still".to_owned()));
+    for command in ["FLUSHALL", "SAVE", "SAVE"] {
+        run.operate(|| run.connect(node).text(command));
+    }
+    let members = run.members();
+    let mut nodes = run.nodes.lock();
+    members.iter().for_each(|member| nodes.kill(*member));
+    nodes.cluster.configure(|options| options.env("HYPERCACHE_RECOVER_TO", &format!("{target}ms")));
+    members.iter().for_each(|member| nodes.start(*member));
+    nodes.cluster.configure(|options| options.env("HYPERCACHE_RECOVER_TO", ""));
+    drop(nodes);
+    run.process_ended();
+    run.wait("readiness", || members.iter().try_for_each(|member| checks::is_ready(run, *member)));
 }
