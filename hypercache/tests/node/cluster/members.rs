@@ -60,12 +60,11 @@ fn a_node_drains_rejoins_and_leaves_without_losing_keys() {
 
 #[test]
 fn nodes_that_have_left_can_be_stopped_together() {
-    let builder = Cluster::builder().size(6).founders(3).factor(3).sharded(false);
-    let mut cluster = builder.yaml(STABLE_LEADERS).build();
-    cluster.start_nodes(&[0, 1, 2]);
+    let mut cluster = Cluster::builder().founders(3).factor(3).sharded(false).yaml(STABLE_LEADERS).start();
     cluster.wait_until_settled();
     assert_eq!(cluster[0].client().text_when_served("SET key 1"), "OK");
-    cluster.start_nodes(&[3, 4, 5]);
+    let added = [(); 3].map(|()| cluster.add());
+    cluster.start_nodes(&added);
     cluster.wait_until_healthy();
     for name in ["node-1", "node-2", "node-3"] {
         let (output, done) = cluster_cli(&cluster[3], &["leave", name]);
