@@ -243,7 +243,9 @@ async fn a_connection_moves_to_its_handler_thread_and_survives_its_stall() {
     let ask = |body: &[u8]| one.wire.call(TWO, Request { kind: Kind::Replicate, ..request(body, 6 * SOON) });
     assert!(matches!(ask(b"").await, Err(CallError::Refused(_))), "no handler is registered yet");
     two.wire.answer(Kind::Replicate, Arc::new(Resident(host("resident"))));
-    assert_eq!(ask(b"").await, Ok("resident".into()));
+    // The connection serves requests on its old thread until it has moved.
+    let moving = async { while ask(b"").await.unwrap() != "resident" {} };
+    tokio::time::timeout(6 * SOON, moving).await.expect("the connection moves");
     assert_eq!(ask(b"hold").await, Ok("resident".into()));
     two.wire.shut_down(6 * SOON).await;
     assert_eq!(ask(b"").await, Err(CallError::Unreachable(TWO)));
