@@ -492,6 +492,9 @@ async fn open(
         // A leader replicates entries before its own disk has them. If it resumed its term after losing
         // one, it would give the same log ID to another entry.
         enable_leader_restore: Some(false),
+        // A node that is restored from an archive lacks entries that it has acknowledged. Without this, the leader
+        // would never send them again.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| RaftGroupError::Start(error.to_string()))?;

@@ -100,7 +100,9 @@ impl Restore {
         for (target, (_, directory)) in targets.iter().zip(&nodes) {
             let (has_metadata, is_single) = (directory.join(CLUSTER).exists(), self.data_dir.is_some());
             if has_metadata && is_single {
-                eprintln!("note: this is one node of a cluster; restore them all before starting any");
+                eprintln!(
+                    "note: this is one node of a cluster; to bring back the archived data, restore them all before starting any"
+                );
             } else if !has_metadata && target.parts().contains(&CLUSTER) {
                 // With the old metadata, a full sync could replace the restored keys.
                 let (path, fact) = (target.path.display(), "the archive has no cluster metadata");

@@ -152,6 +152,22 @@ fn a_copy_replaces_a_stopped_node_which_then_exits() {
     assert_value(&production, "last");
 }
 
+/// The Raft leader remembers that the node had entries which its copy lacks.
+#[test]
+fn a_node_rejoins_from_an_older_copy_of_its_directory() {
+    let (mut production, copy) = stopped_and_copied(durable());
+    production.start_all();
+    production.wait_until_settled();
+    set(&production[0], "after");
+    let status = production[0].status();
+    let follower = status["nodes"].as_array().unwrap().iter().find(|node| node["leads"] == false).unwrap();
+    let index = (0..production.size()).find(|index| follower["name"] == Cluster::name(*index)).unwrap();
+    production.stop(index);
+    production.copy_data_from(index, &copy.data_dir(index));
+    production.start(index);
+    assert_intact(&production, "after");
+}
+
 #[test]
 fn a_node_waits_for_a_slow_seed_instead_of_founding_a_cluster() {
     let mut cluster = Cluster::builder().size(1).start();
