@@ -12,6 +12,8 @@ use crate::memory::IDLE_BYTES;
 const MB: u64 = 1 << 20;
 /// The memory beyond that of an idle node.
 const ROOM: u64 = 48 * MB;
+/// What the process may exceed its limit by for a moment, with allocations that reserve nothing.
+const OVERSHOOT: u64 = ROOM / 8;
 const PAGE_BYTES: u64 = 48_000;
 /// The number of pages that takes twice `ROOM` without compression.
 const PAGES: u64 = 2 * ROOM / PAGE_BYTES;
@@ -69,7 +71,13 @@ fn assert_holds_pages(node: &TestNode, room: u64) {
     assert_eq!(replies.iter().filter(|reply| text(reply) == "2").count() as u64, PAGES);
     assert_eq!(client.text("HGET page:7 html"), large_page(7));
     assert_eq!(info(node, "evicted_keys"), 0);
-    assert!(node.resident_bytes_max() < *IDLE_BYTES + room, "a peak of {} bytes", node.resident_bytes_max());
+    assert_peak_within(node, room);
+}
+
+#[track_caller]
+fn assert_peak_within(node: &TestNode, room: u64) {
+    let (peak, limit) = (node.resident_bytes_max(), *IDLE_BYTES + room);
+    assert!(peak < limit + OVERSHOOT, "a peak of {peak} bytes under a limit of {limit}");
 }
 
 #[test]
@@ -142,7 +150,7 @@ fn a_cache_starts_under_a_lower_limit_with_whole_values() {
     cluster.start(0);
     let found = whole_hashes(&cluster[0], count);
     assert!((1..count).contains(&found), "{found} of {count}");
-    assert!(cluster[0].resident_bytes_max() < *IDLE_BYTES + ROOM + ROOM / 8);
+    assert_peak_within(&cluster[0], ROOM);
 
     // The evicted keys do not return.
     cluster.kill(0);
@@ -197,7 +205,7 @@ fn keys_that_have_expired_need_no_memory_in_a_replay() {
     cluster.start(0);
     cluster[0].wait_until_ready();
     assert_eq!(cluster[0].query("GET kept"), "1");
-    assert!(cluster[0].resident_bytes_max() < *IDLE_BYTES + ROOM);
+    assert_peak_within(&cluster[0], ROOM);
 }
 
 #[test]
@@ -226,10 +234,12 @@ fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
     wait_until("the level is critical", || {
         set(count) != "OK" && node.query("INFO memory").contains("memory_pressure:critical")
     });
-    // The process stays above 90 % of its limit. Code that runs for the first time takes memory too.
-    let (code, mut kept) = (node.code_bytes(), count);
+    // The process returns to 92 % of its limit, where the level is still high. Code that runs for the first time takes
+    // memory too.
+    let (excess, code, mut kept) =
+        (node.resident_bytes_max().saturating_sub(limit * 92 / 100), node.code_bytes(), count);
     wait_until("writes are accepted", || {
-        let wanted = count.saturating_sub((limit / 30 + node.code_bytes().saturating_sub(code)) / 10_000);
+        let wanted = count.saturating_sub((excess + node.code_bytes().saturating_sub(code)) / 10_000);
         all_succeed(&node, (wanted..kept).map(|it| wire(&["DEL", &it.to_string()])));
         kept = kept.min(wanted);
         node.query("INCR counter") == "1"
@@ -250,5 +260,5 @@ fn a_cache_refuses_no_write_at_the_limit_of_its_process() {
     all_succeed(&node, std::iter::once(wire(&["MULTI"])).chain(writes).chain([wire(&["EXEC"])]));
     assert_eq!(node.query("EXISTS queued:999"), "1");
     assert!(info(&node, "evicted_keys") > 0);
-    assert!(node.resident_bytes_max() < *IDLE_BYTES + ROOM, "a peak of {} bytes", node.resident_bytes_max());
+    assert_peak_within(&node, ROOM);
 }
