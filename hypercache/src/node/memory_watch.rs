@@ -93,6 +93,8 @@ impl Watch {
     }
 
     fn run(mut self, stop: &Stop) {
+        // Recovery may have left the process near its limit.
+        self.check();
         while stop.sleep(INTERVAL) {
             self.state.accounting.settle();
             self.check();

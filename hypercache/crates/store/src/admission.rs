@@ -77,17 +77,25 @@ impl Registry {
     #[cold]
     fn check(&self, arrival: Arrival, changed: u64) -> bool {
         if arrival >= Arrival::Copied {
-            self.compress_loaded(arrival, 2 * changed);
+            self.compress_loaded(arrival, Step::Existing, 2 * changed);
         }
         if arrival != Arrival::Write {
             self.fit(arrival, true, &mut HeldShards::default());
         }
         let limit = self.pressure().limit().bytes;
         let time = if arrival == Arrival::Recovered { Duration::MAX } else { RECLAIM_TIME };
-        limit == 0
-            || self.reclaim(Level::High.mark(limit), Urgency::Early, time) == Relief::Enough
-            || arrival != Arrival::Recovered
-            || self.reclaim_for_recovery()
+        if limit == 0 || self.reclaim(Level::High.mark(limit), Urgency::Early, time) == Relief::Enough {
+            return true;
+        }
+        match arrival {
+            Arrival::Write => {}
+            Arrival::Replicated | Arrival::Copied => {
+                self.reclaim(Level::Critical.mark(limit), Urgency::Full, time);
+            }
+            // This leaves room for the node's threads, and for the code that has yet to run.
+            Arrival::Recovered => self.compress_loaded(arrival, Step::Hot, 2 * changed),
+        }
+        arrival != Arrival::Recovered || self.reclaim_for_recovery()
     }
 
     /// Returns false if the process has no room to load more, whatever it compresses and reclaims.
@@ -97,13 +105,13 @@ impl Registry {
     }
 
     /// Compresses loaded values as they arrive. If they first filled the limit, they would leave sparse pages behind.
-    fn compress_loaded(&self, arrival: Arrival, wanted: u64) {
+    fn compress_loaded(&self, arrival: Arrival, last: Step, wanted: u64) {
         let held = &mut HeldShards::default();
         if arrival == Arrival::Recovered {
             self.stores_to_compress().for_each(|store| self.start_compressing(store, Method::Trained, held));
         }
         let stores = self.all().filter(|store| store.keyspace().compression().encoder().is_some());
-        self.compress(stores, &mut Demand { wanted, last: Some(Step::Existing), held });
+        self.compress(stores, &mut Demand { wanted, last: Some(last), held });
     }
 
     /// Compresses if a write that cannot be refused has left the store or the node over its limit. Such a write, like
@@ -137,7 +145,7 @@ impl Registry {
     /// Ends a recovery or an import: compresses until everything fits or nothing is left, and reclaims pages. Returns
     /// what `admit` does.
     pub fn finish_loading(&self) -> bool {
-        self.compress_loaded(Arrival::Recovered, CHECK_BYTES);
+        self.compress_loaded(Arrival::Recovered, Step::Existing, CHECK_BYTES);
         // Compressing by the excess is not enough if it adds a dictionary.
         let mut before = u64::MAX;
         while self.fit(Arrival::Recovered, false, &mut HeldShards::default()) == Relief::Later

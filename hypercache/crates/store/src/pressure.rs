@@ -1,7 +1,7 @@
 //! Tracks how close the process is to its memory limit, and derives limits for the data from that.
 //!
 //! The memory monitor publishes its readings here. The expiry sweep, evictors and the write check read them without
-//! locks. At the normal level, that costs one load per write that needs memory.
+//! locks. At the normal level, that costs one comparison per write that needs memory.
 
 pub mod ladder;
 pub mod resident;
@@ -40,6 +40,8 @@ pub struct Pressure {
     data_bytes: AtomicU64,
     /// The data size at which the process would reach the critical threshold.
     data_ceiling: AtomicU64,
+    /// The data size at which the process would reach the level `high`; 0 above the normal level.
+    normal_below: AtomicU64,
     /// The data size to evict down to.
     eviction_limit: AtomicU64,
     /// When a write last found nothing to free.
@@ -63,6 +65,7 @@ impl Pressure {
             allocated_bytes: AtomicU64::new(0),
             data_bytes: AtomicU64::new(0),
             data_ceiling: AtomicU64::new(NO_LIMIT),
+            normal_below: AtomicU64::new(NO_LIMIT),
             eviction_limit: AtomicU64::new(NO_LIMIT),
             exhausted: Moment::default(),
             spent_ms: Default::default(),
@@ -111,7 +114,26 @@ impl Pressure {
         self.eviction_limit.store(eviction.min(resident_target.unwrap_or(NO_LIMIT)), Relaxed);
         self.spent_ms[self.level() as usize].fetch_add(passed_ms, Relaxed);
         self.note_resident(resident_bytes, data_bytes, 0);
+        let normal_below = match level {
+            Level::Normal if self.limit.bytes == 0 => NO_LIMIT,
+            Level::Normal => (data_bytes + Level::High.mark(self.limit.bytes)).saturating_sub(resident_bytes),
+            _ => 0,
+        };
+        self.normal_below.store(normal_below, Relaxed);
         self.level.store(level as u8, Relaxed);
+    }
+
+    /// Whether a write needs no check of the process. If it does, call `catch_up` first.
+    #[inline(always)]
+    pub(crate) fn is_normal(&self, data_bytes: u64) -> bool {
+        data_bytes < self.normal_below.load(Relaxed)
+    }
+
+    /// Leaves the normal level if the data has outgrown the latest reading, as it can when the next one is late.
+    pub(crate) fn catch_up(&self, data_bytes: u64) {
+        if self.level() == Level::Normal && !self.is_normal(data_bytes) {
+            self.level.fetch_max(Level::Elevated as u8, Relaxed);
+        }
     }
 
     /// Records the resident size, and the data size at that moment. The data may grow by at least `credit_bytes`, unless
@@ -222,6 +244,19 @@ mod tests {
         assert!(pressure.refuses(|| 0).is_some());
         let spent = Level::ALL.map(|level| pressure.spent_ms(level));
         assert_eq!(spent, [200, 200, 200, 400], "the time before a reading counts for the previous level");
+    }
+
+    #[test]
+    fn writes_do_not_outrun_a_late_reading() {
+        let pressure = pressure();
+        note(&pressure, 70, 40, 30, Level::Normal);
+        let refuses = |data: u64| {
+            pressure.catch_up(data * MB);
+            pressure.refuses(|| data * MB).is_some()
+        };
+        assert!(pressure.is_normal(44 * MB) && !refuses(44) && pressure.level() == Level::Normal);
+        assert!(!pressure.is_normal(45 * MB) && !refuses(54));
+        assert!(refuses(55));
     }
 
     #[test]

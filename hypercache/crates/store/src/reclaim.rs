@@ -23,12 +23,14 @@ use crate::slices::thread_time;
 
 /// The table segments that are defragmented between two measurements, in about 2 ms.
 const STEP_SEGMENTS: usize = 64;
+/// What an early step of compression frees.
+const STEP_BYTES: u64 = 512 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
-    /// There is still room. Work is done only if it can release 1/64 of the limit.
+    /// There is still room. Pages are reclaimed only if that can release 1/64 of the limit, and hot values stay as they are.
     Early,
-    /// The alternative is to evict keys, to refuse a write or to exit. 1/256 is worth it, and values are compressed too.
+    /// The alternative is to evict keys, to refuse a write or to exit. 1/256 is worth it, and so is every step of compression.
     Full,
 }
 
@@ -62,8 +64,13 @@ impl Registry {
             let Some(excess) = excess() else { break };
             if !self.defragment(&mut state, sparse_bytes, worthwhile) {
                 drop(state);
-                let compress = || self.compress_for(self.all(), excess.max(worthwhile));
-                if urgency == Urgency::Early || compress() == (Relief::Exhausted, 0) {
+                let is_exhausted = match urgency {
+                    Urgency::Early => self.compress_cold(STEP_BYTES) == 0,
+                    Urgency::Full => {
+                        self.compress_for(self.all(), excess.max(worthwhile)) == (Relief::Exhausted, 0)
+                    }
+                };
+                if is_exhausted {
                     return Relief::Exhausted;
                 }
             }

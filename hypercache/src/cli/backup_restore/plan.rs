@@ -22,8 +22,13 @@ use crate::persistence::backup::inventory::Inventory;
 const OVERSHOOT_DIVISOR: u64 = 128;
 
 /// A node evicts keys before its process reaches `node.memory_limit`, so it needs this fraction more than its data.
-pub(super) const OVERHEAD_DIVISOR: u64 = 7;
-pub(super) const IDLE_PROCESS_BYTES: u64 = 32 << 20;
+const OVERHEAD_DIVISOR: u64 = 7;
+const IDLE_PROCESS_BYTES: u64 = 32 << 20;
+
+/// The size of a process that holds this much data.
+pub(super) fn process_bytes(data_bytes: u64) -> u64 {
+    data_bytes + data_bytes / OVERHEAD_DIVISOR + IDLE_PROCESS_BYTES
+}
 
 /// Where the data goes.
 #[derive(Debug, Default)]
@@ -84,13 +89,7 @@ impl Plan {
     pub fn check_growth(&self, growth: &BTreeMap<usize, Usage>, target: &Inventory) -> Result<(), String> {
         let used =
             |node: &str, index| target.nodes.get(node).map_or(0, |report| report.store(index).used_bytes);
-        self.check_memory(
-            growth,
-            target,
-            used,
-            |_| 0,
-            |data| data + data / OVERHEAD_DIVISOR + IDLE_PROCESS_BYTES,
-        )
+        self.check_memory(growth, target, used, |_| 0, process_bytes)
     }
 
     /// The settings of a destination.

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use crate::cli::backup_restore::compression::Candidates;
-use crate::cli::backup_restore::plan::IDLE_PROCESS_BYTES;
-use crate::cli::backup_restore::plan::OVERHEAD_DIVISOR;
+use crate::cli::backup_restore::plan::process_bytes;
 use crate::cli::backup_restore::summary;
 use crate::config::PARTITIONS_MAX;
 use crate::persistence::backup::Contents;
@@ -119,7 +118,7 @@ fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     let limit = target.nodes.values().map(|node| node.memory_limit).filter(|limit| *limit != 0).min()?;
     let payload = payload::of_value(key.value);
     let bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
-    let needed = (bytes + bytes / OVERHEAD_DIVISOR + IDLE_PROCESS_BYTES).div_ceil(1 << 20);
+    let needed = process_bytes(bytes).div_ceil(1 << 20);
     (needed << 20 > limit).then(|| {
         format!(
             "needs a node.memory_limit of about {needed}MB to be restored, but the target has {}MB",

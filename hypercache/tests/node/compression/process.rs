@@ -12,8 +12,6 @@ use crate::memory::IDLE_BYTES;
 const MB: u64 = 1 << 20;
 /// The memory beyond that of an idle node.
 const ROOM: u64 = 48 * MB;
-/// What the process may exceed its limit by for a moment, with allocations that reserve nothing.
-const OVERSHOOT: u64 = ROOM / 8;
 const PAGE_BYTES: u64 = 48_000;
 /// The number of pages that takes twice `ROOM` without compression.
 const PAGES: u64 = 2 * ROOM / PAGE_BYTES;
@@ -77,7 +75,7 @@ fn assert_holds_pages(node: &TestNode, room: u64) {
 #[track_caller]
 fn assert_peak_within(node: &TestNode, room: u64) {
     let (peak, limit) = (node.resident_bytes_max(), *IDLE_BYTES + room);
-    assert!(peak < limit + OVERSHOOT, "a peak of {peak} bytes under a limit of {limit}");
+    assert!(peak < limit, "a peak of {peak} bytes under a limit of {limit}");
 }
 
 #[test]

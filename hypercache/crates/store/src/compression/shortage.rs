@@ -223,6 +223,12 @@ impl Registry {
         self.compress(stores.filter(|store| self.allows_compression(store)), demand)
     }
 
+    /// Frees about `wanted` bytes with the cheapest steps, in the stores that are due to compress. Returns the bytes freed.
+    pub(crate) fn compress_cold(&self, wanted: u64) -> u64 {
+        let demand = &mut Demand { wanted, last: Some(Step::Existing), held: &mut HeldShards::default() };
+        self.compress(self.stores_to_compress(), demand).1
+    }
+
     pub(crate) fn start_compressing(&self, store: &Store, method: Method, held: &mut HeldShards<'_, '_>) {
         if !store.keyspace().compression().goal().compresses() {
             store.set_goal(Goal::Compress);

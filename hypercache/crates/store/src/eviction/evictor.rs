@@ -17,7 +17,6 @@ use crate::Store;
 use crate::compression::Relief;
 use crate::events::Listener;
 use crate::eviction::overtime;
-use crate::pressure::Level;
 use crate::registry::LimitReached;
 
 /// What a write evicts in addition to twice its own size, if the excess is that large. This brings usage back under the
@@ -115,7 +114,7 @@ impl Evictor {
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         match self.exceeded_limits(store, wanted) {
-            (false, false) if self.registry.pressure().level() == Level::Normal => (None, None),
+            (false, false) if self.is_process_normal() => (None, None),
             exceeded => self.evict_over_limit(store, exceeded, wanted, now),
         }
     }
@@ -128,7 +127,12 @@ impl Evictor {
 
     #[inline(always)]
     fn fits_in_process(&self, wanted: u64) -> bool {
-        self.registry.pressure().level() == Level::Normal && wanted < UNMEASURED_BYTES_MAX
+        self.is_process_normal() && wanted < UNMEASURED_BYTES_MAX
+    }
+
+    #[inline(always)]
+    fn is_process_normal(&self) -> bool {
+        self.registry.pressure().is_normal(self.registry.held_bytes())
     }
 
     /// Whether a write would exceed the store's limit, and the node's.

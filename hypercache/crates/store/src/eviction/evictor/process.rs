@@ -32,6 +32,7 @@ impl Evictor {
     /// Makes room for a small write in the process. Returns the limit if it refuses the write.
     pub(super) fn clear_process(&self, now: UnixMillis, freed: &mut Freed) -> Option<LimitReached> {
         let (registry, pressure) = (&*self.registry, self.registry.pressure());
+        pressure.catch_up(registry.held_bytes());
         if pressure.level() >= Level::High {
             registry.admit(Arrival::Write);
         }

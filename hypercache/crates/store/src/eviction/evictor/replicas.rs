@@ -51,14 +51,14 @@ impl Evictor {
                 let reason = if holder.is_local { "node_limit" } else { "replica_limit" };
                 let reached = LimitReached { reason, used_bytes: load.bytes, limit_bytes: holder.capacity };
                 if holder.refuses(&load, wanted) || holder.eviction_for(&load, wanted) > 0 {
-                    let over =
-                        (load.bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(holder.capacity);
+                    let room = holder.capacity.min(holder.ceiling);
+                    let over = (load.bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(room);
                     let quota = if holder.refuses(&load, wanted) {
                         over
                     } else {
                         over.min(2 * wanted + QUOTA_BYTES_MIN)
                     };
-                    if over > 0 && wanted <= holder.capacity && load.bytes < holder.ceiling {
+                    if over > 0 && wanted <= holder.capacity {
                         let limit = (over, holder.capacity);
                         let (may_proceed, compressed) = self.compress_for_write(Scope::All, limit, quota);
                         if may_proceed {
