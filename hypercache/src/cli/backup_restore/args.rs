@@ -63,21 +63,6 @@ pub(in crate::cli) const EXPORT_HELP: &str = "Examples:
 With --url, the file has the keys of the whole cluster. Without --url or --archive, it has the keys
 in the data directory of one stopped node.";
 
-/// The servers that an export can be written for.
-const FORMATS: [(&str, Format); 5] = [
-    ("redis-7.0", Format::Redis7_0),
-    ("redis-7.2", Format::Redis7_2),
-    ("redis-7.4", Format::Redis7_4),
-    ("redis-8.8", Format::Redis8_8),
-    ("valkey-9", Format::Valkey9),
-];
-
-fn format(text: &str) -> Result<Format, String> {
-    let found = FORMATS.iter().find(|(name, _)| *name == text);
-    let names = || FORMATS.map(|(name, _)| name).join(", ");
-    found.map(|(_, format)| *format).ok_or_else(|| format!("expected one of {}", names()))
-}
-
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Backup {
     /// The archive to write: a path or an s3:// URL
@@ -197,8 +182,9 @@ pub(in crate::cli) struct Export {
     /// The file to write; an existing file is overwritten
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The oldest server version that must read the file: redis-7.0, redis-7.2, redis-7.4, redis-8.8 or valkey-9
-    #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = format)]
+    /// The oldest server version that must read the file: redis-5.0, redis-7.0, redis-7.2, redis-7.4, redis-8.8 or
+    /// valkey-9
+    #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = Format::named)]
     server: Format,
     /// Export a running cluster or node, through the node at this HTTP URL
     #[arg(long, value_name = "URL", conflicts_with_all = ["NodeFlags", "archive"])]

@@ -1,15 +1,17 @@
-//! The write commands of types that HyperCache does not have: arrays, vector sets and time series.
+//! The write commands of types that HyperCache does not have: arrays, path hashes, vector sets and time series.
 
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::translate::Action;
 use crate::rdb::file::ARRAY;
+use crate::rdb::file::PATH_HASH;
 use crate::resp::Args;
 
 /// Returns `None` for a command of any other type. `name` is in upper case.
 pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
     let type_name = match name {
         b"ARSET" | b"ARMSET" | b"ARINSERT" | b"ARRING" | b"ARSEEK" | b"ARDEL" | b"ARDELRANGE" => ARRAY,
+        b"PHSET" | b"PHMSET" | b"PHDEL" | b"PHPATHDEL" => PATH_HASH,
         b"VADD" | b"VREM" | b"VSETATTR" => "vectorset",
         _ if name.starts_with(b"TS.") => "TSDB-TYPE",
         _ => return None,
@@ -18,7 +20,7 @@ pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
         b"TS.MADD" => Keys::Range { first: 1, last: -1, step: 3 },
         _ => Keys::ONE,
     };
-    let may_delete = matches!(name, b"ARDEL" | b"ARDELRANGE" | b"VREM");
+    let may_delete = matches!(name, b"ARDEL" | b"ARDELRANGE" | b"PHDEL" | b"PHPATHDEL" | b"VREM");
     let action = |at: usize| Action::Unsupported {
         key: args[at].to_vec(),
         type_name: type_name.to_owned(),

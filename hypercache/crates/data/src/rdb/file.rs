@@ -23,6 +23,10 @@ use crate::value::Value;
 pub const HEADER_BYTES: usize = 9;
 /// The type name of an array.
 pub const ARRAY: &str = "array";
+/// The type name of Valkey's path hash.
+pub const PATH_HASH: &str = "path-hash";
+/// How a file begins that Valkey has compressed as a whole.
+const COMPRESSED: &[u8] = b"VCS";
 const REDIS: &[u8] = b"REDIS";
 const VALKEY: &[u8] = b"VALKEY";
 /// The first version with a checksum.
@@ -113,7 +117,7 @@ pub struct Entry {
     pub frequency: Option<u8>,
 }
 
-/// A key whose type HyperCache does not have: an array or a module type.
+/// A key whose type HyperCache does not have: an array, a path hash or a module type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Foreign {
     /// The number of its database.
@@ -129,7 +133,7 @@ pub struct Foreign {
 impl fmt::Display for Foreign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (key, name) = (describe_key(self.database, &self.key), &self.type_name);
-        let module = if name == ARRAY { "" } else { "module " };
+        let module = if [ARRAY, PATH_HASH].contains(&name.as_str()) { "" } else { "module " };
         write!(f, "{key}: the value has the unsupported {module}type {name}")
     }
 }
@@ -140,6 +144,9 @@ pub enum ReadError {
     /// The RDB header is missing.
     #[error("not an RDB file")]
     NoRdb,
+    /// The file is in the compressed envelope of Valkey 9.2.
+    #[error("the file is compressed as a whole, which is not supported; save it with `rdbcompression yes`")]
+    Compressed,
     /// The version is unsupported.
     #[error("unsupported RDB version {0}")]
     Version(String),
@@ -172,7 +179,7 @@ pub enum ReadError {
 
 /// Whether bytes begin as an RDB file does.
 pub fn is_rdb(bytes: &[u8]) -> bool {
-    bytes.starts_with(REDIS) || bytes.starts_with(VALKEY)
+    [REDIS, VALKEY, COMPRESSED].iter().any(|magic| bytes.starts_with(magic))
 }
 
 /// Names a key in a message.

@@ -9,6 +9,8 @@ use crate::value::view::ValueRef;
 /// and Valkey 8 reads the Redis 7.2 format. An older server refuses the whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
+    /// Redis 5.0 to 6.2, which have no functions.
+    Redis5,
     Redis7_0,
     /// Redis 7.2, and all versions of Valkey.
     Redis7_2,
@@ -21,8 +23,40 @@ pub enum Format {
 }
 
 impl Format {
+    /// Each format with the name by which users select it.
+    pub const NAMED: [(&'static str, Self); 6] = [
+        ("redis-5.0", Self::Redis5),
+        ("redis-7.0", Self::Redis7_0),
+        ("redis-7.2", Self::Redis7_2),
+        ("redis-7.4", Self::Redis7_4),
+        ("redis-8.8", Self::Redis8_8),
+        ("valkey-9", Self::Valkey9),
+    ];
+
+    /// The format of this name. The error lists the names.
+    pub fn named(text: &str) -> Result<Self, String> {
+        let found = Self::NAMED.iter().find(|(name, _)| *name == text);
+        let names = || Self::NAMED.map(|(name, _)| name).join(", ");
+        found.map(|(_, format)| *format).ok_or_else(|| format!("expected one of {}", names()))
+    }
+
+    pub fn name(self) -> &'static str {
+        Self::NAMED.iter().find(|(_, format)| *format == self).map_or("", |(name, _)| name)
+    }
+
+    /// The newest format that is read by the server that writes this RDB version.
+    pub fn readable_by(version: u16) -> Self {
+        Self::NAMED.iter().map(|(_, format)| *format).rfind(|it| it.version() <= version).unwrap_or(Self::Redis5)
+    }
+
+    /// Why this format cannot hold a function library, or `None` if it can.
+    pub fn refuses_functions(self) -> Option<&'static str> {
+        (self == Self::Redis5).then_some("function libraries require Redis 7.0 or later")
+    }
+
     pub fn version(self) -> u16 {
         match self {
+            Self::Redis5 => version::REDIS_5,
             Self::Redis7_0 => version::REDIS_7_0,
             Self::Redis7_2 => version::REDIS_7_2,
             Self::Redis7_4 => version::REDIS_7_4,

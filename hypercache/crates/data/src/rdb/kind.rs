@@ -71,6 +71,8 @@ pub const KEY_METADATA: u8 = 243;
 
 /// In Valkey's versions of the format: fields, values and absolute deadlines one by one.
 pub const VALKEY_HASH_TIMED: u8 = 22;
+/// In Valkey's versions of the format: a path hash, which HyperCache does not have.
+pub const VALKEY_PATH_HASH: u8 = 23;
 
 /// A quicklist node that is a single element.
 pub const PIECE_PLAIN: u64 = 1;

@@ -54,6 +54,8 @@ pub fn read_value_of(
 ) -> Result<Value, Malformed> {
     let value = match kind {
         kind::VALKEY_HASH_TIMED if version >= version::VALKEY_9 => read_valkey_hash(reader, limits)?.into(),
+        // Valkey gives the later numbers other meanings than Redis does.
+        _ if version >= version::VALKEY_9_2 && kind > kind::VALKEY_HASH_TIMED => return Err(UNKNOWN),
         kind::STRING => match reader.string()? {
             Cow::Owned(bytes) if bytes.len() >= long::BYTES_MIN => Str::Fixed(bytes.into()).into(),
             bytes => Str::new(&bytes).into(),

@@ -7,6 +7,7 @@ use crate::rdb::Reader;
 use crate::rdb::Writer;
 use crate::rdb::crc64::crc64;
 use crate::rdb::file::ARRAY;
+use crate::rdb::file::PATH_HASH;
 use crate::rdb::kind;
 use crate::rdb::load::UNKNOWN;
 use crate::rdb::module;
@@ -28,6 +29,8 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// Why an array is refused.
 pub const UNSUPPORTED_ARRAY: Malformed = Malformed("the value has the unsupported type array");
+/// Why a path hash is refused.
+pub const UNSUPPORTED_PATH_HASH: Malformed = Malformed("the value has the unsupported type path-hash");
 /// Why a value with metadata that must not be dropped is refused.
 pub const UNSUPPORTED_METADATA: Malformed = Malformed("the value has unsupported module metadata");
 
@@ -95,6 +98,9 @@ pub fn value_of(payload: &[u8], limits: &Limits) -> Result<Value, Refused> {
     if is_array(version, kind) {
         return Err(UNSUPPORTED_ARRAY.into());
     }
+    if is_path_hash(version, kind) {
+        return Err(UNSUPPORTED_PATH_HASH.into());
+    }
     let value = read_value_of(version, kind, &mut reader, limits).map_err(|fault| match fault {
         UNKNOWN if version == version::REDIS_NEWEST => Refused::Type(UnknownType(kind)),
         fault => fault.into(),
@@ -122,6 +128,10 @@ pub(super) fn is_array(version: u16, kind: u8) -> bool {
     kind == kind::ARRAY && version::is_redis_since(version, version::REDIS_8_8)
 }
 
+pub(super) fn is_path_hash(version: u16, kind: u8) -> bool {
+    kind == kind::VALKEY_PATH_HASH && version >= version::VALKEY_9_2
+}
+
 /// The name of a payload's type, if HyperCache does not have that type.
 pub fn unsupported_type(payload: &[u8]) -> Option<String> {
     let (content, version) = open(payload)?;
@@ -129,6 +139,7 @@ pub fn unsupported_type(payload: &[u8]) -> Option<String> {
     match read_kind(version, &mut reader).ok()? {
         kind::MODULE => module::foreign_type(reader).ok()?,
         kind::GCRA if version::is_redis_since(version, version::REDIS_8_10) => Some("gcra".to_owned()),
+        kind if is_path_hash(version, kind) => Some(PATH_HASH.to_owned()),
         kind => is_array(version, kind).then(|| ARRAY.to_owned()),
     }
 }
@@ -150,13 +161,15 @@ pub fn needs_recoding(payload: &[u8]) -> bool {
     let Some((content, footer)) = payload.split_last_chunk::<10>() else { return false };
     let version = u16::from_le_bytes([footer[0], footer[1]]);
     version::is_redis_since(version, version::REDIS_8_8)
+        || version >= version::VALKEY_9_2
         || matches!(content.first(), Some(&(kind::KEY_METADATA | kind::VALKEY_HASH_TIMED)))
 }
 
-/// A valid payload of Redis 8.10, in a version that earlier releases read. `None` for any other payload.
+/// A valid payload of Redis 8.10 or Valkey 9.2, in a version that earlier releases read. `None` for any other payload.
 pub fn downgraded(payload: &[u8], limits: &Limits) -> Option<Vec<u8>> {
     let (_, footer) = payload.split_last_chunk::<10>()?;
-    let is_new = version::is_redis_since(u16::from_le_bytes([footer[0], footer[1]]), version::REDIS_8_10);
+    let version = u16::from_le_bytes([footer[0], footer[1]]);
+    let is_new = version::is_redis_since(version, version::REDIS_8_10) || version >= version::VALKEY_9_2;
     Some(uncompressed(is_new.then(|| value_of(payload, limits))?.ok()?.view()))
 }
 

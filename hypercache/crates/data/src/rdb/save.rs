@@ -1,4 +1,4 @@
-//! Writes values. Those stored compactly use the compact encodings of Redis 7.
+//! Writes values. Those stored compactly use the compact encodings of Redis 7, if the format has them.
 
 use crate::rdb::Format;
 use crate::rdb::Writer;
@@ -35,15 +35,15 @@ pub fn write_value_for(format: Format, value: ValueRef<'_>, writer: &mut Writer)
         ValueRef::Hash(hash) if format == Format::Valkey9 && hash.earliest().is_some() => {
             write_valkey_hash(hash, writer);
         }
-        ValueRef::Hash(hash) => write_hash(hash, writer),
-        ValueRef::List(list) => write_list(list, writer),
+        ValueRef::Hash(hash) => write_hash(format, hash, writer),
+        ValueRef::List(list) => write_list(format, list, writer),
         ValueRef::Set(set) => write_set(format, set, writer),
         ValueRef::Str(string) => {
             writer.byte(kind::STRING);
             writer.string(&string.bytes());
         }
         ValueRef::Stream(stream) => write_stream(format, stream, writer),
-        ValueRef::ZSet(zset) => write_zset(zset, writer),
+        ValueRef::ZSet(zset) => write_zset(format, zset, writer),
         _ => module::write_value(value, writer),
     }
 }
@@ -70,7 +70,13 @@ pub fn write_frozen(frozen: &Frozen, writer: &mut Writer) {
     }
 }
 
-fn write_list(list: &List, writer: &mut Writer) {
+fn write_list(format: Format, list: &List, writer: &mut Writer) {
+    if format == Format::Redis5 {
+        writer.byte(kind::LIST);
+        writer.count(list.len());
+        list.iter().for_each(|element| writer.string(&element.bytes()));
+        return;
+    }
     writer.byte(kind::LIST_PIECES);
     let pieces = list.pieces();
     writer.count(pieces.len());
@@ -87,7 +93,7 @@ fn write_set(format: Format, set: &Set, writer: &mut Writer) {
             writer.byte(kind::SET_INTEGERS);
             writer.string(&integers(set));
         }
-        "listpack" if format != Format::Redis7_0 => {
+        "listpack" if !matches!(format, Format::Redis5 | Format::Redis7_0) => {
             writer.byte(kind::SET_LISTPACK);
             let members: Vec<_> = members.collect();
             let elements = members.iter().map(|member| Element::new(member));
@@ -119,8 +125,8 @@ fn integers(set: &Set) -> Vec<u8> {
     bytes
 }
 
-fn write_zset(zset: &ZSet, writer: &mut Writer) {
-    if zset.encoding() == "listpack" {
+fn write_zset(format: Format, zset: &ZSet, writer: &mut Writer) {
+    if zset.encoding() == "listpack" && format != Format::Redis5 {
         writer.byte(kind::ZSET_LISTPACK);
         let mut listpack = Listpack::with_room(2 * zset.heap_bytes());
         zset.scan(0, usize::MAX, |pair| {
@@ -150,9 +156,10 @@ fn push_score(listpack: &mut Listpack, score: f64) {
     }
 }
 
-fn write_hash(hash: &Hash, writer: &mut Writer) {
+fn write_hash(format: Format, hash: &Hash, writer: &mut Writer) {
     let earliest = hash.earliest();
-    match (hash.encoding(), earliest) {
+    let encoding = if format == Format::Redis5 { "hashtable" } else { hash.encoding() };
+    match (encoding, earliest) {
         ("hashtable", None) => {
             writer.byte(kind::HASH);
             writer.count(hash.len());

@@ -1,4 +1,4 @@
-//! Reads past the data that HyperCache cannot hold: arrays, module data and key metadata.
+//! Reads past the data that HyperCache cannot hold: arrays, path hashes, module data and key metadata.
 
 use crate::rdb::Loss;
 use crate::rdb::Malformed;
@@ -40,6 +40,19 @@ pub(super) fn array(reader: &mut Reader<'_>) -> Result<(), Malformed> {
             ARRAY_STRING | ARRAY_SHORT_STRING => reader.skip_string()?,
             ARRAY_INTEGER | ARRAY_DOUBLE => reader.array::<8>().map(drop)?,
             _ => return Err(CORRUPT_ARRAY),
+        }
+    }
+    Ok(())
+}
+
+/// Skips a path hash: the number of paths, and for each its name, the number of its fields, and the fields with their
+/// values.
+pub(super) fn path_hash(reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    for _ in 0..reader.length()? {
+        reader.skip_string()?;
+        for _ in 0..reader.length()? {
+            reader.skip_string()?;
+            reader.skip_string()?;
         }
     }
     Ok(())

@@ -35,6 +35,7 @@ const NO_TIME: Malformed = Malformed("a timestamp is out of range");
 pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
     let log = stream.log();
     let kind = match format {
+        Format::Redis5 => kind::STREAM_EARLY,
         Format::Redis7_0 => kind::STREAM_REMEMBERING,
         Format::Redis8_8 if stream.needs_redis_8() => kind::STREAM_RELEASED,
         _ => kind::STREAM,
@@ -44,10 +45,12 @@ pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
     writer.count(blocks.len());
     blocks.for_each(|block| write_block(block, writer));
     writer.count(log.len());
-    for id in [log.last_id(), log.first_id(), log.greatest_deleted_id()] {
-        write_id(id, writer);
+    write_id(log.last_id(), writer);
+    if kind != kind::STREAM_EARLY {
+        write_id(log.first_id(), writer);
+        write_id(log.greatest_deleted_id(), writer);
+        writer.length(log.added().cast_unsigned());
     }
-    writer.length(log.added().cast_unsigned());
     let groups = stream.groups();
     writer.count(groups.len());
     for (name, group) in groups {
@@ -90,7 +93,9 @@ pub(super) fn write_block(
 
 fn write_group(kind: u8, group: &Group, writer: &mut Writer) {
     write_id(group.last_id(), writer);
-    writer.length(group.entries_read().map_or(UNKNOWN, i64::cast_unsigned));
+    if kind != kind::STREAM_EARLY {
+        writer.length(group.entries_read().map_or(UNKNOWN, i64::cast_unsigned));
+    }
     writer.count(group.pending().len());
     for (id, pending) in group.pending() {
         writer.bytes(&id_bytes(*id));

@@ -358,9 +358,10 @@ fn a_payload_of_valkey_9_is_read() {
     let bytes = b"\x16\x02\x01f\x01v\x00@\x94R\xa3\x03\x00\x00\x01g\x01w\xff\xff\xff\xff\xff\xff\xff\xff";
     let value = hash(&[("f", "v", Some(4_000_000_000_000)), ("g", "w", None)], &Limits::DEFAULT);
     let read = |version| payload::value_of(&payload::sealed(bytes.to_vec(), version), &Limits::DEFAULT);
+    assert_eq!(read(version::VALKEY_9_2), Ok(value.clone()));
     assert_eq!(read(version::VALKEY_9), Ok(value));
     assert!(matches!(read(version::REDIS_7_4), Err(Refused::Malformed(_))));
-    assert_eq!(read(version::VALKEY_9 + 1), Err(Refused::VersionOrChecksum));
+    assert_eq!(read(version::VALKEY_NEWEST + 1), Err(Refused::VersionOrChecksum));
 }
 
 proptest! {

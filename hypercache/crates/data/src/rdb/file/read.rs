@@ -10,10 +10,12 @@ use crate::rdb::Reader;
 use crate::rdb::crc64::crc64;
 use crate::rdb::file::ARRAY;
 use crate::rdb::file::CHECKSUM_SINCE;
+use crate::rdb::file::COMPRESSED;
 use crate::rdb::file::Entry;
 use crate::rdb::file::Foreign;
 use crate::rdb::file::HEADER_BYTES;
 use crate::rdb::file::Item;
+use crate::rdb::file::PATH_HASH;
 use crate::rdb::file::REDIS;
 use crate::rdb::file::ReadError;
 use crate::rdb::file::VALKEY;
@@ -28,6 +30,7 @@ use crate::rdb::load::UNKNOWN;
 use crate::rdb::module;
 use crate::rdb::payload::UnknownType;
 use crate::rdb::payload::is_array;
+use crate::rdb::payload::is_path_hash;
 use crate::rdb::read_value_of;
 use crate::rdb::search;
 use crate::rdb::skip;
@@ -77,6 +80,7 @@ impl<R: Read> FileReader<R> {
         let checksum = crc64(0, header);
         let (digits, by_valkey) = match header.strip_prefix(REDIS) {
             Some(digits) => (digits, false),
+            None if header.starts_with(COMPRESSED) => return Err(ReadError::Compressed),
             None => (header.strip_prefix(VALKEY).ok_or(ReadError::NoRdb)?, true),
         };
         let number = std::str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok());
@@ -94,6 +98,11 @@ impl<R: Read> FileReader<R> {
             over: false,
             queued: VecDeque::new(),
         })
+    }
+
+    /// The RDB version of the file.
+    pub fn version(&self) -> u16 {
+        self.version
     }
 
     /// The number of bytes read so far.
@@ -260,6 +269,10 @@ impl<R: Read> FileReader<R> {
         if is_array(version, kind) {
             self.decode(skip::array)?;
             return Ok(Err(ARRAY.to_owned()));
+        }
+        if is_path_hash(version, kind) {
+            self.decode(skip::path_hash)?;
+            return Ok(Err(PATH_HASH.to_owned()));
         }
         self.decode(|reader| {
             let value = read_value_of(version, kind, reader, &limits)?;

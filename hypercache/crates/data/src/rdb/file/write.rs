@@ -90,8 +90,11 @@ impl<W: Write> FileWriter<W> {
     /// Writes the code of a function library.
     ///
     /// # Errors
-    /// Writing to the target failed.
+    /// The format has no functions, or writing to the target failed.
     pub fn function(&mut self, code: &[u8]) -> io::Result<()> {
+        if let Some(reason) = self.format.refuses_functions() {
+            return Err(io::Error::other(reason));
+        }
         self.batch.byte(mark::FUNCTION);
         self.batch.string(code);
         self.hand_on(BATCH_BYTES)
