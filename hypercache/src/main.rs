@@ -14,8 +14,10 @@ use hypercache::config::Loaded;
 use hypercache::config::Overrides;
 use hypercache::config::Source;
 use hypercache::config::environment;
+use hypercache::config::redis_conf::DataFiles;
 use hypercache::engine::version::VERSION;
 use hypercache::import_export;
+use hypercache::import_export::GoneBack;
 use hypercache::import_export::ImportOptions;
 use hypercache::import_export::Transfer;
 use hypercache::import_export::TransferError;
@@ -58,6 +60,7 @@ const COMMIT: &str = match option_env!("BUILD_COMMIT") {
 
 fn main() -> ExitCode {
     hypercache::build_info::set_commit(COMMIT);
+    let go_back_request = std::env::var_os(environment::GO_BACK_VARIABLE).unwrap_or_default();
     match cli::parse() {
         Invocation::Archive(task) => cli::archive(&task),
         Invocation::Log(task) => cli::log(&task, repair::repair_directory),
@@ -88,7 +91,8 @@ fn main() -> ExitCode {
             transfer(&flags, allow_partial, |config, telemetry| {
                 let display = cli::ProgressDisplay::default();
                 let progress = |phase, done, total| display.show(phase, done, total);
-                let options = ImportOptions { allow_truncated: allow_partial, progress: &progress };
+                let checks_room = std::env::var_os(environment::FIRST_IMPORT_VARIABLE).is_some();
+                let options = ImportOptions { allow_truncated: allow_partial, checks_room, progress: &progress };
                 import_export::import_with(config, telemetry, &from, options)
             })
         }
@@ -97,8 +101,9 @@ fn main() -> ExitCode {
                 import_export::export(&config, telemetry, &to, server)
             })
         }
+        Invocation::Run(flags) if !go_back_request.is_empty() => go_back(&flags, &go_back_request.to_string_lossy()),
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
-            Ok(loaded) => run(loaded, flags.redis.is_some()),
+            Ok(loaded) => run(loaded),
             Err(errors) if stderr().is_terminal() => failed(&format!(
                 "{errors}\nCorrect this and start again; --help and docs/configuration.md list the settings."
             )),
@@ -107,27 +112,51 @@ fn main() -> ExitCode {
     }
 }
 
+/// Runs a command that works on the data directory of a stopped node.
+fn offline(flags: &Overrides, work: impl FnOnce(Loaded, &Telemetry) -> Result<(), String>) -> ExitCode {
+    let mut loaded = match Config::load(flags, environment::of_process()) {
+        Ok(loaded) => loaded,
+        Err(errors) => return failed(&errors.to_string()),
+    };
+    let config = &mut loaded.config;
+    os::prepare_process(config.node.disable_thp);
+    // This command prints its own output, and the log files belong to the node.
+    (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
+    let (telemetry, _guard) = match start_telemetry(config) {
+        Ok(started) => started,
+        Err(error) => return failed(&error.to_string()),
+    };
+    work(loaded, &telemetry).map_or_else(|message| failed(&message), |()| ExitCode::SUCCESS)
+}
+
 /// Runs an import or an export, and prints the result.
 fn transfer(
     flags: &Overrides,
     allow_partial: bool,
     work: impl FnOnce(Config, &Telemetry) -> Result<Transfer, TransferError>,
 ) -> ExitCode {
-    let mut config = match Config::load(flags, environment::of_process()) {
-        Ok(loaded) => loaded.config,
-        Err(errors) => return failed(&errors.to_string()),
-    };
-    os::prepare_process(config.node.disable_thp);
-    // This command prints its own output, and the log files belong to the node.
-    (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
-    let (telemetry, _guard) = match start_telemetry(&config) {
-        Ok(started) => started,
-        Err(error) => return failed(&error.to_string()),
-    };
-    let done = match work(config, &telemetry) {
-        Ok(done) => done,
-        Err(error) => return failed(&error.to_string()),
-    };
+    offline(flags, |loaded, telemetry| {
+        let done = work(loaded.config, telemetry).map_err(|error| error.to_string())?;
+        report(&done);
+        if !done.left_out.is_empty() && !allow_partial {
+            return Err(format!("the result lacks {} keys; use --allow-partial to accept that", done.left_out.len()));
+        }
+        Ok(())
+    })
+}
+
+/// Writes the node's data to the files of the Redis that has the same arguments.
+fn go_back(flags: &Overrides, request: &str) -> ExitCode {
+    offline(flags, |Loaded { config, redis_files, .. }, telemetry| {
+        let gone_back = import_export::go_back(&config, redis_files.as_ref(), telemetry, request);
+        let GoneBack { transfer, summary } = gone_back.map_err(|error| format!("cannot go back to Redis: {error}"))?;
+        transfer.iter().for_each(report);
+        println!("Redis can start: {summary}");
+        Ok(())
+    })
+}
+
+fn report(done: &Transfer) {
     for reason in &done.left_out {
         eprintln!("skipped: {reason}");
     }
@@ -139,17 +168,10 @@ fn transfer(
         "{keys} keys and {functions} function libraries; replayed {commands} commands; skipped {expired} expired keys and {} other items",
         left_out.len()
     );
-    if !left_out.is_empty() && !allow_partial {
-        return failed(&format!(
-            "the result lacks {} keys; use --allow-partial to accept that",
-            left_out.len()
-        ));
-    }
-    ExitCode::SUCCESS
 }
 
-fn run(loaded: Loaded, as_redis: bool) -> ExitCode {
-    let Loaded { mut config, mut warnings, source } = loaded;
+fn run(loaded: Loaded) -> ExitCode {
+    let Loaded { mut config, mut warnings, source, redis_files } = loaded;
     os::prepare_process(config.node.disable_thp);
     warnings.extend(fall_back_to_stdout(&mut config));
     let (terminal, console) = match is_for_people(&config.telemetry.log).then(Terminal::open).transpose() {
@@ -176,7 +198,8 @@ fn run(loaded: Loaded, as_redis: bool) -> ExitCode {
         Source::File(file) => Some(file),
         Source::Defaults => None,
     };
-    let served = runtime.block_on(serve(config, file, telemetry, Greeting { terminal, repeats, as_redis }));
+    let greeting = Greeting { terminal, repeats, as_redis: redis_files.is_some() };
+    let served = runtime.block_on(serve(config, file, redis_files, telemetry, greeting));
     // The error comes after the log lines, where a person looks first.
     guard.shutdown(FLUSH_TIME);
     served.map_or_else(|message| failed(&message), |()| ExitCode::SUCCESS)
@@ -214,10 +237,12 @@ impl Greeting {
 async fn serve(
     config: Config,
     config_file: Option<std::path::PathBuf>,
+    redis_files: Option<DataFiles>,
     telemetry: Telemetry,
     greeting: Greeting,
 ) -> Result<(), String> {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
+    let redis_data_dir = redis_files.is_some().then(|| config.node.data_dir.clone());
     let handle = |kind| {
         signal(kind).map_err(|error| format!("cannot install signal handlers: {error}{}", advice::RESOURCES))
     };
@@ -227,7 +252,7 @@ async fn serve(
     let mut hangup = handle(SignalKind::hangup())?;
     // Nothing changes until the data is loaded, so a signal during startup exits immediately.
     let start = async move {
-        first_import::run(&config).await.map_err(|error| error.to_string())?;
+        first_import::run(&config, redis_files.as_ref()).await.map_err(|error| error.to_string())?;
         Node::start(config, config_file, telemetry).await.map_err(|error| error.to_string())
     };
     let started = tokio::select! {
@@ -246,6 +271,7 @@ async fn serve(
         }
     };
     let failure = node.failure();
+    redis_data_dir.iter().for_each(|directory| first_import::receipt::note_stop(directory));
     // The terminal may be gone, and `eprintln` would then panic before the data is saved.
     writeln!(stderr(), "stopping: {reason}; signal again to stop immediately").ok();
     tokio::select! {

@@ -1,5 +1,6 @@
 //! Imports Redis data files into an empty data directory. The directory changes only after all files have been read.
 
+use std::cell::Cell;
 use std::io;
 use std::path::Path;
 use std::sync::Weak;
@@ -21,10 +22,12 @@ use crate::engine::replay::ReplayError;
 use crate::import_export::Replayer;
 use crate::import_export::Transfer;
 use crate::import_export::TransferError;
+use crate::import_export::capacity;
 use crate::import_export::staging;
 use crate::import_export::staging::Staging;
 use crate::keyspace::key::HashSeed;
 use crate::node::NodeError;
+use crate::node::first_import::receipt;
 use crate::node::memory_budget;
 use crate::node::persistence;
 use crate::node::without_listeners;
@@ -53,13 +56,16 @@ const COMMANDS_PER_CHECK: u64 = 64;
 pub struct ImportOptions<'a> {
     /// Whether an append-only file that ends in the middle of a command gives a warning instead of an error.
     pub allow_truncated: bool,
+    /// Whether the import fails if a node with these settings would lack the memory to serve the data.
+    pub checks_room: bool,
     /// Receives the progress.
     pub progress: Progress<'a>,
 }
 
 /// As `import_with`, without progress. Like Redis by default, it accepts a truncated last command.
 pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Transfer, TransferError> {
-    import_with(config, telemetry, from, ImportOptions { allow_truncated: true, progress: &|_, _, _| {} })
+    let options = ImportOptions { allow_truncated: true, checks_room: false, progress: &|_, _, _| {} };
+    import_with(config, telemetry, from, options)
 }
 
 /// Imports an RDB file, an append-only file or an AOF directory into an empty data directory. Each database keeps its number.
@@ -87,6 +93,9 @@ pub fn import_with(
         Some(torn) if options.allow_truncated => transfer.warnings.push(torn.to_string()),
         Some(torn) => return Err(TransferError::Truncated(torn)),
         None => {}
+    }
+    if options.checks_room {
+        capacity::check_room(&state.registry)?;
     }
     transfer.warnings.extend(exceeded_limits(&state));
     (options.progress)("saving", 0, 0);
@@ -146,12 +155,18 @@ pub(super) fn load(
 ) -> Result<(Transfer, Option<Torn>), TransferError> {
     let limit = state.registry.pressure().limit();
     memory_budget::limit(limit.bytes, Weak::new());
-    read(state, from, progress).map_err(|error| match error {
-        TransferError::Files(error) if error.is_out_of_memory() => TransferError::Memory(limit),
+    let (before, reached) = (capacity::resident_bytes(), Cell::new((0, receipt::size(from))));
+    let exhausted = || capacity::exhausted(&state.registry, before, reached.get());
+    let progress = |phase, done, total| {
+        reached.set((done, total));
+        progress(phase, done, total);
+    };
+    read(state, from, &progress).map_err(|error| match error {
+        TransferError::Files(error) if error.is_out_of_memory() => exhausted(),
         TransferError::Command(ReplayError::Refused { reason, .. }) | TransferError::Keyspace(reason)
             if reason == NO_MEMORY =>
         {
-            TransferError::Memory(limit)
+            exhausted()
         }
         error => error,
     })

@@ -1,8 +1,11 @@
 //! Imports Redis or Valkey data into a data directory, and exports one to an RDB file. No node may be using the
 //! directory.
 
+mod capacity;
 mod databases;
 mod emptied;
+mod export;
+mod go_back;
 mod import;
 mod placeholders;
 mod replayed;
@@ -10,6 +13,10 @@ mod replayer;
 mod staging;
 mod stopped;
 
+pub use export::export;
+pub use go_back::GoBackError;
+pub use go_back::GoneBack;
+pub use go_back::go_back;
 pub use import::ImportOptions;
 pub use import::import;
 pub use import::import_with;
@@ -19,30 +26,18 @@ pub use replayer::Replayer;
 pub(crate) use stopped::cluster_partitions;
 
 use std::io;
-use std::io::BufWriter;
-use std::path::Path;
 use std::path::PathBuf;
 
 use thiserror::Error;
 
-use crate::clock::unix_millis;
 use crate::command::ReplyError;
-use crate::config::Config;
 use crate::config::ProcessLimit;
+use crate::config::units::Size;
 use crate::engine::replay::ReplayError;
-use crate::import_export::stopped::StoppedNode;
 use crate::node::NodeError;
-use crate::persistence::backup::OutputFile;
-use crate::persistence::backup::catalog::index_not_exported;
 use crate::persistence::redis_files;
-use crate::rdb::Format;
-use crate::rdb::file::EntryRef;
-use crate::rdb::file::FileWriter;
-use crate::rdb::file::WriteError;
-use crate::rdb::file::describe_key;
 use crate::recovery::SnapshotError;
 use crate::store::lifecycle::Refusal;
-use crate::telemetry::Telemetry;
 
 /// Why an import or an export failed.
 #[derive(Debug, Error)]
@@ -77,8 +72,8 @@ pub enum TransferError {
     /// An append-only file ends in the middle of a command.
     #[error("{0}; use --allow-partial to import the commands before it. Nothing was changed")]
     Truncated(redis_files::Torn),
-    #[error("the data does not fit in the memory limit of {0}. Nothing was changed")]
-    Memory(ProcessLimit),
+    #[error("the data does not fit in the memory limit of {limit}; it needs a limit of about {needed}. Nothing was changed")]
+    Memory { limit: ProcessLimit, needed: Size },
     #[error("cannot write a key: {0}")]
     Keyspace(ReplyError),
     #[error("cannot create a store for database {database}: {refusal}")]
@@ -105,69 +100,4 @@ pub struct Transfer {
     pub left_out: Vec<String>,
     /// Anything else that the operator should know.
     pub warnings: Vec<String>,
-}
-
-/// Exports a data directory to an RDB file in the given format. Each store becomes the database with its index. After
-/// an error, no partial file appears at `to`.
-pub fn export(
-    config: &Config,
-    telemetry: &Telemetry,
-    to: &Path,
-    format: Format,
-) -> Result<Transfer, TransferError> {
-    let node = StoppedNode::load(config, telemetry)?;
-    let written = OutputFile::create(to).and_then(|output| {
-        let transfer = write(&node, BufWriter::new(output.file()), format)?;
-        output.commit().map(|()| transfer)
-    });
-    let mut transfer = written.map_err(|error| TransferError::Target { path: to.to_owned(), error })?;
-    if node.is_member {
-        let warning = "this is one node of a cluster, so the file has only the partitions that it holds; to export \
-                       the whole cluster, start it and use --url";
-        transfer.warnings.push(warning.to_owned());
-    }
-    Ok(transfer)
-}
-
-fn write(node: &StoppedNode, target: impl io::Write, format: Format) -> io::Result<Transfer> {
-    let mut file = FileWriter::new(target, format);
-    let (mut transfer, now) = (Transfer::default(), unix_millis());
-    for code in &node.libraries {
-        file.function(code)?;
-        transfer.functions += 1;
-    }
-    for store in node.registry.all() {
-        let (keyspace, census) = (store.keyspace(), store.census());
-        let number = u32::try_from(store.index()).unwrap_or(u32::MAX);
-        file.database(number, census.keys as u64, census.expiring as u64)?;
-        transfer
-            .warnings
-            .extend(store.indexes().iter().map(|index| index_not_exported(&store.name(), index)));
-        let mut outcome = Ok(());
-        keyspace.scan(0, usize::MAX, |seen| {
-            if outcome.is_err() {
-                return;
-            }
-            if seen.expired(now) {
-                transfer.expired += 1;
-                return;
-            }
-            let (key, deadline, idle) = (seen.key(), seen.deadline(), Some(seen.idle_seconds(now)));
-            let written = seen.with_value(|value| {
-                if let Some(loss) = format.loses(value) {
-                    transfer.warnings.push(format!("{}: {loss}", describe_key(number, key)));
-                }
-                file.entry(&EntryRef { key, value, deadline, idle, frequency: None })
-            });
-            match written {
-                Ok(Ok(())) => transfer.keys += 1,
-                Ok(Err(error @ WriteError::Refused { .. })) => transfer.left_out.push(error.to_string()),
-                Ok(Err(WriteError::Target(error))) => outcome = Err(error),
-                Err(damaged) => transfer.left_out.push(format!("{}: {damaged}", describe_key(number, key))),
-            }
-        });
-        outcome?;
-    }
-    file.finish()?;
-    Ok(transfer)
 }

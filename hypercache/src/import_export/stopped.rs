@@ -40,11 +40,17 @@ impl StoppedNode {
     /// Loads `node.data_dir`. The stores come from its manifest, not from the configuration.
     pub fn load(config: &Config, telemetry: &Telemetry) -> Result<Self, TransferError> {
         let directory = &config.node.data_dir;
-        let empty = || TransferError::Empty(directory.clone());
         if !directory.exists() {
-            return Err(empty());
+            return Err(TransferError::Empty(directory.clone()));
         }
         let _lock = DataDir::open(directory).map_err(NodeError::from)?;
+        Self::load_locked(config, telemetry)
+    }
+
+    /// As `load`, while the caller holds the lock of the directory.
+    pub fn load_locked(config: &Config, telemetry: &Telemetry) -> Result<Self, TransferError> {
+        let directory = &config.node.data_dir;
+        let empty = || TransferError::Empty(directory.clone());
         let manifest =
             OpenParams::manifest(&ReadOnlyDisk, directory).map_err(NodeError::from)?.ok_or_else(empty)?;
         let partitions = cluster_partitions(directory).map_err(TransferError::Unreadable)?;

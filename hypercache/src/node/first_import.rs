@@ -1,8 +1,14 @@
-//! Imports `persistence.import_from` at the first start of a node.
+//! Imports `persistence.import_from` at the first start of a node, and again after Redis has taken over in between.
 //!
 //! `hypercache import` runs as a child process, because a process never frees the stores that it has persisted, and
 //! the node would hold the data twice. The child fills a staging directory. Renaming that directory commits the
 //! import, so a failure or a crash leaves either all of the data or none, and the next start tries again.
+
+mod mounts;
+mod plan;
+pub mod receipt;
+
+pub use plan::is_persistent;
 
 use std::fs;
 use std::io;
@@ -15,25 +21,30 @@ use std::process::ExitStatus;
 use std::process::Stdio;
 use std::time::Duration;
 use std::time::Instant;
-use std::time::UNIX_EPOCH;
 
 use thiserror::Error;
 
 use crate::config::Config;
 use crate::config::PersistenceMode;
 use crate::config::Rename;
+use crate::config::environment::FIRST_IMPORT_VARIABLE;
 use crate::config::environment::RENAMES_VARIABLE;
+use crate::config::redis_conf::DataFiles;
 use crate::node::advice;
-use crate::node::persistence;
+use crate::node::first_import::plan::Plan;
+use crate::node::first_import::receipt::Receipt;
 use crate::persistence::DataDir;
 use crate::persistence::data_dir::DataDirError;
+use crate::persistence::data_dir::LOCK_FILE;
 use crate::persistence::disk::RealDisk;
+use crate::persistence::layout;
 use crate::persistence::redis_files::RedisFiles;
 use crate::recovery::RecoveryError;
 use crate::redis_replication::follower::record_imported_replica;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 use crate::telemetry::events::lifecycle::NodeStartFailed;
+use crate::telemetry::events::persistence::FilesSetAside;
 use crate::telemetry::events::persistence::RedisDataImported;
 use crate::telemetry::nanoseconds;
 use crate::value::limits::Limits;
@@ -42,9 +53,6 @@ use crate::value::limits::Limits;
 const STAGING: &str = "first-import.tmp";
 /// The directory of a complete import, whose entries have yet to move into the data directory.
 const COMMITTED: &str = "first-import.done";
-/// The file that identifies what was imported.
-const RECEIPT: &str = "imported";
-const LOCK: &str = "node.lock";
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Why the first start fails.
@@ -62,66 +70,134 @@ pub enum FirstImportError {
     /// The import failed or left out keys, and has printed the reason.
     #[error(
         "cannot import all of {from} ({status}), so the node does not start. Nothing was changed. To accept \
-         skipped keys or a truncated AOF, first run: hypercache import {from} --allow-partial --persistence \
-         aof+snapshot --data-dir {to}"
+         skipped keys or a truncated AOF, {prepare}first run: hypercache import {from} --allow-partial \
+         --persistence aof+snapshot --data-dir {to}",
+        prepare = if *has_data { "move the data directory away and " } else { "" }
     )]
     Incomplete {
         /// The Redis data.
         from: PathBuf,
         /// The data directory.
         to: PathBuf,
+        /// Whether it has earlier data of the node.
+        has_data: bool,
         /// How the import ended.
         status: ExitStatus,
     },
+    /// A server is writing to the data.
+    #[error("{0} changed during the import; stop the server that uses it. Nothing was changed")]
+    Changing(PathBuf),
+    /// Redis and the node have each written data that the other lacks.
+    #[error(
+        "{file} was written after this node last ran, but without the node's data in {directory}, so the node does \
+         not start. Nothing was changed. To import that file, move {directory} away. To keep the node's data, move \
+         {file} away"
+    )]
+    Diverged { file: PathBuf, directory: PathBuf },
+    /// The arguments select older data than the volume has.
+    #[error(
+        "{file} has the newest data, but Redis would not load it with these arguments, so the node does not start. \
+         Nothing was changed. To import it, {fix}. To ignore it, move it away"
+    )]
+    Ignored { file: PathBuf, fix: String },
+    /// The node's data would be lost with the container.
+    #[error(
+        "{file} is on a mount of its own, but the data directory {directory} is on {kind}, which is lost with the \
+         container; mount a volume at {parent} too"
+    )]
+    Temporary { file: PathBuf, directory: PathBuf, kind: &'static str, parent: PathBuf },
 }
 
-/// Imports the configured Redis data, unless the data directory has been used before. The running program must be
-/// the `hypercache` binary. Dropping the future stops the import.
+/// Imports the configured Redis data, unless the data directory has newer data. `redis` is present if the node is
+/// started like `redis-server`. The running program must be the `hypercache` binary. Dropping the future stops the
+/// import.
 ///
 /// # Errors
-/// The data is not imported completely. The node must not start.
-pub async fn run(config: &Config) -> Result<(), FirstImportError> {
-    let result = import_once(config).await;
+/// The newest data is not imported completely. The node must not start.
+pub async fn run(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
+    let result = import_once(config, redis).await;
     result.inspect_err(|error| NodeStartFailed { message: &error.to_string() }.emit())
 }
 
-async fn import_once(config: &Config) -> Result<(), FirstImportError> {
+async fn import_once(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
     let directory = &config.node.data_dir;
     let failed = |error| FirstImportError::Io(directory.clone(), error);
-    if config.persistence.import_from.is_none() && !directory.join(COMMITTED).exists() {
+    if directory.join(COMMITTED).exists() {
+        let _lock = DataDir::open(directory)?;
+        publish(directory).map_err(failed)?;
+    }
+    if config.persistence.import_from.is_none() && redis.is_none() {
         return Ok(());
     }
-    let _lock = DataDir::open(directory)?;
-    publish(directory).map_err(failed)?;
-    let Some(from) = &config.persistence.import_from else { return Ok(()) };
-    let receipt = fs::read_to_string(directory.join(RECEIPT)).ok();
-    if receipt.is_some() || persistence::find(config, directory)?.is_some() {
-        if fingerprint(from).is_ok_and(|present| Some(present) != receipt) {
-            let message = format!(
-                "{} is not imported, because this is not the first start; to replace all data with it, stop the \
-                 node and remove {}",
-                from.display(),
-                directory.display()
-            );
-            ConfigWarned { name: "persistence.import_from", message: &message }.emit();
-        }
+    let Plan { import, receipt, warnings } = plan::decide(config, redis)?;
+    for message in &warnings {
+        ConfigWarned { name: "persistence.import_from", message }.emit();
+    }
+    if import.is_none() && !receipt.has_gone_back() {
         return Ok(());
     }
+    let (had_directory, had_lock) = (directory.exists(), directory.join(LOCK_FILE).exists());
+    let lock = DataDir::open(directory)?;
+    let result = import_locked(config, redis).await;
+    if result.is_err() && !had_lock {
+        lock.remove_lock_file();
+    }
+    if result.is_err() && !had_directory {
+        // It is not empty if the import was committed.
+        drop(fs::remove_dir(directory));
+    }
+    result
+}
+
+async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
+    let directory = &config.node.data_dir;
+    let failed = |error| FirstImportError::Io(directory.clone(), error);
+    // Another process may have used the directory before it was locked.
+    let Plan { import, receipt, .. } = plan::decide(config, redis)?;
+    if let Some(from) = import {
+        let (began, staging) = (Instant::now(), directory.join(STAGING));
+        let sources = redis.map_or_else(|| vec![from], DataFiles::existing);
+        let imported = import_through(&staging, config, from, &sources, &receipt).await;
+        // The next attempt removes what remains.
+        drop(fs::remove_dir_all(&staging));
+        imported?;
+        RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
+    }
+    receipt.set_gone_back(false).map_err(failed)
+}
+
+/// Imports `from`, which is one of Redis's `sources`, in place of the data that the `old` receipt belongs to.
+async fn import_through(
+    staging: &Path,
+    config: &Config,
+    from: &Path,
+    sources: &[&Path],
+    old: &Receipt,
+) -> Result<(), FirstImportError> {
+    let (directory, data) = (&config.node.data_dir, staging.join("data"));
+    let failed = |error| FirstImportError::Io(directory.clone(), error);
+    let before = receipt::stamp(from);
+    clear(staging).map_err(failed)?;
     if is_empty_aof(from) {
-        return Ok(());
+        fs::create_dir(&data).map_err(failed)?;
+    } else {
+        let status = stage(config, from, staging).await.map_err(failed)?;
+        if !status.success() {
+            let (to, has_data) = (directory.clone(), directory.join(layout::MANIFEST).exists());
+            return Err(FirstImportError::Incomplete { from: from.to_owned(), to, has_data, status });
+        }
+        fs::remove_file(data.join(LOCK_FILE)).map_err(failed)?;
+        // The node replaces a Redis replica. Its files stay as they are, so following loses nothing.
+        let record = |primary| record_imported_replica(&data, primary);
+        config.replicaof.address.iter().try_for_each(record).map_err(failed)?;
     }
-    let (began, staging) = (Instant::now(), directory.join(STAGING));
-    let status = stage(config, from, &staging).await;
-    let committed = match status {
-        Ok(status) if status.success() => commit(config, from, &staging).map_err(failed),
-        Ok(status) => Err(FirstImportError::Incomplete { from: from.clone(), to: directory.clone(), status }),
-        Err(error) => Err(failed(error)),
-    };
-    // The next attempt removes what remains.
-    drop(fs::remove_dir_all(&staging));
-    committed?;
-    RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
-    Ok(())
+    let mut receipt = Receipt::new(&data);
+    sources.iter().for_each(|source| receipt.add(source));
+    if before != receipt::stamp(from) {
+        return Err(FirstImportError::Changing(from.to_owned()));
+    }
+    receipt.write().map_err(failed)?;
+    set_aside(directory, old).and_then(|()| commit(directory, &data)).map_err(failed)
 }
 
 /// Redis starts with an empty AOF, but not with an empty RDB file.
@@ -141,20 +217,25 @@ impl Drop for Importer {
     }
 }
 
-/// Runs the import into `staging/data`.
-async fn stage(config: &Config, from: &Path, staging: &Path) -> io::Result<ExitStatus> {
+/// Creates an empty staging directory.
+fn clear(staging: &Path) -> io::Result<()> {
     if staging.exists() {
         // The import of a node that was killed may still be running.
         drop(DataDir::open(&staging.join("data")).map_err(io::Error::other)?);
         fs::remove_dir_all(staging)?;
     }
-    fs::create_dir(staging)?;
+    fs::create_dir(staging)
+}
+
+/// Runs the import into `staging/data`.
+async fn stage(config: &Config, from: &Path, staging: &Path) -> io::Result<ExitStatus> {
     let file = staging.join("config.yaml");
     fs::write(&file, import_config(config, staging.join("data")).to_yaml())?;
     let mut command = Command::new(std::env::current_exe()?);
     command.env_clear().arg0("hypercache").arg("import").arg("--config").arg(file).arg("--").arg(from);
     // The file must not contain the new names.
     command.env(RENAMES_VARIABLE, Rename::to_variable(&config.security.renamed_commands));
+    command.env(FIRST_IMPORT_VARIABLE, "yes");
     // Standard output is for log lines.
     let mut importer = Importer(command.stdin(Stdio::null()).stdout(io::stderr()).spawn()?);
     loop {
@@ -165,11 +246,11 @@ async fn stage(config: &Config, from: &Path, staging: &Path) -> io::Result<ExitS
     }
 }
 
-/// The node's storage settings. As in Redis, `maxmemory` applies only after the data is loaded.
+/// The node's storage settings. As in Redis, a configured `maxmemory` applies only after the data is loaded.
 fn import_config(node: &Config, data_dir: PathBuf) -> Config {
     let mut config = Config { cache: node.cache.clone(), stores: node.stores.clone(), ..Config::default() };
     (config.node.data_dir, config.node.memory_limit) = (data_dir, node.node.memory_limit);
-    (config.cache.max_memory, config.cache.derives_max_memory) = (0, false);
+    config.cache.max_memory = 0;
     for store in config.stores.iter_mut().filter(|store| store.persistence.mode == PersistenceMode::Disabled)
     {
         store.persistence.mode = PersistenceMode::SnapshotOnly;
@@ -177,14 +258,24 @@ fn import_config(node: &Config, data_dir: PathBuf) -> Config {
     config
 }
 
-fn commit(config: &Config, from: &Path, staging: &Path) -> io::Result<()> {
-    let (directory, data) = (&config.node.data_dir, staging.join("data"));
-    // The node replaces a Redis replica. Its files stay as they are, so following loses nothing.
-    config.replicaof.address.iter().try_for_each(|primary| record_imported_replica(&data, primary))?;
-    fs::remove_file(data.join(LOCK))?;
-    fs::write(data.join(RECEIPT), fingerprint(from)?)?;
-    sync(&data.join(RECEIPT))?;
-    sync(&data)?;
+/// Moves the data of an earlier period with this image out of the way. After a crash, the next start moves the rest.
+fn set_aside(directory: &Path, receipt: &Receipt) -> io::Result<()> {
+    if !directory.join(layout::MANIFEST).exists() {
+        return Ok(());
+    }
+    let parent = layout::set_aside_directory(directory);
+    let target = parent.join(format!("{}-before-import", receipt.written().as_millis()));
+    fs::create_dir_all(&target)?;
+    let names = std::iter::once(layout::POSITIONS).chain(layout::DATA);
+    for name in names.filter(|name| directory.join(name).exists()) {
+        fs::rename(directory.join(name), target.join(name))?;
+    }
+    [target.as_path(), parent.as_path(), directory].into_iter().try_for_each(sync)?;
+    FilesSetAside { directory: &target.to_string_lossy(), reason: "import" }.emit();
+    Ok(())
+}
+
+fn commit(directory: &Path, data: &Path) -> io::Result<()> {
     fs::rename(data, directory.join(COMMITTED))?;
     sync(directory)?;
     publish(directory)
@@ -205,20 +296,4 @@ fn publish(directory: &Path) -> io::Result<()> {
 
 fn sync(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
-}
-
-/// The size and the modification time of Redis data, which show whether a server has written to it since.
-fn fingerprint(path: &Path) -> io::Result<String> {
-    let is_manifest = path.extension().is_some_and(|extension| extension == "manifest");
-    let parent = path.parent().filter(|parent| is_manifest && !parent.as_os_str().is_empty());
-    let files = match parent.or(path.is_dir().then_some(path)) {
-        Some(directory) => {
-            fs::read_dir(directory)?.map(|entry| entry?.metadata()).collect::<io::Result<_>>()?
-        }
-        None => vec![fs::metadata(path)?],
-    };
-    let bytes: u64 = files.iter().map(fs::Metadata::len).sum();
-    let modified =
-        files.iter().filter_map(|file| file.modified().ok()?.duration_since(UNIX_EPOCH).ok()).max();
-    Ok(format!("{bytes} bytes, modified at {}\n", modified.unwrap_or_default().as_secs()))
 }

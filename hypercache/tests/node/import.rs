@@ -8,6 +8,7 @@ mod failures;
 pub mod image;
 pub mod load;
 mod replay;
+mod service;
 
 use std::path::Path;
 use std::process::Command;

@@ -251,17 +251,16 @@ fn an_import_that_was_committed_before_a_crash_is_completed() {
 }
 
 #[test]
-fn data_that_appears_after_the_first_start_is_reported_and_not_imported() {
+fn data_that_appears_after_the_first_start_stops_the_start() {
     let directory = temp_dir();
-    let start = || TestNode::spawn(&mut server(directory.path(), "--appendonly yes"));
-    fs::write(directory.path().join("appendonly.aof"), "").unwrap();
-    assert_eq!(start().query("DBSIZE"), "0");
-    fs::write(directory.path().join("appendonly.aof"), aof(&["SET k v"])).unwrap();
-    let mut node = start();
-    assert_eq!(node.query("DBSIZE"), "0");
-    assert!(
-        node.stop().stdout.contains("appendonly.aof is not imported, because this is not the first start")
-    );
+    let file = directory.path().join("appendonly.aof");
+    fs::write(&file, "").unwrap();
+    assert_eq!(TestNode::spawn(&mut server(directory.path(), "--appendonly yes")).query("DBSIZE"), "0");
+    fs::write(&file, aof(&["SET k v"])).unwrap();
+    let later = std::time::SystemTime::now() + std::time::Duration::from_secs(10);
+    fs::File::open(&file).unwrap().set_modified(later).unwrap();
+    let errors = refusal(&mut server(directory.path(), "--appendonly yes"));
+    assert!(errors.contains("appendonly.aof was written after this node last ran"), "{errors}");
 }
 
 /// These tests need Redis 7.0, from `REDIS_SERVER` or the `PATH`.

@@ -46,6 +46,12 @@ const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 /// The variable for `security.renamed_commands`.
 pub const RENAMES_VARIABLE: &str = "HYPERCACHE_RENAMED_COMMANDS";
 
+/// With this variable, the arguments of `redis-server` write the node's data to Redis's files instead of starting it.
+pub const GO_BACK_VARIABLE: &str = "HYPERCACHE_GO_BACK";
+
+/// A node sets this for the process that imports its data at the first start.
+pub const FIRST_IMPORT_VARIABLE: &str = "HYPERCACHE_FIRST_IMPORT";
+
 /// For tests: a node that has this variable starts as after `DEBUG COMPRESSION FORCE`.
 pub const FORCE_COMPRESSION_VARIABLE: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
 
@@ -204,6 +210,7 @@ impl Environment {
     fn read_own(&mut self, variables: &BTreeMap<String, String>) {
         for (name, value) in variables.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
             if is_service_link(name, value)
+                || [GO_BACK_VARIABLE, FIRST_IMPORT_VARIABLE].contains(&name.as_str())
                 || [FORCE_COMPRESSION_VARIABLE, REPLICA_READ_FAULT_VARIABLE].contains(&name.as_str())
             {
                 continue;
@@ -218,7 +225,7 @@ impl Environment {
             } else if let Some((_, key)) = VARIABLES.iter().find(|(known, _)| known == name) {
                 self.settings.push(Setting { place, key, text: value.clone() });
             } else {
-                let known = VARIABLES.iter().map(|(known, _)| *known).chain([CONFIG_VARIABLE]);
+                let known = VARIABLES.iter().map(|(known, _)| *known).chain([CONFIG_VARIABLE, GO_BACK_VARIABLE]);
                 let advice = match name.as_str() {
                     "HYPERCACHE_PORT" | "HYPERCACHE_HOST" => "use HYPERCACHE_RESP_ADDR=HOST:PORT".to_owned(),
                     _ => hint(name, known),

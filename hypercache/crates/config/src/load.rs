@@ -85,6 +85,8 @@ pub struct Loaded {
     /// Problems that should be reported but do not prevent startup.
     pub warnings: Vec<Notice>,
     pub source: Source,
+    /// Where Redis would persist its data, if the node is started like `redis-server`.
+    pub redis_files: Option<redis_conf::DataFiles>,
 }
 
 impl Config {
@@ -130,7 +132,7 @@ impl Config {
         given = put_over(&environment.settings, given, &mut reader);
         given = put_over(&flags.settings, given, &mut reader);
         let (config, warnings) = finish(given, reader, environment.warnings)?;
-        Ok(Loaded { config, warnings, source })
+        Ok(Loaded { config, warnings, source, redis_files: None })
     }
 
     /// Validates the configuration with the same rules as a file, and returns the warnings.
@@ -181,7 +183,8 @@ fn load_redis(
     security.users = Some(redis.users);
     security.renamed_commands.get_or_insert_default().0.extend(redis.renames);
     let (config, warnings) = finish(given, reader, warnings)?;
-    Ok(Loaded { config, warnings, source: arguments.file.clone().map_or(Source::Defaults, Source::File) })
+    let source = arguments.file.clone().map_or(Source::Defaults, Source::File);
+    Ok(Loaded { config, warnings, source, redis_files: Some(redis.files) })
 }
 
 /// Removes the variables that choose the addresses and the data directory. The container image sets them, and

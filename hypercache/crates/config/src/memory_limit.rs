@@ -30,6 +30,11 @@ pub fn data_at(limit: u64, percent: u64) -> u64 {
     (limit / 100 * percent).saturating_sub(OVERHEAD_BYTES_MIN.min(limit / 4))
 }
 
+/// The least memory limit from which `cache.max_memory: auto` derives room for this much data.
+pub fn limit_deriving(data_bytes: u64) -> u64 {
+    ((data_bytes + OVERHEAD_BYTES).div_ceil(3) * 4).min(data_bytes * 4)
+}
+
 /// `node.memory_limit`. `cache.max_memory` has the same syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryLimit {

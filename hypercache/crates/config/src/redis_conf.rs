@@ -16,6 +16,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use crate::notice::Place;
+pub use crate::redis_conf::storage::DataFiles;
 pub(crate) use crate::redis_conf::translation::Translation;
 use crate::redis_syntax;
 use crate::text;

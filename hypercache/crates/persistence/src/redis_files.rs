@@ -134,11 +134,13 @@ enum Stage {
     Commands(Commands<Source>),
 }
 
+fn fail(path: &Path, error: io::Error) -> ReadError {
+    ReadError::Disk { path: path.to_owned(), error }
+}
+
 impl RedisFiles {
-    /// Opens a file, a manifest or a directory with a manifest. All listed files are opened immediately, so none can
-    /// disappear later.
-    pub fn open(disk: &dyn Disk, path: &Path, limits: &Limits) -> Result<Self, ReadError> {
-        let fail = |path: &Path, error| ReadError::Disk { path: path.to_owned(), error };
+    /// The data files that `open` reads, in order, and whether they belong to a multi-part AOF.
+    pub fn list(disk: &dyn Disk, path: &Path) -> Result<(Vec<PathBuf>, bool), ReadError> {
         let is_manifest = |path: &Path| path.extension().is_some_and(|extension| extension == "manifest");
         let path = match disk.list(path) {
             Ok(mut found) => {
@@ -166,6 +168,13 @@ impl RedisFiles {
         } else {
             vec![path]
         };
+        Ok((paths, is_multi_part))
+    }
+
+    /// Opens a file, a manifest or a directory with a manifest. All listed files are opened immediately, so none can
+    /// disappear later.
+    pub fn open(disk: &dyn Disk, path: &Path, limits: &Limits) -> Result<Self, ReadError> {
+        let (paths, is_multi_part) = Self::list(disk, path)?;
         let open = |path: PathBuf| match disk.open_to_read(&path).and_then(|file| Ok((file.length()?, file)))
         {
             Ok((bytes, file)) => Ok((path, file, bytes)),

@@ -18,6 +18,30 @@ const DEFAULT_SAVE_SECONDS: i64 = 60;
 /// The limit of `persistence.snapshot_interval`.
 const SAVE_SECONDS_MAX: i64 = 30 * 86_400;
 
+/// Where Redis persists its data. The files need not exist.
+#[derive(Debug, Clone, Default)]
+pub struct DataFiles {
+    /// `appendonly`.
+    pub has_aof: bool,
+    pub rdb: PathBuf,
+    /// The AOF before Redis 7.0. Later versions load it if they have no manifest.
+    pub single_aof: PathBuf,
+    pub aof_directory: PathBuf,
+    /// The manifest of the multi-part AOF.
+    pub manifest: PathBuf,
+    /// `appendfilename`, which the names of the parts start with.
+    pub aof_name: String,
+}
+
+impl DataFiles {
+    /// The RDB file and the AOFs that exist. The one that Redis would load is first.
+    pub fn existing(&self) -> Vec<&Path> {
+        let Self { rdb, single_aof, manifest, .. } = self;
+        let all = if self.has_aof { [manifest, single_aof, rdb] } else { [rdb, manifest, single_aof] };
+        all.into_iter().map(PathBuf::as_path).filter(|path| path.exists()).collect()
+    }
+}
+
 /// `dir PATH`. Redis changes to it immediately, which affects a later `include` or `dir`.
 pub fn dir(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
     let path = single(values)?;
@@ -53,6 +77,8 @@ pub fn resolve(translation: &mut Translation) {
     let appendonly = translation.take("appendonly");
     let has_aof = appendonly.as_ref().is_some_and(|(_, value)| value == "yes");
     let save = translation.deferred.remove("save");
+    // Redis does not derive a limit from its container, so one would evict keys that Redis held.
+    translation.set_default("cache.max_memory", "0");
     translation.set_default("persistence.mode", "snapshot_only");
     translation.set_default("persistence.snapshot_interval", format!("{DEFAULT_SAVE_SECONDS}s"));
     if let (Some((place, _)), Some(seconds)) = (&save, translation.save_interval) {
@@ -79,7 +105,8 @@ pub fn resolve(translation: &mut Translation) {
     }
 }
 
-/// Redis loads the AOF if `appendonly` is on and the RDB file if not, and never falls back to the other.
+/// Redis loads the AOF if `appendonly` is on and the RDB file if not. With an RDB file and no AOF it would start empty
+/// and overwrite that file, so the node imports it.
 fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) -> Result<(), String> {
     let directory = translation.directory.clone();
     let mut name = |directive, default: &str| {
@@ -89,20 +116,16 @@ fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) ->
     let aof_directory = directory.join(name("appenddirname", "appendonlydir"));
     let aof_name = name("appendfilename", "appendonly.aof");
     let manifest = aof_directory.join(format!("{aof_name}.manifest"));
-    let single_aof = directory.join(aof_name);
-    let chosen = if has_aof { first_existing(&[&manifest, &single_aof]) } else { first_existing(&[&rdb]) };
+    let single_aof = directory.join(&aof_name);
+    let chosen = if has_aof { first_existing(&[&manifest, &single_aof, &rdb]) } else { first_existing(&[&rdb]) };
     if let Some(path) = chosen? {
         translation.set(place, "persistence.import_from", path.display().to_string());
-    } else if let Ok(Some(other)) = first_existing(&[&aof_directory, &single_aof, &rdb]) {
-        let wanted = if has_aof { manifest } else { rdb };
-        let message = format!(
-            "{} is not imported, because with `appendonly {}` Redis would load only {}",
-            other.display(),
-            if has_aof { "yes" } else { "no" },
-            wanted.display()
-        );
+    } else if let Ok(Some(other)) = first_existing(&[&manifest, &single_aof]) {
+        let (other, rdb) = (other.display(), rdb.display());
+        let message = format!("{other} is not imported, because with `appendonly no` Redis would load only {rdb}");
         translation.warn(place, "dir", message);
     }
+    translation.files = DataFiles { has_aof, rdb, single_aof, aof_directory, manifest, aof_name };
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use crate::environment::Setting;
 use crate::notice::Notice;
 use crate::notice::Place;
 use crate::notice::hint;
+use crate::redis_conf::DataFiles;
 use crate::redis_conf::table;
 use crate::redis_conf::table::Action;
 use crate::redis_conf::table::Directive;
@@ -34,6 +35,8 @@ pub struct Translation {
     pub users: Vec<User>,
     /// `security.renamed_commands`.
     pub renames: Vec<Rename>,
+    /// Where Redis would persist its data.
+    pub files: DataFiles,
     pub faults: Vec<Notice>,
     pub warnings: Vec<Notice>,
     /// The directory that Redis would be in now.

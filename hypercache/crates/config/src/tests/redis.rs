@@ -296,7 +296,7 @@ fn the_file_to_import_is_the_one_that_redis_would_load() {
         (&["dump.rdb", "appendonly.aof"], "appendonly yes", Some("appendonly.aof")),
         (&["dump.rdb", "a.rdb"], "dbfilename a.rdb\nsave \"\"", Some("a.rdb")),
         (&["a/b.manifest"], "appendonly yes\nappenddirname a\nappendfilename b", Some("a/b.manifest")),
-        (&["dump.rdb"], "appendonly yes", None),
+        (&["dump.rdb"], "appendonly yes", Some("dump.rdb")),
         (&[MANIFEST], "", None),
     ] {
         let directory = Directory::with(&files.iter().map(|name| (*name, "")).collect::<Vec<_>>());

@@ -120,8 +120,14 @@ fn hash_encoding(value: ValueRef<'_>) -> u128 {
     hasher.digest128()
 }
 
-/// A stream without released entries or idempotency state has the same digest as in earlier releases.
-fn mix_stream(digest: &mut Digest, stream: &Stream, now: UnixMillis) {
+/// The digest of a stream's entries alone.
+pub fn of_stream_entries(stream: &Stream) -> Digest {
+    let mut digest = Digest::default();
+    mix_entries(&mut digest, stream);
+    digest
+}
+
+fn mix_entries(digest: &mut Digest, stream: &Stream) {
     for entry in stream.log().iter() {
         digest.mix(&entry.id.text());
         for (field, value) in entry.fields {
@@ -129,6 +135,11 @@ fn mix_stream(digest: &mut Digest, stream: &Stream, now: UnixMillis) {
             digest.mix(&value.bytes());
         }
     }
+}
+
+/// A stream without released entries or idempotency state has the same digest as in earlier releases.
+fn mix_stream(digest: &mut Digest, stream: &Stream, now: UnixMillis) {
+    mix_entries(digest, stream);
     for (name, group) in stream.groups() {
         for id in group.released() {
             digest.mix(name);

@@ -114,6 +114,11 @@ pub fn kernel_files_root() -> Option<&'static Path> {
     Some(Path::new("/"))
 }
 
+/// The mounts of this process, in the format of `mountinfo`.
+pub fn mount_table() -> Option<String> {
+    Some(String::from_utf8_lossy(&std::fs::read("/proc/self/mountinfo").ok()?).into_owned())
+}
+
 /// An identifier that changes when the machine restarts.
 pub fn boot_id() -> Option<String> {
     Some(std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())

@@ -68,6 +68,11 @@ pub fn kernel_files_root() -> Option<&'static Path> {
     None
 }
 
+/// Unknown.
+pub fn mount_table() -> Option<String> {
+    None
+}
+
 /// Unknown, so the caller must assume that the machine has restarted.
 pub fn boot_id() -> Option<String> {
     None

@@ -1,0 +1,338 @@
+//! A service that changes from Redis to a node with the same arguments, and back.
+
+mod real_servers;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::time::SystemTime;
+
+use hypercache::rdb::payload;
+use hypercache_test_support::FREE_PORTS;
+use hypercache_test_support::program;
+
+use super::*;
+
+const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
+
+/// A volume and the arguments of `redis-server`.
+struct Service {
+    volume: Arc<TempDir>,
+    arguments: Vec<&'static str>,
+}
+
+impl Service {
+    fn new(arguments: &'static str) -> Self {
+        Self { volume: temp_dir(), arguments: arguments.split_terminator('|').collect() }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.volume.path().join(name)
+    }
+
+    /// Writes a file as a server would at this time, relative to now.
+    fn write(&self, name: &str, content: &[u8], seconds: i32) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), content).unwrap();
+        let (now, offset) = (SystemTime::now(), Duration::from_secs(seconds.unsigned_abs().into()));
+        let time = if seconds < 0 { now - offset } else { now + offset };
+        fs::File::open(self.path(name)).unwrap().set_modified(time).unwrap();
+    }
+
+    fn command(&self) -> Command {
+        let mut command = hypercache(self.volume.path());
+        command.arg("redis-server").args(&self.arguments).args(FREE_PORTS);
+        command
+    }
+
+    fn start(&self) -> TestNode {
+        TestNode::spawn(&mut self.command())
+    }
+
+    /// Starts a node, runs commands and stops it. Returns the last reply.
+    fn query(&self, commands: &str) -> String {
+        let mut node = self.start();
+        let reply = node.query(commands);
+        node.stop();
+        reply
+    }
+
+    fn go_back(&self, request: &str) -> Outcome {
+        Outcome::of(self.command().env("HYPERCACHE_GO_BACK", request))
+    }
+
+    /// The standard error of a start that must fail and change nothing.
+    fn refusal(&self) -> String {
+        let before = files(self.volume.path());
+        let errors = TestNode::try_spawn(&mut self.command()).err().expect("the node has started");
+        assert!(files(self.volume.path()) == before, "the volume has changed: {errors}");
+        errors
+    }
+
+    /// Going back must have this result, and change no data.
+    #[track_caller]
+    fn assert_stays(&self, request: &str, code: i32, expected: &str) {
+        let data = || {
+            let mut files = files(self.volume.path());
+            files.retain(|path, _| !path.ends_with("node.lock"));
+            files
+        };
+        let before = data();
+        assert_exit(&self.go_back(request), code, expected);
+        assert!(data() == before, "the volume has changed");
+    }
+}
+
+/// Every file with its content, and every directory.
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            found.extend(files(&path));
+        }
+        found.insert(path.clone(), fs::read(path).unwrap_or_default());
+    }
+    found
+}
+
+/// An RDB file with these items and the key `k`. A checksum of 0 is not verified.
+fn rdb(header: &str, items: &[u8], value: char) -> Vec<u8> {
+    [header.as_bytes(), b"\xfe\0", items, b"\0\x01k\x01", &[value as u8], b"\xff\0\0\0\0\0\0\0\0"].concat()
+}
+
+fn old_rdb(value: char) -> Vec<u8> {
+    rdb("REDIS0009", b"", value)
+}
+
+#[test]
+fn an_aof_that_is_newer_than_the_selected_data_stops_the_start() {
+    for has_rdb in [true, false] {
+        let mut service = Service::new("");
+        if has_rdb {
+            service.write("dump.rdb", &old_rdb('1'), -20);
+        }
+        service.write("appendonly.aof", &aof(&["SET k 2"]), -10);
+        assert!(service.refusal().contains("To import it, add `--appendonly yes`"));
+        service.arguments = vec!["--appendonly", "yes"];
+        assert_eq!(service.query("GET k"), "2");
+    }
+    let service = Service::new("--appendonly|yes");
+    service.write(MANIFEST, b"file part seq 1 type i\n", -20);
+    service.write("appendonlydir/part", &aof(&["SET k 1"]), -20);
+    service.write("appendonly.aof", &aof(&["SET k 2"]), -10);
+    assert!(service.refusal().contains(&format!("To import it, remove {MANIFEST}")));
+}
+
+#[test]
+fn an_older_aof_is_ignored_and_a_lone_rdb_file_is_imported() {
+    let service = Service::new("");
+    service.write("appendonly.aof", &aof(&["SET k 1"]), -20);
+    service.write("dump.rdb", &old_rdb('2'), -10);
+    assert_eq!(service.query("GET k"), "2");
+    let service = Service::new("--appendonly|yes");
+    service.write("dump.rdb", &old_rdb('3'), -10);
+    assert_eq!(service.query("GET k"), "3");
+}
+
+#[test]
+fn data_that_redis_wrote_without_going_back_stops_the_start() {
+    let service = Service::new("");
+    service.write("dump.rdb", &old_rdb('1'), -10);
+    service.query("SET k 2");
+    // A copy of the volume has other times.
+    service.write("dump.rdb", &old_rdb('1'), 100);
+    assert_eq!(service.query("GET k"), "2");
+    service.write("dump.rdb", &old_rdb('3'), 100);
+    assert!(service.refusal().contains("dump.rdb was written after this node last ran"));
+    service.assert_stays("yes", 1, "would be replaced by older data");
+    fs::rename(service.path("hypercache-data"), service.path("old")).unwrap();
+    assert_eq!(service.query("GET k"), "3");
+}
+
+#[test]
+fn a_file_that_appears_while_the_node_runs_is_only_reported() {
+    let service = Service::new("");
+    let mut node = service.start();
+    assert_eq!(node.query("SET k 1; SAVE"), "OK");
+    fs::write(service.path("dump.rdb"), old_rdb('2')).unwrap();
+    node.stop();
+    let mut node = service.start();
+    assert_eq!(node.query("GET k"), "1");
+    assert!(node.stop().stdout.contains("dump.rdb is not imported, because this is not the first start"));
+}
+
+#[test]
+fn the_receipt_of_an_earlier_release_is_recognized() {
+    let service = Service::new("");
+    service.write("dump.rdb", &old_rdb('1'), 100);
+    service.query("SET k 2");
+    let file = fs::metadata(service.path("dump.rdb")).unwrap();
+    let seconds = file.modified().unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
+    let receipt = format!("{} bytes, modified at {seconds}\n", file.len());
+    fs::write(service.path("hypercache-data/imported"), receipt).unwrap();
+    assert_eq!(service.query("GET k"), "2");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_data_directory_on_temporary_storage_stops_the_start() {
+    let volume = Arc::new(TempDir::new_in("/dev/shm").unwrap());
+    let (service, mount) = (Service { volume, ..Service::new("--appendonly|yes") }, env!("CARGO_MANIFEST_DIR"));
+    // The link stands for a mount. Nothing is written there.
+    std::os::unix::fs::symlink(Path::new(mount).join("examples"), service.path("appendonlydir")).unwrap();
+    let errors = service.refusal();
+    assert!(errors.contains("is on a tmpfs, which is lost with the container; mount a volume at"), "{errors}");
+}
+
+#[test]
+fn going_back_needs_a_stopped_server_with_data() {
+    let service = Service::new("");
+    service.assert_stays("yes", 1, "has no data");
+    service.assert_stays("redis-7", 1, "\"redis-7\" is unknown");
+    let mut node = service.start();
+    assert_exit(&service.go_back("yes"), 1, "still running");
+    assert!(!service.path("dump.rdb").exists());
+    node.stop();
+    assert_exit(&service.go_back("yes"), 0, "Redis can start: dump.rdb has 0 keys");
+    let mut plain = hypercache(service.volume.path());
+    assert_exit(&Outcome::of(plain.env("HYPERCACHE_GO_BACK", "yes")), 1, "requires the arguments of redis-server");
+}
+
+#[test]
+fn going_back_leaves_the_file_of_a_service_without_persistence() {
+    let service = Service::new("--save|");
+    service.write("dump.rdb", &old_rdb('1'), -10);
+    assert_eq!(service.query("GETSET k 2"), "1");
+    service.assert_stays("yes", 0, "this service persists no data");
+}
+
+#[test]
+fn going_back_writes_the_format_of_the_previous_server() {
+    for (found, written) in [
+        ("REDIS0009", "REDIS0009"),
+        ("REDIS0011", "REDIS0011"),
+        ("REDIS0013", "REDIS0012"),
+        ("REDIS0015", "REDIS0014"),
+        ("VALKEY081", "VALKEY080"),
+    ] {
+        let service = Service::new("");
+        service.write("dump.rdb", &rdb(found, b"", '1'), -10);
+        assert_eq!(service.query("GETSET k 2"), "1");
+        assert_exit(&service.go_back("yes"), 0, "dump.rdb has 1 keys");
+        assert!(fs::read(service.path("dump.rdb")).unwrap().starts_with(written.as_bytes()), "{found}");
+        assert_exit(&service.go_back("redis-7.0"), 0, "dump.rdb has 1 keys");
+        assert!(fs::read(service.path("dump.rdb")).unwrap().starts_with(b"REDIS0010"));
+        assert_eq!(fs::read(service.path("dump.rdb.previous")).unwrap(), rdb(found, b"", '1'));
+    }
+}
+
+#[test]
+fn going_back_reports_named_stores() {
+    let mut service = Service::new("--databases|1");
+    assert_eq!(service.query("STORE CREATE pages; SELECT pages; SET k v"), "OK");
+    service.assert_stays("yes", 1, "key \"k\" in database 1: store pages is not one of Redis's 1 databases");
+    service.arguments.clear();
+    assert_exit(&service.go_back("yes"), 0, "warning: store pages becomes database 1");
+}
+
+#[test]
+fn a_failed_write_replaces_nothing() {
+    let service = Service::new("--appendonly|yes");
+    service.write("appendonly.aof", &aof(&["SET k 1"]), -10);
+    service.query("SETRANGE large 50000000 x");
+    let script = "trap '' XFSZ; ulimit -f 50; HYPERCACHE_GO_BACK=yes exec \"$0\" --appendonly yes";
+    let mut command = Command::new("/bin/sh");
+    command.env_clear().current_dir(service.volume.path()).args(["-c", script]).arg(program());
+    assert_exit(&Outcome::of(&mut command), 1, "File too large");
+    assert_eq!(fs::read(service.path("appendonly.aof")).unwrap(), aof(&["SET k 1"]));
+    assert_eq!(fs::read_dir(service.volume.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn a_failed_second_import_changes_nothing() {
+    let service = Service::new("");
+    service.query("SET k 1");
+    assert_exit(&service.go_back("yes"), 0, "Redis can start");
+    let data = |mut files: BTreeMap<PathBuf, Vec<u8>>| files.remove(&service.path("hypercache-data/node.lock")).map(|_| files);
+    service.write("dump.rdb", &old_rdb('2')[..12], 0);
+    let before = data(files(service.volume.path()));
+    let errors = TestNode::try_spawn(&mut service.command()).err().unwrap();
+    assert!(errors.contains("move the data directory away"), "{errors}");
+    assert!(before.is_some() && data(files(service.volume.path())) == before);
+    service.write("dump.rdb", &old_rdb('2'), 0);
+    assert_eq!(service.query("GET k"), "2");
+}
+
+/// The data is written from Valkey's source code.
+#[test]
+fn the_data_of_valkey_9_2_is_read_and_path_hashes_are_named() {
+    const PATH_HASH: &[u8] = b"\x02\x01a\x01\x01f\x01v\x02ab\x02\x01f\xc0\x07\x01g\0";
+    let service = Service::new("--appendonly|yes");
+    let base = rdb("VALKEY081", &[b"\x17\x04tree", PATH_HASH].concat(), '1');
+    let commands = aof(&["PHSET other a FIELDS 1 f v"]);
+    service.write("appendonly.aof", &[&base[..], &commands].concat(), -10);
+    let errors = service.refusal();
+    for key in ["tree", "other"] {
+        assert!(errors.contains(&format!("key \"{key}\": the value has the unsupported type path-hash")), "{errors}");
+    }
+    service.write("appendonly.aof", b"VCS\x01\x01\0\x01\x04\x22\x4d\x18", -10);
+    assert!(service.refusal().contains("the file is compressed as a whole"));
+    service.write("appendonly.aof", &rdb("VALKEY082", b"", '1'), -10);
+    assert!(service.refusal().contains("unsupported RDB version 082"));
+
+    service.write("appendonly.aof", &[base, aof(&["DEL tree"])].concat(), -10);
+    let mut node = service.start();
+    let mut client = node.client();
+    let mut restore = |value: &[u8]| {
+        let payload = payload::sealed(value.to_vec(), 81);
+        hypercache_test_support::text(&client.command(&[&b"RESTORE"[..], b"restored", b"0", &payload]))
+    };
+    assert!(restore(&[b"\x17", PATH_HASH].concat()).contains("unsupported type path-hash"));
+    assert_eq!(restore(b"\0\x012"), "OK");
+    node.stop();
+    assert_eq!(service.query("MGET k restored"), "1\n2");
+}
+
+mod slow {
+    use rand::RngExt as _;
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    #[test]
+    fn data_that_does_not_fit_is_refused_with_a_limit_that_suffices() {
+        const KEYS: u16 = 900;
+        let mut random = rand::rngs::SmallRng::seed_from_u64(1);
+        let mut items = Vec::new();
+        for key in 0..KEYS {
+            let mut value = vec![0_u8; 100_000];
+            random.fill(&mut value[..]);
+            items.extend([&b"\0\x02"[..], &key.to_be_bytes(), b"\x80\0\x01\x86\xa0", &value].concat());
+        }
+        let service = Service::new("--maxmemory-policy|allkeys-lru|--memory-limit|100MB");
+        service.write("dump.rdb", &rdb("REDIS0009", &items, '1'), -10);
+        let errors = service.refusal();
+        let (_, needed) = errors.split_once("it needs a limit of about ").expect(&errors);
+        let needed = needed.split('.').next().unwrap();
+        let service = Service { arguments: vec!["--maxmemory-policy", "allkeys-lru"], ..service };
+        let node = TestNode::spawn(service.command().args(["--memory-limit", needed]));
+        assert_eq!(node.query("SET new 1; DBSIZE"), (KEYS + 2).to_string());
+    }
+}
+
+#[cfg(target_os = "linux")]
+mod privileged {
+    use hypercache_test_support::MemoryCgroup;
+
+    use super::*;
+
+    #[test]
+    fn no_data_limit_is_derived_from_the_container() {
+        let (volume, cgroup) = (temp_dir(), MemoryCgroup::create());
+        cgroup.set_limit(512 << 20);
+        let mut command = cgroup.command(&program());
+        let node = TestNode::spawn(command.current_dir(volume.path()).arg("redis-server").args(FREE_PORTS));
+        assert_eq!(node.query("CONFIG GET maxmemory"), "maxmemory\n0");
+    }
+}

@@ -1,0 +1,166 @@
+#!/usr/bin/env python3
+"""Checks the mounts, the memory limits and the way back to Redis in the image hypercache:redis.
+
+It has the requirements of drop_in_test.py. Redis runs on the host, in the directory that the service mounts.
+"""
+
+import argparse
+import json
+import os
+import pathlib
+import random
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from typing import Any
+
+from drop_in_test import Client, Keys, build, contents, eventually, read_keys, redis, run, write_keys
+
+NAMES = ("--dbfilename", "app.rdb", "--appendfilename", "app.aof", "--appenddirname", "journal")
+
+
+class Service(unittest.TestCase):
+    """One service, whose volume is a temporary directory."""
+
+    image: str
+
+    def setUp(self) -> None:
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="hypercache-drop-in-")))
+        self.volume = self.root / "volume"
+        self.volume.mkdir()
+        self.docker = ("docker", "compose", "--project-name", f"hypercache-drop-in-data-{os.getpid()}")
+        self.docker += ("--file", str(self.root / "compose.json"))
+        self.define()
+        self.addCleanup(run, *self.docker, "down", "--volumes", "--timeout", "0")
+
+    def define(self, **settings: Any) -> None:
+        service = {"image": self.image, "pull_policy": "never", "network_mode": "bridge", "ports": ["127.0.0.1::6379"]}
+        service |= {"volumes": [f"{self.volume}:/data"], **settings}
+        (self.root / "compose.json").write_text(json.dumps({"services": {"redis": service}}))
+
+    def up(self) -> Client:
+        run(*self.docker, "up", "--detach")
+        port = int(run(*self.docker, "port", "redis", "6379").rsplit(":", 1)[1])
+        return eventually(lambda: Client(port))
+
+    def down(self) -> None:
+        run(*self.docker, "down", "--volumes", "--timeout", "60")
+
+    def run_once(self, *options: str, status: int) -> str:
+        command = (*self.docker, "run", "--rm", "--no-deps", "--no-TTY", *options, "redis")
+        result = subprocess.run(command, input="", capture_output=True, text=True, timeout=300)
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
+        return result.stdout + result.stderr
+
+    def go_back(self, status: int = 0) -> str:
+        return self.run_once("--env", "HYPERCACHE_GO_BACK=yes", status=status)
+
+    def refusal(self) -> str:
+        before = contents(self.volume), sorted(self.volume.iterdir())
+        errors = self.run_once(status=1)
+        self.assertTrue((contents(self.volume), sorted(self.volume.iterdir())) == before, "the volume has changed")
+        return errors
+
+    def compare_and_write(self, client: Client, expected: Keys, seed: int) -> Keys:
+        found = read_keys(client)
+        self.assertEqual([key for key in {*found, *expected} if found.get(key) != expected.get(key)], [])
+        write_keys(client, seed)
+        return read_keys(client)
+
+    def in_redis(self, expected: Keys, seed: int, aof: bool, flags: tuple[str, ...] = ()) -> Keys:
+        with redis("redis-7.0", self.volume, aof, flags=flags) as client:
+            return self.compare_and_write(client, expected, seed)
+
+    def in_image(self, expected: Keys, seed: int) -> Keys:
+        with self.up() as client:
+            keys = self.compare_and_write(client, expected, seed)
+        self.down()
+        return keys
+
+    def swap_twice(self, keys: Keys, aof: bool, flags: tuple[str, ...] = ()) -> None:
+        keys = self.in_image(self.in_image(keys, 1), 2)
+        self.assertIn("Redis can start", self.go_back())
+        self.in_image(self.in_redis(keys, 3, aof, flags), 4)
+
+    def fill(self, megabytes: int) -> int:
+        """Lets Redis write this much data that cannot be compressed. Returns the number of keys."""
+        generator = random.Random(1)
+        with redis("redis-7.0", self.volume, aof=False) as client:
+            for batch in range(megabytes):
+                client.ask_all([[b"SET", b"%d:%d" % (batch, it), generator.randbytes(1000)] for it in range(1000)])
+        return megabytes * 1000
+
+    def assert_serves(self, keys: int) -> None:
+        with self.up() as client:
+            client.ask_all([[b"SET", b"new:%d" % number, b"value"] for number in range(100)])
+            self.assertEqual(client.ask("DBSIZE"), keys + 100)
+        self.down()
+
+
+class Common(Service):
+    def test_a_mount_of_only_the_aof_directory_is_refused(self) -> None:
+        self.in_redis({}, 0, aof=True)
+        self.define(command="--appendonly yes", volumes=[f"{self.volume}/appendonlydir:/data/appendonlydir"])
+        self.assertIn("an anonymous volume, which is lost with the container; mount a volume at /data", self.refusal())
+
+    def test_data_that_redis_holds_in_a_small_container_is_served(self) -> None:
+        keys = self.fill(40)
+        self.define(mem_limit="100m")
+        self.assert_serves(keys)
+
+
+class Others(Service):
+    def test_the_aof_directory_may_be_a_second_mount(self) -> None:
+        keys = self.in_redis({}, 0, aof=True)
+        mounts = [f"{self.volume}:/data", f"{self.volume}/appendonlydir:/data/appendonlydir"]
+        self.define(command="--appendonly yes", volumes=mounts)
+        self.swap_twice(keys, aof=True)
+
+    def test_an_entry_point_with_an_empty_volume(self) -> None:
+        self.define(entrypoint=["redis-server", "--appendonly", "yes", *NAMES])
+        self.swap_twice({}, aof=True, flags=NAMES)
+
+    def test_a_shell_with_an_rdb_file_of_another_name(self) -> None:
+        self.define(entrypoint=["/bin/sh", "-c"], command=["redis-server --dbfilename app.rdb"])
+        self.swap_twice(self.in_redis({}, 0, aof=False, flags=NAMES), aof=False, flags=NAMES)
+
+    def test_an_aof_of_redis_6(self) -> None:
+        keys = self.in_redis({}, 0, aof=True)
+        (self.volume / "appendonlydir/appendonly.aof.1.incr.aof").rename(self.volume / "appendonly.aof")
+        shutil.rmtree(self.volume / "appendonlydir")
+        self.define(command="redis-server --appendonly yes")
+        self.swap_twice(keys, aof=True)
+
+    def test_going_back_is_refused_while_the_service_runs(self) -> None:
+        with self.up():
+            self.assertIn("still running", self.go_back(status=1))
+
+    def test_data_that_redis_wrote_without_going_back_is_refused(self) -> None:
+        keys = self.in_redis({}, 0, aof=False)
+        self.in_image(keys, 1)
+        self.in_redis(keys, 2, aof=False)
+        self.assertIn("dump.rdb was written after this node last ran", self.refusal())
+
+    def test_an_eviction_policy_evicts_nothing_that_fits(self) -> None:
+        keys = self.fill(34)
+        self.define(command="--maxmemory-policy allkeys-lru", mem_limit="100m")
+        self.assert_serves(keys)
+
+    def test_data_that_does_not_fit_is_refused_with_a_limit_that_suffices(self) -> None:
+        keys = self.fill(90)
+        self.define(command="--maxmemory-policy allkeys-lru", mem_limit="100m")
+        (needed,) = re.findall(r"it needs a limit of about (\d+)MB", self.refusal())
+        self.define(command="--maxmemory-policy allkeys-lru", mem_limit=f"{needed}m")
+        self.assert_serves(keys)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--quick", action="store_true", help="run only the most common cases")
+    parser.add_argument("--image", help="test this image instead of building one")
+    options = parser.parse_args()
+    Service.image = options.image or build()
+    unittest.main(defaultTest=["Common"] if options.quick else ["Common", "Others"], argv=sys.argv[:1], verbosity=2)
