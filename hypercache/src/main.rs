@@ -92,7 +92,8 @@ fn main() -> ExitCode {
                 let display = cli::ProgressDisplay::default();
                 let progress = |phase, done, total| display.show(phase, done, total);
                 let checks_room = std::env::var_os(environment::FIRST_IMPORT_VARIABLE).is_some();
-                let options = ImportOptions { allow_truncated: allow_partial, checks_room, progress: &progress };
+                let options =
+                    ImportOptions { allow_truncated: allow_partial, checks_room, progress: &progress };
                 import_export::import_with(config, telemetry, &from, options)
             })
         }
@@ -101,7 +102,9 @@ fn main() -> ExitCode {
                 import_export::export(&config, telemetry, &to, server)
             })
         }
-        Invocation::Run(flags) if !go_back_request.is_empty() => go_back(&flags, &go_back_request.to_string_lossy()),
+        Invocation::Run(flags) if !go_back_request.is_empty() => {
+            go_back(&flags, &go_back_request.to_string_lossy())
+        }
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
             Ok(loaded) => run(loaded),
             Err(errors) if stderr().is_terminal() => failed(&format!(
@@ -139,7 +142,10 @@ fn transfer(
         let done = work(loaded.config, telemetry).map_err(|error| error.to_string())?;
         report(&done);
         if !done.left_out.is_empty() && !allow_partial {
-            return Err(format!("the result lacks {} keys; use --allow-partial to accept that", done.left_out.len()));
+            return Err(format!(
+                "the result lacks {} keys; use --allow-partial to accept that",
+                done.left_out.len()
+            ));
         }
         Ok(())
     })
@@ -149,7 +155,8 @@ fn transfer(
 fn go_back(flags: &Overrides, request: &str) -> ExitCode {
     offline(flags, |Loaded { config, redis_files, .. }, telemetry| {
         let gone_back = import_export::go_back(&config, redis_files.as_ref(), telemetry, request);
-        let GoneBack { transfer, summary } = gone_back.map_err(|error| format!("cannot go back to Redis: {error}"))?;
+        let GoneBack { transfer, summary } =
+            gone_back.map_err(|error| format!("cannot go back to Redis: {error}"))?;
         transfer.iter().for_each(report);
         println!("Redis can start: {summary}");
         Ok(())

@@ -41,7 +41,8 @@ pub(super) fn exhausted(registry: &Registry, before: u64, (done, total): (u64, u
 pub(super) fn check_room(registry: &Registry) -> Result<(), TransferError> {
     allocator::purge();
     let (limit, serving) = (registry.pressure().limit().bytes, resident_bytes() + SERVING_BYTES);
-    let percent = if registry.all().any(Store::evicts) { Level::High.mark_percent() } else { WRITABLE_PERCENT };
+    let percent =
+        if registry.all().any(Store::evicts) { Level::High.mark_percent() } else { WRITABLE_PERCENT };
     let exceeds_derived = (1..registry.used_bytes()).contains(&registry.limit_bytes());
     if limit == 0 || serving <= limit / 100 * percent && !exceeds_derived {
         return Ok(());

@@ -41,7 +41,8 @@ pub fn export(
 ) -> Result<Transfer, TransferError> {
     let node = StoppedNode::load(config, telemetry)?;
     let written = OutputFile::create(to).and_then(|output| {
-        let target = Target { format, database: &Store::index, refuses: &|_, _| None, written: &mut |_, _| {} };
+        let target =
+            Target { format, database: &Store::index, refuses: &|_, _| None, written: &mut |_, _| {} };
         let transfer = write(&node, BufWriter::new(output.file()), target)?;
         output.commit().map(|()| transfer)
     });
@@ -71,7 +72,9 @@ pub(super) fn write(node: &StoppedNode, output: impl io::Write, target: Target<'
         let number = u32::try_from(database(store)).unwrap_or(u32::MAX);
         // Redis refuses a file that selects a database which it lacks, even if no key follows.
         let mut unselected = Some(store.census());
-        transfer.warnings.extend(store.indexes().iter().map(|index| index_not_exported(&store.name(), index)));
+        transfer
+            .warnings
+            .extend(store.indexes().iter().map(|index| index_not_exported(&store.name(), index)));
         let mut outcome = Ok(());
         store.keyspace().scan(0, usize::MAX, |seen| {
             if outcome.is_err() {
@@ -99,7 +102,9 @@ pub(super) fn write(node: &StoppedNode, output: impl io::Write, target: Target<'
             });
             match refusal.unwrap_or_else(|damaged| Ok(Some(damaged.to_string()))) {
                 Ok(None) => transfer.keys += 1,
-                Ok(Some(reason)) => transfer.left_out.push(format!("{}: {reason}", describe_key(number, key))),
+                Ok(Some(reason)) => {
+                    transfer.left_out.push(format!("{}: {reason}", describe_key(number, key)))
+                }
                 Err(error @ WriteError::Refused { .. }) => transfer.left_out.push(error.to_string()),
                 Err(WriteError::Target(error)) => outcome = Err(error),
             }

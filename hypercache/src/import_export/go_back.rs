@@ -79,7 +79,9 @@ pub enum GoBackError {
     LeftOut(Format, Vec<String>),
     #[error(transparent)]
     Load(#[from] TransferError),
-    #[error("cannot write Redis's files: {0}. The node's data is intact; repeat this command before you start Redis")]
+    #[error(
+        "cannot write Redis's files: {0}. The node's data is intact; repeat this command before you start Redis"
+    )]
     Write(#[from] io::Error),
 }
 
@@ -107,7 +109,10 @@ impl Request {
                 "yes" => {}
                 "json" => request.has_json = true,
                 "allow-partial" => request.allow_partial = true,
-                _ => request.format = Some(Format::named(word).map_err(|_| GoBackError::Word(word.to_owned()))?),
+                _ => {
+                    request.format =
+                        Some(Format::named(word).map_err(|_| GoBackError::Word(word.to_owned()))?)
+                }
             }
         }
         Ok(request)
@@ -127,7 +132,8 @@ pub fn go_back(
 ) -> Result<GoneBack, GoBackError> {
     let (request, files) = (Request::parse(request)?, files.ok_or(GoBackError::NotRedis)?);
     let directory = &config.node.data_dir;
-    let unchanged = |reason: &str| Ok(GoneBack { transfer: None, summary: format!("{reason}. Nothing was changed") });
+    let unchanged =
+        |reason: &str| Ok(GoneBack { transfer: None, summary: format!("{reason}. Nothing was changed") });
     let _lock = directory.is_dir().then(|| lock(directory)).transpose()?;
     let manifest = persistence::find(config, directory).map_err(|error| TransferError::Node(error.into()))?;
     if manifest.is_none_or(|manifest| manifest.stores.is_empty()) {
@@ -138,7 +144,9 @@ pub fn go_back(
     }
     let (mut receipt, sources) = (Receipt::read(directory)?, files.existing());
     match receipt.newer(&sources) {
-        Some(_) if receipt.has_gone_back() => return unchanged("it has already taken over, and has newer data"),
+        Some(_) if receipt.has_gone_back() => {
+            return unchanged("it has already taken over, and has newer data");
+        }
         Some(file) => return Err(GoBackError::Diverged(file.to_owned())),
         None => {}
     }
@@ -190,7 +198,8 @@ fn write(
             Some(format!("store {} is not one of Redis's {databases} databases", store.name()))
         } else {
             let lacks_module = value.as_json().is_some() && !has_json();
-            lacks_module.then(|| format!("JSON requires a module; if Redis has it, add json to {GO_BACK_VARIABLE}"))
+            lacks_module
+                .then(|| format!("JSON requires a module; if Redis has it, add json to {GO_BACK_VARIABLE}"))
         }
     };
     let (mut digest, now) = (Digest::default(), unix_millis());
@@ -201,7 +210,8 @@ fn write(
         written: &mut |database, entry| digest.join(digest_of(database, entry, format, now)),
     };
     let mut transfer = export::write(node, BufWriter::new(staged.file()), target)?;
-    for store in node.registry.all().filter(|store| store.index() < databases && high_number(store).is_none()) {
+    for store in node.registry.all().filter(|store| store.index() < databases && high_number(store).is_none())
+    {
         if !database::is_numbered(store.index(), &store.name()) {
             transfer.warnings.push(format!("store {} becomes database {}", store.name(), store.index()));
         }
@@ -217,7 +227,9 @@ fn read_back(path: &Path, format: Format, now: UnixMillis) -> io::Result<Digest>
     let mut digest = Digest::default();
     for record in RedisFiles::open(&RealDisk, path, &Limits::default()).map_err(io::Error::other)? {
         match record.map_err(io::Error::other)? {
-            Record::Rdb(Item::Entry(entry)) => digest.join(digest_of(entry.database, &(&entry).into(), format, now)),
+            Record::Rdb(Item::Entry(entry)) => {
+                digest.join(digest_of(entry.database, &(&entry).into(), format, now))
+            }
             Record::Rdb(Item::Function(code)) => digest.join(digest_of_library(&code)),
             _ => {}
         }

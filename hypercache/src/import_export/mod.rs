@@ -72,7 +72,9 @@ pub enum TransferError {
     /// An append-only file ends in the middle of a command.
     #[error("{0}; use --allow-partial to import the commands before it. Nothing was changed")]
     Truncated(redis_files::Torn),
-    #[error("the data does not fit in the memory limit of {limit}; it needs a limit of about {needed}. Nothing was changed")]
+    #[error(
+        "the data does not fit in the memory limit of {limit}; it needs a limit of about {needed}. Nothing was changed"
+    )]
     Memory { limit: ProcessLimit, needed: Size },
     #[error("cannot write a key: {0}")]
     Keyspace(ReplyError),

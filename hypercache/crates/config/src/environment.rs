@@ -225,7 +225,8 @@ impl Environment {
             } else if let Some((_, key)) = VARIABLES.iter().find(|(known, _)| known == name) {
                 self.settings.push(Setting { place, key, text: value.clone() });
             } else {
-                let known = VARIABLES.iter().map(|(known, _)| *known).chain([CONFIG_VARIABLE, GO_BACK_VARIABLE]);
+                let known =
+                    VARIABLES.iter().map(|(known, _)| *known).chain([CONFIG_VARIABLE, GO_BACK_VARIABLE]);
                 let advice = match name.as_str() {
                     "HYPERCACHE_PORT" | "HYPERCACHE_HOST" => "use HYPERCACHE_RESP_ADDR=HOST:PORT".to_owned(),
                     _ => hint(name, known),

@@ -142,9 +142,11 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 fn refusal(refused: Refused) -> ReplyError {
     match refused {
         Refused::VersionOrChecksum => WRONG_CHECKSUM,
-        Refused::Malformed(fault @ (payload::UNSUPPORTED_ARRAY | payload::UNSUPPORTED_PATH_HASH | payload::UNSUPPORTED_METADATA)) => {
-            ReplyError::err(fault.0)
-        }
+        Refused::Malformed(
+            fault @ (payload::UNSUPPORTED_ARRAY
+            | payload::UNSUPPORTED_PATH_HASH
+            | payload::UNSUPPORTED_METADATA),
+        ) => ReplyError::err(fault.0),
         Refused::Type(_) => ReplyError::text(refused.to_string()),
         Refused::Malformed(_) => BAD_FORMAT,
     }

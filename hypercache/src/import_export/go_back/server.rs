@@ -19,7 +19,8 @@ use crate::value::limits::Limits;
 
 /// The format of the server that wrote the latest RDB file. Without one, the oldest format that suits the data.
 pub(super) fn format(files: &DataFiles, node: &StoppedNode) -> Format {
-    let bases = files.existing().into_iter().filter_map(|source| receipt::data_files(source).into_iter().next());
+    let bases =
+        files.existing().into_iter().filter_map(|source| receipt::data_files(source).into_iter().next());
     let versions = bases.filter_map(|base| Some((receipt::modified(&base), rdb_version(&base)?)));
     // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have a manifest.
     let least = files.manifest.exists().then_some(version::REDIS_7_0);
@@ -46,7 +47,8 @@ fn has_streams(node: &StoppedNode) -> bool {
 
 /// Whether the files have JSON documents, or data of the search module, which is distributed with the JSON module.
 pub(super) fn has_json(sources: &[&Path]) -> bool {
-    let opened = sources.iter().filter_map(|source| RedisFiles::open(&RealDisk, source, &Limits::default()).ok());
+    let opened =
+        sources.iter().filter_map(|source| RedisFiles::open(&RealDisk, source, &Limits::default()).ok());
     opened.flatten().flatten().any(|record| match record {
         Record::Rdb(Item::Entry(entry)) => entry.value.view().as_json().is_some(),
         Record::Rdb(Item::Loss { loss, .. }) => loss == Loss::SearchIndex,

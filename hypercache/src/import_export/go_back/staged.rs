@@ -64,9 +64,11 @@ impl<'a> Staged<'a> {
         if *has_aof && is_multi_part {
             // Redis appends to an existing file of the name that it chooses, so the number must be the highest.
             let parts = with_suffixes(&aof_directory.join(aof_name));
-            let numbers = parts.iter().filter_map(|(_, suffix)| suffix.split('.').next()?.parse::<u32>().ok());
+            let numbers =
+                parts.iter().filter_map(|(_, suffix)| suffix.split('.').next()?.parse::<u32>().ok());
             let number = u64::from(numbers.max().unwrap_or(0)) + 1;
-            let [base, incremental] = ["base.rdb", "incr.aof"].map(|kind| format!("{aof_name}.{number}.{kind}"));
+            let [base, incremental] =
+                ["base.rdb", "incr.aof"].map(|kind| format!("{aof_name}.{number}.{kind}"));
             self.add_copy(&aof_directory.join(&base), hash)?;
             self.add(&aof_directory.join(&incremental), |_| Ok(()))?;
             let line = |name: &str, kind: char| format!("file {} seq {number} type {kind}\n", quoted(name));
@@ -85,7 +87,11 @@ impl<'a> Staged<'a> {
         })
     }
 
-    fn add(&mut self, destination: &Path, fill: impl FnOnce(&OutputFile) -> io::Result<()>) -> io::Result<()> {
+    fn add(
+        &mut self,
+        destination: &Path,
+        fill: impl FnOnce(&OutputFile) -> io::Result<()>,
+    ) -> io::Result<()> {
         let output = OutputFile::create(destination).map_err(about(destination))?;
         fill(&output).map_err(about(destination))?;
         self.aof.push((destination.to_owned(), output));
@@ -135,7 +141,8 @@ fn replace(destination: &Path, output: OutputFile, receipt: &Receipt) -> io::Res
 fn with_suffixes(path: &Path) -> Vec<(PathBuf, String)> {
     let path = std::path::absolute(path).unwrap_or_default();
     let prefix = format!("{}.", path.file_name().unwrap_or_default().to_string_lossy());
-    let entries = path.parent().and_then(|directory| fs::read_dir(directory).ok()).into_iter().flatten().flatten();
+    let entries =
+        path.parent().and_then(|directory| fs::read_dir(directory).ok()).into_iter().flatten().flatten();
     let with_suffix = |entry: fs::DirEntry| {
         Some((entry.path(), entry.file_name().to_string_lossy().strip_prefix(&prefix)?.to_owned()))
     };

@@ -25,7 +25,8 @@ impl<'a> Mount<'a> {
     fn of(path: &Path, table: &'a str) -> Option<Self> {
         let path = std::path::absolute(path).ok()?.ancestors().find_map(|it| fs::canonicalize(it).ok())?;
         let escaped = path.to_string_lossy().replace('\\', r"\134").replace(' ', r"\040");
-        let holding = table.lines().filter_map(Self::parse).filter(|it| Path::new(&escaped).starts_with(it.point));
+        let holding =
+            table.lines().filter_map(Self::parse).filter(|it| Path::new(&escaped).starts_with(it.point));
         // The last of several mounts at one point hides the others.
         holding.max_by_key(|mount| mount.point.len())
     }
@@ -35,7 +36,9 @@ impl<'a> Mount<'a> {
         let is_id = |name: &str| name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
         match Vec::from_iter(self.root.rsplit('/'))[..] {
             _ if self.file_system == "tmpfs" => Some("a tmpfs"),
-            _ if self.point == "/" && self.file_system == "overlay" => Some("the container's own file system"),
+            _ if self.point == "/" && self.file_system == "overlay" => {
+                Some("the container's own file system")
+            }
             // Docker and Podman, and then containerd, name these volumes by an ID.
             ["_data", name, ..] | [name, "volumes", ..] if is_id(name) => Some("an anonymous volume"),
             [_, "kubernetes.io~empty-dir", ..] => Some("an emptyDir volume"),

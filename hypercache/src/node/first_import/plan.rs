@@ -75,7 +75,8 @@ fn check_storage(config: &Config, files: &DataFiles) -> Result<(), FirstImportEr
 /// because Redis saves one when it stops.
 fn check_newest(chosen: Option<&Path>, files: &DataFiles) -> Result<(), FirstImportError> {
     let written = chosen.and_then(receipt::modified);
-    let ignored = [&files.manifest, &files.single_aof].into_iter().filter(|aof| chosen != Some(aof.as_path()));
+    let ignored =
+        [&files.manifest, &files.single_aof].into_iter().filter(|aof| chosen != Some(aof.as_path()));
     let mut newer = ignored.filter(|aof| receipt::modified(aof) > written && receipt::size(aof) > 0);
     let Some(file) = newer.next() else { return Ok(()) };
     let fix = if files.has_aof {

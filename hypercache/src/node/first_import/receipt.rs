@@ -79,7 +79,9 @@ impl Receipt {
     pub fn lists(&self, source: &Path) -> bool {
         let has = |found: String| self.lines.iter().any(|line| line.trim_start_matches(EXPORTED) == found);
         !self.is_empty()
-            && (has(stamp(source)) || released_stamp(source).is_ok_and(has) || content_hash(source).is_ok_and(has))
+            && (has(stamp(source))
+                || released_stamp(source).is_ok_and(has)
+                || content_hash(source).is_ok_and(has))
     }
 
     /// The first of `sources` that Redis has written since the node last ran.

@@ -178,11 +178,15 @@ fn the_receipt_of_an_earlier_release_is_recognized() {
 #[test]
 fn a_data_directory_on_temporary_storage_stops_the_start() {
     let volume = Arc::new(TempDir::new_in("/dev/shm").unwrap());
-    let (service, mount) = (Service { volume, ..Service::new("--appendonly|yes") }, env!("CARGO_MANIFEST_DIR"));
+    let (service, mount) =
+        (Service { volume, ..Service::new("--appendonly|yes") }, env!("CARGO_MANIFEST_DIR"));
     // The link stands for a mount. Nothing is written there.
     std::os::unix::fs::symlink(Path::new(mount).join("examples"), service.path("appendonlydir")).unwrap();
     let errors = service.refusal();
-    assert!(errors.contains("is on a tmpfs, which is lost with the container; mount a volume at"), "{errors}");
+    assert!(
+        errors.contains("is on a tmpfs, which is lost with the container; mount a volume at"),
+        "{errors}"
+    );
 }
 
 #[test]
@@ -196,7 +200,11 @@ fn going_back_needs_a_stopped_server_with_data() {
     node.stop();
     assert_exit(&service.go_back("yes"), 0, "Redis can start: dump.rdb has 0 keys");
     let mut plain = hypercache(service.volume.path());
-    assert_exit(&Outcome::of(plain.env("HYPERCACHE_GO_BACK", "yes")), 1, "requires the arguments of redis-server");
+    assert_exit(
+        &Outcome::of(plain.env("HYPERCACHE_GO_BACK", "yes")),
+        1,
+        "requires the arguments of redis-server",
+    );
 }
 
 #[test]
@@ -254,7 +262,9 @@ fn a_failed_second_import_changes_nothing() {
     let service = Service::new("");
     service.query("SET k 1");
     assert_exit(&service.go_back("yes"), 0, "Redis can start");
-    let data = |mut files: BTreeMap<PathBuf, Vec<u8>>| files.remove(&service.path("hypercache-data/node.lock")).map(|_| files);
+    let data = |mut files: BTreeMap<PathBuf, Vec<u8>>| {
+        files.remove(&service.path("hypercache-data/node.lock")).map(|_| files)
+    };
     service.write("dump.rdb", &old_rdb('2')[..12], 0);
     let before = data(files(service.volume.path()));
     let errors = TestNode::try_spawn(&mut service.command()).err().unwrap();
@@ -274,7 +284,10 @@ fn the_data_of_valkey_9_2_is_read_and_path_hashes_are_named() {
     service.write("appendonly.aof", &[&base[..], &commands].concat(), -10);
     let errors = service.refusal();
     for key in ["tree", "other"] {
-        assert!(errors.contains(&format!("key \"{key}\": the value has the unsupported type path-hash")), "{errors}");
+        assert!(
+            errors.contains(&format!("key \"{key}\": the value has the unsupported type path-hash")),
+            "{errors}"
+        );
     }
     service.write("appendonly.aof", b"VCS\x01\x01\0\x01\x04\x22\x4d\x18", -10);
     assert!(service.refusal().contains("the file is compressed as a whole"));

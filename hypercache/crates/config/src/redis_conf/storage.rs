@@ -117,12 +117,14 @@ fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) ->
     let aof_name = name("appendfilename", "appendonly.aof");
     let manifest = aof_directory.join(format!("{aof_name}.manifest"));
     let single_aof = directory.join(&aof_name);
-    let chosen = if has_aof { first_existing(&[&manifest, &single_aof, &rdb]) } else { first_existing(&[&rdb]) };
+    let chosen =
+        if has_aof { first_existing(&[&manifest, &single_aof, &rdb]) } else { first_existing(&[&rdb]) };
     if let Some(path) = chosen? {
         translation.set(place, "persistence.import_from", path.display().to_string());
     } else if let Ok(Some(other)) = first_existing(&[&manifest, &single_aof]) {
         let (other, rdb) = (other.display(), rdb.display());
-        let message = format!("{other} is not imported, because with `appendonly no` Redis would load only {rdb}");
+        let message =
+            format!("{other} is not imported, because with `appendonly no` Redis would load only {rdb}");
         translation.warn(place, "dir", message);
     }
     translation.files = DataFiles { has_aof, rdb, single_aof, aof_directory, manifest, aof_name };

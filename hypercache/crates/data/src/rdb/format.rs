@@ -46,7 +46,11 @@ impl Format {
 
     /// The newest format that is read by the server that writes this RDB version.
     pub fn readable_by(version: u16) -> Self {
-        Self::NAMED.iter().map(|(_, format)| *format).rfind(|it| it.version() <= version).unwrap_or(Self::Redis5)
+        Self::NAMED
+            .iter()
+            .map(|(_, format)| *format)
+            .rfind(|it| it.version() <= version)
+            .unwrap_or(Self::Redis5)
     }
 
     /// Why this format cannot hold a function library, or `None` if it can.

@@ -50,11 +50,16 @@ impl Service {
         }
         write_keys(&mut redis.client(), 1);
         let keys = image(&mut redis.client());
-        if has_aof { redis.kill() } else { redis.stop() }
+        if has_aof {
+            redis.kill()
+        } else {
+            redis.stop()
+        }
         if left == Left::SingleAof {
             let directory = self.path(self.argument("--appenddirname", "appendonlydir"));
             let parts = files(&directory);
-            let part = |end: &str| parts.iter().rfind(|(path, _)| path.to_string_lossy().ends_with(end)).unwrap().1;
+            let part =
+                |end: &str| parts.iter().rfind(|(path, _)| path.to_string_lossy().ends_with(end)).unwrap().1;
             let single = [&part(".base.rdb")[..], part(".incr.aof")].concat();
             fs::write(self.path(self.argument("--appendfilename", "appendonly.aof")), single).unwrap();
             fs::remove_dir_all(directory).unwrap();
@@ -126,7 +131,9 @@ mod against_redis {
 
     #[test]
     fn a_service_with_an_aof_swaps_twice() {
-        [Left::Nothing, Left::Files, Left::SingleAof].into_iter().for_each(|left| swap_twice(REDIS_7, AOF, left));
+        [Left::Nothing, Left::Files, Left::SingleAof]
+            .into_iter()
+            .for_each(|left| swap_twice(REDIS_7, AOF, left));
     }
 
     #[test]
@@ -156,7 +163,9 @@ mod against_redis {
         for _ in 0..2 {
             assert_exit(&service.go_back("yes"), 0, "Redis can start");
         }
-        assert!(files(service.volume.path()).keys().all(|path| path.extension().is_none_or(|it| it != "partial")));
+        assert!(
+            files(service.volume.path()).keys().all(|path| path.extension().is_none_or(|it| it != "partial"))
+        );
         assert_eq!(fs::read(service.path(&format!("{MANIFEST}.previous"))).unwrap(), original);
         serve_with(REDIS_7, &service, "gone back", &keys, 6);
     }
