@@ -75,6 +75,8 @@ pub enum Trait {
     Searches,
     /// Changes the cold keys, which the fill then includes. At most one per schedule.
     ChangesColdKeys,
+    /// Must be the only step of its schedule.
+    RunsAlone,
 }
 
 /// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
@@ -89,12 +91,14 @@ pub struct Operation {
     pub applies: fn(&Scenario) -> bool,
     /// How often it is drawn, relative to the others. With 0, it is not among the drawn steps.
     pub weight: usize,
+    /// How often it is drawn as the first step of a seed from `MISTAKE_SEEDS`, relative to the other mistakes.
+    pub mistake_weight: usize,
     traits: &'static [Trait],
 }
 
 impl Operation {
     const fn new(name: &'static str, summary: &'static str, effect: Effect, run: Action) -> Self {
-        Self { name, summary, effect, run, applies: |_| true, weight: 2, traits: &[] }
+        Self { name, summary, effect, run, applies: |_| true, weight: 2, mistake_weight: 0, traits: &[] }
     }
 
     const fn when(self, applies: fn(&Scenario) -> bool) -> Self {
@@ -107,6 +111,10 @@ impl Operation {
 
     const fn weight(self, weight: usize) -> Self {
         Self { weight, ..self }
+    }
+
+    const fn mistake(self, mistake_weight: usize) -> Self {
+        Self { weight: 0, mistake_weight, ..self }
     }
 
     pub fn has(&self, wanted: Trait) -> bool {
@@ -215,10 +223,10 @@ pub const OPERATIONS: &[Operation] = &[
     .with(&[BreaksDisk]),
     Operation::new("clock-ahead", "A node's clock is two days ahead", Online, clocks::ahead)
         .when(clocks::applies)
-        .weight(0),
+        .mistake(3),
     Operation::new("clock-behind", "A node's clock is two days behind", Online, clocks::behind)
         .when(clocks::applies)
-        .weight(0),
+        .mistake(2),
     Operation::new("snapshot", "BGSAVE on every node, again and again", Online, admin::snapshot)
         .when(|it| it.shape.is_persistent())
         .with(&[WorksOnRelease])
@@ -275,11 +283,11 @@ pub const OPERATIONS: &[Operation] = &[
     Operation::new("drill", "Copies of a majority start with their own seeds", Online, copies::drill)
         .when(|it| is_clustered(it) && !it.has(RemovesMember))
         .with(&[WorksOnRelease])
-        .weight(0),
+        .mistake(3),
     Operation::new("clone", "A copy of a node starts with the cluster's seeds", Online, copies::clone)
         // A copy replaces a node that is away.
         .when(|it| is_clustered(it) && it.disruptions() == 0)
-        .weight(0),
+        .mistake(2),
     Operation::new("slow-script", "A script writes for half of the duration", Online, clients::slow_script)
         .with(&[Blocks]),
     Operation::new(
@@ -321,7 +329,8 @@ pub const OPERATIONS: &[Operation] = &[
         memory::expiring_burst,
     )
     // Another operation could take the room.
-    .when(|it| it.shape.refuses() && !is_clustered(it) && it.steps.len() == 1)
+    .when(|it| it.shape.refuses() && !is_clustered(it))
+    .with(&[RunsAlone])
     .weight(0),
     Operation::new(
         "swap-uncompressed",
@@ -330,7 +339,8 @@ pub const OPERATIONS: &[Operation] = &[
         memory::swap_uncompressed,
     )
     // The other operations expect their keys in database 0.
-    .when(|it| it.shape.databases > 1 && !is_clustered(it) && it.steps.len() == 1)
+    .when(|it| it.shape.databases > 1 && !is_clustered(it))
+    .with(&[RunsAlone])
     .weight(0),
     Operation::new("idle", "Only the steady load, for the duration", Online, |run, _, duration| {
         hold(run, duration)
@@ -342,9 +352,9 @@ pub const OPERATIONS: &[Operation] = &[
         Restart,
         drills::share_destination,
     )
-    .when(|it| !is_clustered(it) && it.shape.has_wal() && it.steps.len() == 1)
-    .with(&[SchedulesBackups])
-    .weight(0),
+    .when(|it| !is_clustered(it) && it.shape.has_wal())
+    .with(&[SchedulesBackups, RunsAlone])
+    .mistake(1),
     Operation::new(
         "undo-flush",
         "FLUSHALL, two snapshots on one node, and --recover-to",
@@ -352,8 +362,9 @@ pub const OPERATIONS: &[Operation] = &[
         drills::undo_flush,
     )
     // Another operation could take snapshots on the other nodes.
-    .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only" && it.steps.len() == 1)
-    .weight(0),
+    .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only")
+    .with(&[RunsAlone])
+    .mistake(1),
     Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
         .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
         .weight(1),

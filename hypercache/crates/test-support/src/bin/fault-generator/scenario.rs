@@ -1,6 +1,7 @@
 //! Draws a schedule, and derives what the configuration guarantees under it.
 
 use std::fmt;
+use std::ops::RangeFrom;
 use std::time::Duration;
 
 use crate::operations::Effect;
@@ -15,6 +16,9 @@ use crate::shape::Size;
 /// A node's role when the schedule begins. `replica` and `other` do not lead the default store's first partition,
 /// and `replica` is not the Raft leader either.
 pub const ROLES: [&str; 4] = ["leader", "replica", "other", "raft"];
+
+/// Each of these seeds begins with a wrong clock or an operator's mistake.
+const MISTAKE_SEEDS: RangeFrom<u64> = 1000..;
 
 pub struct Step {
     pub operation: &'static Operation,
@@ -63,6 +67,11 @@ impl fmt::Display for Step {
     }
 }
 
+/// Each operation as often as its weight says.
+fn weighted(weight: fn(&Operation) -> usize) -> Vec<&'static Operation> {
+    OPERATIONS.iter().flat_map(|operation| std::iter::repeat_n(operation, weight(operation))).collect()
+}
+
 pub struct Scenario {
     pub seed: u64,
     pub shape: Shape,
@@ -73,10 +82,16 @@ impl Scenario {
     /// Draws whatever `shape` and `operations` leave open.
     pub fn draw(seed: u64, size: Size, shape: &str, operations: &str) -> Result<Self, String> {
         let mut random = Random(seed);
+        let has_mistake = operations.is_empty() && MISTAKE_SEEDS.contains(&seed);
+        let mistake = has_mistake.then(|| random.pick(&weighted(|operation| operation.mistake_weight)));
         for _ in 0..2000 {
             let shape = Shape::draw(&mut random, size, shape)?;
             let mut scenario = Self { seed, shape, steps: Vec::new() };
             if operations.is_empty() {
+                scenario.steps.extend(mistake.map(|mistake| Step::draw(&mut random, mistake)));
+                if !scenario.is_valid() {
+                    continue;
+                }
                 scenario.draw_steps(&mut random);
             } else {
                 let steps = operations.split(',').map(|text| Step::parse(&mut random, text));
@@ -84,23 +99,21 @@ impl Scenario {
             }
             if scenario.is_valid() {
                 // It fits beside all other operations, so it does not take the place of one.
-                if operations.is_empty() && random.pick(&[false, true]) {
+                if operations.is_empty() && !scenario.has(Trait::RunsAlone) && random.pick(&[false, true]) {
                     scenario.steps.push(Step::parse(&mut random, "indexes:leader@0+3000")?);
                 }
                 scenario.steps.sort_by_key(|step| step.start);
                 return Ok(scenario);
             }
         }
+        let operations = mistake.map_or(operations, |mistake| mistake.name);
         Err(format!("the operations {operations} conflict with each other or with the shape"))
     }
 
     fn draw_steps(&mut self, random: &mut Random) {
-        let weighted: Vec<_> = OPERATIONS
-            .iter()
-            .flat_map(|operation| std::iter::repeat_n(operation, operation.weight))
-            .collect();
+        let weighted = weighted(|operation| operation.weight);
         let count = random.pick(&[2, 3]);
-        while self.steps.len() < count {
+        while self.steps.len() < count && !self.has(Trait::RunsAlone) {
             let operation = random.pick(&weighted);
             self.steps.push(Step::draw(random, operation));
             if !self.is_valid() {
@@ -120,6 +133,7 @@ impl Scenario {
         ];
         self.operations().all(|operation| (operation.applies)(self))
             && exclusive.into_iter().all(|wanted| self.count(|operation| operation.has(wanted)) <= 1)
+            && (!self.has(Trait::RunsAlone) || self.steps.len() == 1)
             && (!self.has(Trait::Upgrades) || self.operations().all(|it| it.has(Trait::WorksOnRelease)))
     }
 
@@ -192,7 +206,7 @@ mod tests {
 
     #[test]
     fn the_printed_arguments_repeat_a_scenario() {
-        for (seed, size) in (0..600).zip([Size::Small, Size::Large].into_iter().cycle()) {
+        for (seed, size) in (0..600).chain(1000..1100).zip([Size::Small, Size::Large].into_iter().cycle()) {
             let drawn = Scenario::draw(seed, size, "", "").unwrap();
             let repeated = Scenario::draw(seed, size, &drawn.shape.to_string(), &drawn.schedule()).unwrap();
             assert_eq!(drawn.arguments(), repeated.arguments());
@@ -202,8 +216,8 @@ mod tests {
     #[test]
     fn every_operation_is_drawn_and_every_case_is_valid() {
         let drawn: Vec<_> =
-            (0..1000).map(|seed| Scenario::draw(seed, Size::Small, "", "").unwrap()).collect();
-        for operation in OPERATIONS.iter().filter(|it| it.weight > 0 || it.has(Trait::Searches)) {
+            (0..1200).map(|seed| Scenario::draw(seed, Size::Small, "", "").unwrap()).collect();
+        for operation in OPERATIONS.iter().filter(|it| it.weight + it.mistake_weight > 0 || it.has(Trait::Searches)) {
             let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
             assert!(names.any(|name| name == operation.name), "{}", operation.name);
         }
