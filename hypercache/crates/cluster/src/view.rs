@@ -54,7 +54,7 @@ pub struct View {
     until: AtomicU64,
     /// When the lease was last released, in the same unit; 0 after startup.
     released_at: AtomicU64,
-    /// The latest time at which the node is known to have exchanged messages with a quorum, in the same unit.
+    /// The latest time at which the node is known to have heard from a quorum or its leader, in the same unit.
     contact_at: AtomicU64,
     /// Asks for a renewal of the lease before it is due.
     pub(crate) renewal_wanted: Notify,
@@ -100,12 +100,12 @@ impl View {
         self.until.store(self.nanos(until), Release);
     }
 
-    /// Records that the node exchanged messages with a quorum at or after this time.
+    /// Records that the node heard from a quorum or its leader at or after this time.
     pub(crate) fn note_contact(&self, at: Instant) {
         self.contact_at.store(self.nanos(at), Relaxed);
     }
 
-    /// Whether the node has exchanged messages with a quorum since this time. If not, it renews its lease early.
+    /// Whether the node has heard from a quorum or its leader since this time. If not, it renews its lease early.
     pub fn confirm_contact_since(&self, since: Instant) -> bool {
         let is_confirmed = self.contact_at.load(Relaxed) >= self.nanos(since);
         if !is_confirmed {

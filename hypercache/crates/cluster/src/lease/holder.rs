@@ -122,6 +122,10 @@ impl Holder {
             let is_due =
                 |(grantor, at): (NodeId, Instant)| leader != Some(grantor) || at.elapsed() >= renewal();
             if let Some(leader) = leader.filter(|_| asked.is_none_or(is_due)) {
+                if asked.is_some_and(|(grantor, _)| grantor != leader) {
+                    // This node has heard from the winner of an election, which grants leases only later.
+                    self.view.note_contact(Instant::now().into_std());
+                }
                 asked = Some((leader, Instant::now()));
                 // A late reply must not delay the next request.
                 tokio::spawn(Arc::clone(&self).renew(leader));
