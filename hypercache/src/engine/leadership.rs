@@ -22,6 +22,7 @@ use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::store::Store;
 use crate::store::streams::Read;
+use crate::store::streams::Section;
 use crate::store::streams::Streams;
 use crate::telemetry::catalogue;
 
@@ -45,6 +46,17 @@ fn reaches_frozen_store(call: &Call<'_>, store: &Store) -> bool {
     store.is_frozen() || call.command.spec.other_store.is_some() || call.command.name == "FLUSHALL"
 }
 
+/// Whether a shard has a change that too few replicas are in sync to confirm. A reply that revealed it would wait until
+/// one returns, so the command is retried as during a failover, and then fails.
+fn is_stuck(streams: &dyn Streams, section: Section) -> bool {
+    streams.is_short(section.partition) && streams.unconfirmed(section).is_some()
+}
+
+/// Like `is_stuck`, for a command that locks one shard after another.
+fn is_any_stuck(streams: &dyn Streams) -> bool {
+    streams.all_unconfirmed().iter().any(|awaited| streams.is_short(awaited.partition))
+}
+
 impl Engine {
     /// Checks that this node leads a command's locked shards, and that a write has enough in-sync replicas. The cluster
     /// map may have changed since the command was routed.
@@ -63,14 +75,19 @@ impl Engine {
             streams.check_clock();
         }
         let writes = call.command.spec.flags.has(Flags::WRITE);
+        if locks.is_empty() && !writes && caller.pinned.is_empty() && is_any_stuck(streams) {
+            return Err(error::NOT_LED);
+        }
         let check = |store: &Store, shard: usize| {
-            let partition = self.registry.section(store, shard).partition;
+            let section = self.registry.section(store, shard);
+            let partition = section.partition;
             let is_short = || {
                 if caller.pinned.is_empty() { streams.is_short(partition) } else { caller.lacked_replicas }
             };
             match () {
                 () if !streams.leads(partition) && !caller.pinned.contains(&partition) => Err(error::NOT_LED),
                 () if writes && is_short() => Err(error::NO_REPLICAS),
+                () if !writes && caller.pinned.is_empty() && is_stuck(streams, section) => Err(error::NOT_LED),
                 () => Ok(()),
             }
         };
@@ -101,8 +118,9 @@ impl Engine {
         let answers = call.command.spec.keys.positions(call.args).all(|at| {
             let bytes = &call.args[at];
             let Some(place) = Place::of(&self.registry, store.index(), bytes) else { return false };
-            let partition = self.registry.section(store, place.shard).partition;
-            let is_here = streams.leads(partition) || streams.has_local_replica(partition);
+            let section = self.registry.section(store, place.shard);
+            let is_here = (streams.leads(section.partition) || streams.has_local_replica(section.partition))
+                && !is_stuck(streams, section);
             // Only the leader may remove an expired key or field.
             let is_settled = |shard: &mut Shard| {
                 let entry = shard.get(HashedKey { bytes, hash: place.hash });
@@ -142,17 +160,21 @@ impl Engine {
             // A script without keys would be stopped at its first command.
             return Err(error::NOT_LED);
         }
+        let (is_first, mut has_short) = (session.pinned.is_empty(), false);
         for (store, shard) in shards.filter_map(|(store, shard)| Some((self.registry.get(store)?, shard))) {
-            let partition = self.registry.section(store, shard).partition;
-            if session.pinned.contains(&partition) {
-                continue;
+            let section = self.registry.section(store, shard);
+            let mut is_refused = false;
+            if !session.pinned.contains(&section.partition) {
+                // Once it is pinned, the session can select any store.
+                is_refused = !streams.leads(section.partition)
+                    || session.pinned.is_empty() && self.registry.has_frozen_store();
+                has_short |= streams.is_short(section.partition);
+                session.pinned.push(section.partition);
             }
-            // Once it is pinned, the session can select any store.
-            if !streams.leads(partition) || session.pinned.is_empty() && self.registry.has_frozen_store() {
+            if is_refused || is_first && has_short && is_stuck(streams, section) {
                 session.pinned.clear();
                 return Err(error::NOT_LED);
             }
-            session.pinned.push(partition);
         }
         session.lacked_replicas = session.pinned.iter().any(|partition| streams.is_short(*partition));
         Ok(())

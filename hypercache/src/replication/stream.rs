@@ -621,9 +621,10 @@ impl Stream {
         self.awaited(index)
     }
 
-    /// Like `unconfirmed`, for all shards.
+    /// Like `unconfirmed`, for all shards. Verification entries change none, so no reply waits for them.
     pub fn all_unconfirmed(&self) -> Option<Awaited> {
-        self.awaited(self.last())
+        self.awaited(self.last())?;
+        self.awaited(self.changed.iter().map(|changed| changed.load(Acquire)).max()?)
     }
 
     fn awaited(&self, index: u64) -> Option<Awaited> {
