@@ -148,7 +148,10 @@ pub fn cluster(task: &Task) -> ExitCode {
     let response = match task {
         Task::ForceQuorum(options) => return force_quorum::run(options),
         Task::Leave { node, wait, connection } => drain(node, connection)
-            .and_then(|response| connection.until_moved(Some(node), *wait).map(|()| response)),
+            .and_then(|response| {
+                println!("{}: {}", text(&response["node"]), text(&response["standing"]));
+                connection.until_moved(Some(node), *wait).map(|()| response)
+            }),
         Task::Rebalance { wait, connection } => connection.until_moved(None, *wait).map(|()| Value::Null),
         Task::Recover(recover) => return recover.run(),
         Task::Status { connection, .. } => connection.ask("GET", PATH),
@@ -172,6 +175,13 @@ pub fn cluster(task: &Task) -> ExitCode {
             if response["state"] == "ok" { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         (Task::Rebalance { .. }, Ok(_)) => ExitCode::SUCCESS,
+        (Task::Leave { node, .. }, Ok(_)) => {
+            println!(
+                "{node} has left and can be stopped. Then run `hypercache cluster remove {node}`, and replace it in \
+                 cluster.seeds if it is a seed"
+            );
+            ExitCode::SUCCESS
+        }
         (_, Ok(response)) => {
             println!("{}: {}", text(&response["node"]), text(&response["standing"]));
             ExitCode::SUCCESS

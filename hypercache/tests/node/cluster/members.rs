@@ -44,7 +44,7 @@ fn a_node_drains_rejoins_and_leaves_without_losing_keys() {
     let (output, done) = cluster_cli(&cluster[2], &["leave", "node-3", "--wait", "1ms"]);
     assert!(!done && output.contains("they continue to move"), "{output}");
     let (output, done) = cluster_cli(&cluster[2], &["leave", "node-3"]);
-    assert!(done && output.ends_with("0 partitions to move\nnode-3: draining\n"), "{output}");
+    assert!(done && output.contains("0 partitions to move\nnode-3 has left and can be stopped"), "{output}");
 
     cluster[2].stop();
     wait_until("node-3 is down", || member_state(&cluster[0].status(), "node-3") == "down");
