@@ -455,9 +455,9 @@ impl Shared {
             key: Key::of(&config),
             tls: setup.tls,
         };
-        let wire = Wire::start(speaker, network.connector, network.listener);
         let level = stored.map_or(0, |stored| stored.feature_level);
-        wire.admit(Admission { own: Some(claim.clone()), level, ..Admission::default() });
+        let admission = Admission { own: Some(claim.clone()), level, ..Admission::default() };
+        let wire = Wire::start(speaker, admission, network.connector, network.listener);
         let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
         let view = Arc::<View>::default();
         view.join(identity.node());

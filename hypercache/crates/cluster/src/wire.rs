@@ -159,14 +159,14 @@ impl fmt::Debug for Wire {
 
 impl Wire {
     /// Starts to listen. The current runtime serves every connection that has no other.
-    pub fn start(speaker: Speaker, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
+    pub fn start(speaker: Speaker, admission: Admission, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
         let runtime = Handle::current();
         let wire = Self {
             inner: Arc::new(Inner {
                 speaker,
                 connector,
                 known: Mutex::default(),
-                admission: Mutex::default(),
+                admission: Mutex::new(admission),
                 lines: ArcSwap::default(),
                 responders: Arc::default(),
                 tally: Arc::default(),
@@ -211,6 +211,7 @@ impl Wire {
             hello::call(&mut FramedStream::new(encrypted), &me, &speaker.key).await.err()
         };
         match timeout(HANDSHAKE_TIMEOUT, greeting).await {
+            Ok(Some(HelloError::Duplicate)) => Occupant::Duplicate,
             Ok(Some(HelloError::Refused(reason))) if reason.ends_with(hello::DUPLICATE) => {
                 Occupant::Duplicate
             }

@@ -33,7 +33,7 @@ const BYTES_MAX: usize = 4096;
 /// A peer's reason for a refusal is truncated to this length.
 const REASON_CHARS_MAX: usize = 300;
 
-/// Ends the refusal of a peer that has this node's ID. `Wire::probe` looks for this text, also from older builds.
+/// Ends the refusal of a peer that has this node's ID. Builds that send no claim have no other way to report that.
 pub const DUPLICATE: &str = "one data directory is a copy of the other";
 /// The refusal of a connection from this very process.
 pub const SELF: &str = "the node has reached itself";
@@ -78,6 +78,8 @@ enum HandshakeMessage {
     Proof(Vec<u8>),
     Welcome,
     Refused(String),
+    /// The listener is another process with the caller's ID. Sent only to a caller that has a claim.
+    Duplicate,
 }
 
 /// Why a handshake failed.
@@ -91,6 +93,8 @@ pub enum HelloError {
     /// The other node refuses this one.
     #[error("the peer rejected this node: {0}")]
     Refused(String),
+    #[error("both nodes have the same ID: {}", DUPLICATE)]
+    Duplicate,
 }
 
 impl Introduction {
@@ -103,6 +107,10 @@ impl Introduction {
         let (mine, theirs) = (self.protocols(), other.protocols());
         let highest = *mine.end().min(theirs.end());
         (mine.contains(&highest) && theirs.contains(&highest)).then_some(highest)
+    }
+
+    fn process(&self) -> Option<u64> {
+        self.claim.as_ref().map(|claim| claim.process)
     }
 
     /// Checks that the peer is compatible and belongs to the same cluster.
@@ -127,8 +135,7 @@ impl Introduction {
             ));
         }
         if other.node == self.node {
-            let process = |node: &Self| node.claim.as_ref().map(|claim| claim.process);
-            if process(self).is_some() && process(self) == process(other) {
+            if self.process().is_some() && self.process() == other.process() {
                 return Err(SELF.to_owned());
             }
             return Err(format!("both nodes have ID {}: {DUPLICATE}", self.node));
@@ -177,6 +184,11 @@ pub async fn answer(
 ) -> Result<Introduction, HelloError> {
     let (theirs, message) = receive(stream).await?;
     let HandshakeMessage::Hello(other) = message else { return Err(unexpected(message)) };
+    let is_other_process = other.process().is_some() && other.process() != me.process();
+    if is_other_process && other.node == me.node && other.cluster == me.cluster {
+        send(stream, &HandshakeMessage::Duplicate).await?;
+        return Err(HelloError::Duplicate);
+    }
     if let Err(reason) = me.check_peer(&other).and_then(|()| stream.certifies(&other.name)) {
         return refuse(stream, reason).await;
     }
@@ -236,6 +248,7 @@ fn unexpected(message: HandshakeMessage) -> HelloError {
             let shown = reason.chars().filter(|c| !c.is_control()).take(REASON_CHARS_MAX).collect();
             HelloError::Refused(shown)
         }
+        HandshakeMessage::Duplicate => HelloError::Duplicate,
         HandshakeMessage::Hello(_) | HandshakeMessage::Proof(_) | HandshakeMessage::Welcome => {
             HelloError::Refuses("unexpected handshake message".to_owned())
         }
