@@ -68,14 +68,19 @@ impl Claim {
         self.lineage.as_ref().zip(other.lineage.as_ref()).filter(|(own, other)| own.id() != other.id())
     }
 
+    /// Whether the process works as a member at its recorded address.
+    fn is_serving(&self) -> bool {
+        self.has_lease && !self.is_moved
+    }
+
     /// Whether this process may talk to another. `seeded` has the IDs of the lineages that its own seeds belong to.
     ///
     /// A node that has missed a fork follows it only if its operator has moved it or pointed it there while its own
     /// cluster does not work.
     pub fn accepts(&self, other: &Self, seeded: &BTreeSet<u64>) -> bool {
-        let Some((own, other)) = self.lineages(other) else { return true };
-        let may_follow = self.is_moved || !self.has_lease && seeded.contains(&other.id());
-        own.descends_from(other) || other.descends_from(own) && may_follow
+        let Some((own, theirs)) = self.lineages(other) else { return true };
+        let may_follow = self.is_moved || !self.has_lease && seeded.contains(&theirs.id());
+        own.descends_from(theirs) && !other.is_serving() || theirs.descends_from(own) && may_follow
     }
 
     /// Orders processes with one ID. A later process is established only if the earlier one was unreachable, and then
@@ -93,9 +98,9 @@ impl Claim {
     pub fn yields_to(&self, other: &Self, started_moved: bool, seeded: &BTreeSet<u64>) -> bool {
         match self.lineages(other) {
             None => !self.has_lease && other.rank() > self.rank(),
-            // The copies have forked before they heard of the original.
+            // The copies have the seeds of the original, but have forked before they heard of it.
             Some((own, theirs)) if own.descends_from(theirs) => {
-                started_moved && other.has_lease && other.started < self.started
+                started_moved && seeded.contains(&theirs.id()) && other.is_serving() && other.started < self.started
             }
             Some(_) => other.established > 0 && self.accepts(other, seeded),
         }
@@ -180,7 +185,7 @@ mod tests {
 
     #[test]
     fn of_two_processes_only_the_one_that_is_not_established_yields() {
-        let none = BTreeSet::new();
+        let seeded = BTreeSet::from([0]);
         for (stays, exits) in [
             (serving(&[]), moved(&[])),
             (restarted(&[]), Claim { started: 1, ..moved(&[]) }),
@@ -191,12 +196,46 @@ mod tests {
             (serving(&[]), Claim { started: 60, established: 9, ..serving(&[5]) }),
             (serving(&[5]), moved(&[])),
         ] {
-            assert!(exits.yields_to(&stays, true, &none), "{exits:?}");
-            assert!(!stays.yields_to(&exits, true, &none), "{stays:?}");
+            assert!(exits.yields_to(&stays, true, &seeded), "{exits:?}");
+            assert!(!stays.yields_to(&exits, true, &seeded), "{stays:?}");
             assert!(stays.prefers(&stays, &exits) && !stays.prefers(&exits, &stays), "{stays:?}");
         }
         // An original that restarts beside a running copy of its cluster.
-        assert!(!restarted(&[]).yields_to(&serving(&[5]), false, &none));
+        assert!(!restarted(&[]).yields_to(&serving(&[5]), false, &seeded));
+    }
+
+    /// Every state of a process, with the lineages of its seeds.
+    fn states(process: u64) -> Vec<(Claim, BTreeSet<u64>)> {
+        let mut states = Vec::new();
+        for forks in [&[][..], &[5], &[5, 6], &[9]] {
+            for bits in 0..32_u64 {
+                let [is_moved, has_lease, is_old, is_established, has_all_seeds] =
+                    [0, 1, 2, 3, 4].map(|bit| (bits >> bit) & 1 == 1);
+                let (started, established) = (u64::from(!is_old), u64::from(is_established));
+                let claim = Claim { process, is_moved, has_lease, started, established, ..restarted(forks) };
+                let seeded = if has_all_seeds { [0, 5, 6, 9].into() } else { [forks.last().copied().unwrap_or(0)].into() };
+                states.push((claim, seeded));
+            }
+        }
+        states
+    }
+
+    #[test]
+    fn no_pair_of_processes_harms_a_serving_node() {
+        for (one, seeded) in &states(1) {
+            for (other, other_seeded) in &states(2) {
+                let pair = (one, other);
+                let yields = one.yields_to(other, true, seeded);
+                assert!(!(yields && other.yields_to(one, true, other_seeded)), "both exit: {pair:?}");
+                if one.is_serving() {
+                    assert!(!one.yields_to(other, false, seeded), "the original exits: {pair:?}");
+                    assert!(!yields || seeded.len() > 1, "a drill with its own seeds exits: {pair:?}");
+                }
+                if one.is_serving() && other.is_serving() && one.lineages(other).is_some() {
+                    assert!(!one.accepts(other, seeded), "two clusters talk: {pair:?}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Node discovery and liveness by gossip (chitchat). Gossip only supplies candidates; Raft decides membership.
 
+pub mod contacts;
 pub mod datagrams;
 pub mod pacing;
 pub mod pulse;
@@ -9,8 +10,6 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use chitchat::Chitchat;
@@ -32,6 +31,7 @@ use crate::NodeId;
 use crate::claim::Claim;
 use crate::claim::OTHER_LINEAGE;
 use crate::features::Level;
+use crate::gossip::contacts::Contacts;
 use crate::gossip::datagrams::Counts;
 use crate::gossip::datagrams::Datagrams;
 use crate::gossip::pacing::Pacing;
@@ -130,8 +130,7 @@ impl Setup {
 pub struct Gossip {
     handle: ChitchatHandle,
     own: Mutex<Announcement>,
-    /// Whether the announcement is withheld, so that the other nodes ignore this process.
-    is_hidden: AtomicBool,
+    contacts: Arc<Contacts>,
     seeds: Arc<Seeds>,
     /// See `Claim::accepts`.
     seeded_lineages: Mutex<BTreeSet<u64>>,
@@ -148,12 +147,14 @@ impl Gossip {
         let advertised = resolve(&setup.at).await;
         let (counts, pacing) = (Arc::<Counts>::default(), Arc::<Pacing>::default());
         let seeds = Arc::new(Seeds::new(setup.seeds.clone(), listen_addr));
+        let contacts = Arc::new(Contacts::new(own.claim().is_moved));
         let transport = Datagrams {
             socket: Mutex::new(Some(setup.socket)),
             key: setup.key,
             counts: Arc::clone(&counts),
             pacing: Arc::clone(&pacing),
             seeds: Arc::clone(&seeds),
+            contacts: Arc::clone(&contacts),
         };
         let config = ChitchatConfig {
             // Use the ID, so that two nodes with the same name remain distinct.
@@ -172,8 +173,7 @@ impl Gossip {
             catchup_callback: None,
             extra_liveness_predicate: None,
         };
-        let is_hidden = own.claim().is_moved;
-        let first = if is_hidden { Vec::new() } else { vec![(KEY.to_owned(), text(&own))] };
+        let first = if contacts.is_hidden() { Vec::new() } else { vec![(KEY.to_owned(), text(&own))] };
         let handle = chitchat::spawn_chitchat(config, first, &transport).await;
         let handle = handle.map_err(|error| error.to_string())?;
         let (sender, live_nodes) = watch::channel(Arc::new(LiveNodes::from([(own.id, own.clone())])));
@@ -181,7 +181,7 @@ impl Gossip {
         let gossip = Arc::new(Self {
             handle,
             own: Mutex::new(own),
-            is_hidden: is_hidden.into(),
+            contacts,
             seeds,
             seeded_lineages: Mutex::default(),
             live_nodes,
@@ -262,7 +262,7 @@ impl Gossip {
             let mut own = self.own.lock();
             let before = own.clone();
             change(&mut own);
-            if *own == before || self.is_hidden.load(Relaxed) {
+            if *own == before || self.contacts.is_hidden() {
                 return;
             }
         }
@@ -271,7 +271,7 @@ impl Gossip {
 
     /// Stops withholding this node's announcement.
     pub async fn reveal(&self) {
-        if self.is_hidden.swap(false, Relaxed) {
+        if self.contacts.reveal() {
             self.publish().await;
         }
     }
@@ -289,7 +289,7 @@ impl Gossip {
     }
 
     /// Contacts the seeds until the node is a member and enough nodes are known. Their names may not resolve yet when
-    /// this node starts.
+    /// this node starts. Also keeps the addresses to avoid current.
     async fn search(self: Arc<Self>, expect: usize) {
         self.seeds.resolve().await;
         loop {
@@ -299,7 +299,27 @@ impl Gossip {
                 self.seeds.resolve().await;
                 self.contact_seeds();
             }
+            self.contacts.set_avoided(self.handle.with_chitchat(|chitchat| self.strangers(chitchat)).await);
         }
+    }
+
+    /// The addresses, other than seeds, whose last process belongs to another lineage, or has ended without becoming a
+    /// member there.
+    fn strangers(&self, chitchat: &Chitchat) -> BTreeSet<SocketAddr> {
+        let (claim, seeded, seeds) = (self.claim(), self.seeded_lineages(), self.seeds.addresses());
+        let live: BTreeSet<&ChitchatId> = chitchat.live_nodes().collect();
+        let mut processes: Vec<_> = chitchat.node_states().iter().collect();
+        processes.sort_by_key(|(id, _)| (live.contains(id), id.generation_id));
+        let last: BTreeMap<SocketAddr, (&NodeState, bool)> = processes
+            .into_iter()
+            .map(|(id, state)| (id.gossip_advertise_addr, (state, live.contains(id))))
+            .collect();
+        let is_peer = |(state, is_live): (&NodeState, bool)| {
+            let other = parse(state).map(|process| process.claim());
+            other.is_some_and(|other| claim.accepts(&other, &seeded) && (is_live || !other.is_moved))
+        };
+        let strangers = last.into_iter().filter(|(address, process)| !seeds.contains(address) && !is_peer(*process));
+        strangers.map(|(address, _)| address).collect()
     }
 
     async fn publish_live_nodes(

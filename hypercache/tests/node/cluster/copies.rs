@@ -130,7 +130,7 @@ fn a_forced_quorum_on_a_copy_does_not_reach_the_original() {
     copy.cli(0, &["cluster", "force-quorum", "--data-dir", "data"]).success();
     copy.configure(|options| options.seeds(&production.seeds()));
     copy.start(0);
-    wait_for_event(&copy[0], "peer-refuses");
+    wait_for_event(&copy[0], "cluster-node-not-admitted");
     assert_intact(&production, "production");
     assert!(!production.running().flat_map(TestNode::events).any(|it| it == "cluster-raft-state-discarded"));
 }
@@ -210,4 +210,44 @@ fn the_secret_is_rotated_one_node_at_a_time() {
     cluster.start(outsider);
     wait_until("its gossip is dropped", || dropped(&cluster) > before);
     assert_eq!(cluster[outsider].status()["sighted"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_seeds_of_the_original_on_one_copy_harm_no_other_copy() {
+    let (mut production, mut drill) = stopped_and_copied(durable());
+    let spare = production.lookalike();
+    (0..3).for_each(|index| spare.copy_data_from(index, &production.data_dir(index)));
+    production.start_all();
+    set(&production[0], "production");
+    let (own_seeds, wrong_seeds) = (drill.seeds(), production.seeds());
+    let start_with_wrong_seeds = |drill: &mut Cluster| {
+        drill.configure(|options| options.seeds(&wrong_seeds));
+        drill.start(2);
+        drill.configure(|options| options.seeds(&own_seeds));
+    };
+
+    // Before the copies have forked.
+    drill.start_nodes(&[0, 1]);
+    start_with_wrong_seeds(&mut drill);
+    wait_until("the copy exits, or has joined the drill", || {
+        drill[2].exit_status().is_some() || drill[2].healthy_status().is_some()
+    });
+    drill.kill(2);
+    drill.start(2);
+    assert_intact(&drill, "before");
+
+    // Afterwards.
+    drill.stop(2);
+    start_with_wrong_seeds(&mut drill);
+    (0..2).for_each(|index| wait_for_event(&drill[index], "cluster-node-not-admitted"));
+    drill.restart(2);
+    assert_intact(&drill, "before");
+
+    // The next drill at these addresses must not take the place of a stopped node.
+    drill.stop_all();
+    production.stop(0);
+    (0..3).for_each(|index| drill.copy_data_from(index, &spare.data_dir(index)));
+    drill.start_all();
+    assert_intact(&drill, "before");
+    assert_intact(&production, "production");
 }

@@ -36,6 +36,7 @@ use hypercache_telemetry::events::cluster::ForeignDatagramDropped;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::gossip::contacts::Contacts;
 use crate::gossip::pacing::Pacing;
 use crate::gossip::seeds::Seeds;
 use crate::network::DatagramSocket;
@@ -70,6 +71,7 @@ pub struct Datagrams {
     /// Decides which messages are omitted.
     pub pacing: Arc<Pacing>,
     pub seeds: Arc<Seeds>,
+    pub contacts: Arc<Contacts>,
 }
 
 #[async_trait::async_trait]
@@ -82,6 +84,7 @@ impl Transport for Datagrams {
             seals: self.key.each().map(|key| Seal::new(&key, rand::random())).collect::<Result<_, _>>()?,
             used: BTreeMap::new(),
             seeds: Arc::clone(&self.seeds),
+            contacts: Arc::clone(&self.contacts),
             counts: Arc::clone(&self.counts),
             pacing: Arc::clone(&self.pacing),
             incoming: vec![0; DATAGRAM_BYTES_MAX],
@@ -97,6 +100,7 @@ struct Sealed {
     /// The index of the key that each peer last used, and when.
     used: BTreeMap<SocketAddr, (usize, Instant)>,
     seeds: Arc<Seeds>,
+    contacts: Arc<Contacts>,
     counts: Arc<Counts>,
     pacing: Arc<Pacing>,
     incoming: Vec<u8>,
@@ -106,7 +110,7 @@ struct Sealed {
 impl Socket for Sealed {
     /// Send errors are ignored like any other packet loss: the next round repeats the state.
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        if self.pacing.is_redundant(to, &message) {
+        if self.pacing.is_redundant(to, &message) || starts_exchange(&message) && self.contacts.avoids(to) {
             return Ok(());
         }
         self.used.retain(|_, (_, at)| at.elapsed() < KEY_MEMORY);
@@ -129,6 +133,9 @@ impl Socket for Sealed {
                     self.used.insert(from, (index, Instant::now()));
                     self.seeds.received(from);
                     self.counts.received.fetch_add(1, Relaxed);
+                    if starts_exchange(&message) && self.contacts.is_hidden() {
+                        continue;
+                    }
                     self.pacing.received(from);
                     return Ok((from, message));
                 }
@@ -139,6 +146,10 @@ impl Socket for Sealed {
             }
         }
     }
+}
+
+fn starts_exchange(message: &ChitchatMessage) -> bool {
+    matches!(message, ChitchatMessage::Syn { .. })
 }
 
 /// The encryption state of one sender.
