@@ -1,0 +1,205 @@
+//! Opens a node's cluster state, and starts Raft, leases, gossip and the controller.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use hypercache_config as config;
+use hypercache_persistence::disk::Disk;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::GossipFailed;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::ClusterError;
+use crate::Setup;
+use crate::Shared;
+use crate::View;
+use crate::claim::Admission;
+use crate::claim::Claim;
+use crate::controller::Controller;
+use crate::controller::ControllerState;
+use crate::controller::JoinHandler;
+use crate::features;
+use crate::founding::Founder;
+use crate::gossip::Announcement;
+use crate::gossip::Gossip;
+use crate::gossip;
+use crate::identity::Identity;
+use crate::lease::Terms;
+use crate::lease::grantor::Grantor;
+use crate::lease::holder::Holder;
+use crate::network::Network;
+use crate::peers::Kind;
+use crate::peers::Respond;
+use crate::raft::RaftGroup;
+use crate::raft::network::RaftTransport;
+use crate::raft::vote_guard::VoteGuard;
+use crate::raft;
+use crate::responders::AppliedHandler;
+use crate::responders::RaftHandler;
+use crate::secret::Key;
+use crate::stores::FoundingConfig;
+use crate::tasks;
+use crate::wire::Speaker;
+use crate::wire::Wire;
+
+/// How long the first lease waits for the feature level to rise after a restart.
+const UPGRADE_TIME: Duration = Duration::from_secs(3);
+
+impl Shared {
+    /// After a full-stop upgrade, waits until the feature level has risen, so that this node's restart is recorded by
+    /// the new rules. It does not wait long for a member that stays down, and not at all once it sees an older build.
+    async fn await_upgrade(&self) {
+        let mut metadata_updates = self.raft_group.metadata_updates();
+        drop(metadata_updates.wait_for(|metadata| metadata.version > 0).await);
+        let until = Instant::now() + UPGRADE_TIME;
+        while Instant::now() < until {
+            let metadata = Arc::clone(&metadata_updates.borrow());
+            let support = features::support(features::SUPPORTED, &metadata, &self.live_nodes());
+            if !metadata.map.has_formed() || support != features::Support::Pending {
+                return;
+            }
+            drop(tokio::time::timeout(UPGRADE_TIME / 100, metadata_updates.changed()).await);
+        }
+    }
+
+    pub(super) async fn start(setup: Setup, network: Network) -> Result<Arc<Self>, ClusterError> {
+        let Setup { config, common, name, endpoints, disk, directory, .. } = setup;
+        let identity = Arc::new(Identity::open(Arc::clone(&disk), &directory, rand::random)?);
+        raft::stored::discard_if_incomplete(&*disk, &directory, &identity)?;
+        let stored = raft::stored::metadata(&*disk, &directory)?;
+        let claim = Claim::new(identity.node(), endpoints.rpc.clone(), setup.generation, stored.as_ref());
+        let speaker = Speaker {
+            version: setup.version,
+            cluster: config.name.clone(),
+            name: name.clone(),
+            identity: Arc::clone(&identity),
+            key: Key::of(&config),
+            tls: setup.tls,
+        };
+        let level = stored.map_or(0, |stored| stored.feature_level);
+        let admission = Admission { own: Some(claim.clone()), level, ..Admission::default() };
+        let wire = Wire::start(speaker, admission, network.connector, network.listener);
+        let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
+        let view = Arc::<View>::default();
+        view.join(identity.node());
+        view.end_lease();
+        let (me, terms) = (identity.node(), Terms::of(&config));
+        let grantor = Arc::new(Grantor::new(me, Arc::clone(&raft_group), terms));
+        wire.answer(Kind::Lease, Arc::clone(&grantor) as Arc<dyn Respond>);
+        let (peers, group) = (Arc::new(wire.clone()), Arc::clone(&raft_group));
+        let was_member = raft_group.has_formed().await;
+        let lease = Holder::new(me, setup.generation, was_member, terms, peers, group, Arc::clone(&view));
+        let shared = Arc::new(Self {
+            identity: Arc::clone(&identity),
+            founder: Arc::new(Founder::new(config.keep_fullest)),
+            wire: wire.clone(),
+            raft_group: Arc::clone(&raft_group),
+            view,
+            endpoints: endpoints.clone(),
+            gossip: OnceLock::new(),
+            reported_zone: watch::Sender::new(None),
+            is_ready: Arc::default(),
+            returned: watch::Sender::new(None),
+            lease: Arc::new(lease),
+            is_lease_held: watch::Sender::new(false),
+            is_cleared: watch::Sender::new(!claim.is_moved),
+            followed: watch::Sender::new(0),
+        });
+        shared.serve(common.clone(), setup.can_persist, was_member);
+        tokio::spawn(grantor.run());
+        let own = Announcement {
+            id: identity.node(),
+            name,
+            zone: config.zone.clone(),
+            endpoints,
+            join_promise: identity.join_promise(),
+            has_formed: false,
+            is_ready: false,
+            feature_level: features::SUPPORTED,
+            version: Some(setup.version.to_owned()),
+            commit: Some(setup.commit.to_owned()),
+            sentinel_port: Some(config.announce.sentinel_port).filter(|port| *port != 0),
+            reported_zone: None,
+            awaits_seeds: false,
+            claim: Some(claim),
+        };
+        let gossip = gossip::Setup::new(&config, network.datagrams, setup.gossip_endpoint, setup.generation);
+        // In its own task, because this node's advertised name may not resolve yet.
+        tokio::spawn(Arc::clone(&shared).start_discovery(gossip, own, common));
+        Ok(shared)
+    }
+
+    /// Answers the requests that need the node's state, and starts to ask for leases.
+    fn serve(self: &Arc<Self>, common: FoundingConfig, can_persist: bool, was_member: bool) {
+        let join_handler = JoinHandler {
+            identity: Arc::clone(&self.identity),
+            common,
+            can_persist,
+            founder: Arc::clone(&self.founder),
+            is_ready: Arc::clone(&self.is_ready),
+            raft_group: Arc::clone(&self.raft_group),
+        };
+        self.wire.answer(Kind::Join, Arc::new(join_handler));
+        self.wire.answer(Kind::Follow, Arc::new(AppliedHandler(self.followed.subscribe())));
+        let shared = Arc::clone(self);
+        tokio::spawn(async move {
+            if was_member && !shared.identity.is_upgraded() {
+                shared.await_upgrade().await;
+            }
+            drop(shared.is_cleared.subscribe().wait_for(|is_cleared| *is_cleared).await);
+            shared.await_stores().await;
+            Arc::clone(&shared.lease).run(shared.returned.subscribe()).await;
+        });
+    }
+
+    async fn start_discovery(
+        self: Arc<Self>,
+        setup: gossip::Setup,
+        own: Announcement,
+        common: FoundingConfig,
+    ) {
+        let expect = setup.expect;
+        let gossip = match Gossip::start(setup, own).await {
+            Ok(gossip) => gossip,
+            Err(reason) => return GossipFailed { message: &reason }.emit(),
+        };
+        self.gossip.get_or_init(|| Arc::clone(&gossip));
+        tokio::spawn(tasks::announce_zone(self.reported_zone.subscribe(), Arc::clone(&gossip)));
+        if !self.rule_out_duplicates(&gossip).await {
+            return;
+        }
+        self.is_cleared.send_replace(true);
+        tokio::spawn(Arc::clone(&self).watch_for_duplicates(Arc::clone(&gossip), gossip.claim().is_moved));
+        let controller = Controller {
+            identity: Arc::clone(&self.identity),
+            common,
+            founder: Arc::clone(&self.founder),
+            expect,
+            wire: self.wire.clone(),
+            gossip,
+            raft_group: Arc::clone(&self.raft_group),
+            is_ready: Arc::clone(&self.is_ready),
+            view: Arc::clone(&self.view),
+            state: ControllerState::default(),
+        };
+        tokio::spawn(tasks::abandon_down_nodes(self.raft_group.metadata_updates(), self.wire.clone()));
+        tokio::spawn(controller.run());
+    }
+}
+
+async fn start_raft(
+    wire: &Wire,
+    identity: &Arc<Identity>,
+    config: &config::Cluster,
+    (disk, directory): (Arc<dyn Disk>, PathBuf),
+) -> Result<Arc<RaftGroup>, ClusterError> {
+    let vote_guard = VoteGuard::new(Arc::clone(identity), config.election_timeout);
+    let transport = RaftTransport::new(Arc::new(wire.clone()), Arc::clone(identity), vote_guard);
+    let raft_group =
+        RaftGroup::start(raft::Setup { disk, directory, config: config.clone(), transport }).await?;
+    wire.answer(Kind::Meta, Arc::new(RaftHandler(Arc::clone(&raft_group))));
+    Ok(raft_group)
+}
