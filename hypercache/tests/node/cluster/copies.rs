@@ -251,3 +251,39 @@ fn the_seeds_of_the_original_on_one_copy_harm_no_other_copy() {
     assert_intact(&drill, "before");
     assert_intact(&production, "production");
 }
+
+#[test]
+fn a_drill_from_one_copy_counts_its_keys_while_the_other_replicas_are_absent() {
+    let (_, mut copy) = stopped_and_copied(durable());
+    copy.cli(0, &["cluster", "force-quorum", "--data-dir", "data"]).success();
+    copy.start(0);
+    wait_until("the copy leads", || {
+        copy[0].cli(&["cluster", "recover", "--accept-data-loss"]);
+        copy[0].healthy_status().is_some()
+    });
+    let mut client = copy[0].client();
+    assert_eq!(client.text_when_served("GET key"), "before");
+    let offset = |info: String| info.lines().find(|line| line.starts_with("master_repl_offset:")).unwrap().to_owned();
+    let before = offset(client.text("INFO replication"));
+    wait_until("verification has added an entry", || offset(client.text("INFO replication")) != before);
+    assert_eq!(client.text_when_served("DBSIZE"), "1");
+    assert!(client.text_when_served("KEYS *").contains("key"));
+}
+
+/// Nothing tells this mistake from a deliberate restore, so each directory must keep what was written to it.
+#[test]
+fn a_stale_copy_that_replaces_the_only_replica_destroys_nothing() {
+    let (mut production, mut copy) = stopped_and_copied(durable().factor(1));
+    production.start_all();
+    set(&production[0], "after");
+    let leader = production.leader_of("default", 0);
+    let other = (leader + 1) % 3;
+    production.stop(leader);
+    copy.configure(|options| options.seeds(&production.seeds()));
+    copy.start(leader);
+    wait_for_event(&copy[leader], "replication-possible-data-loss");
+    assert_eq!(production[other].client().text_when_served("GET key"), "before");
+    copy.stop(leader);
+    production.start(leader);
+    assert_intact(&production, "after");
+}

@@ -69,3 +69,27 @@ fn a_crash_as_a_migration_begins_blocks_no_partition() {
     assert_eq!(cluster[healthy].client().text_when_served(&format!("GET {key}")), "1");
     assert!(cluster.running().all(|node| !node.events().contains(&"cluster-data-lost".to_owned())));
 }
+
+#[test]
+fn a_read_of_a_write_that_cannot_be_confirmed_fails_instead_of_waiting() {
+    let mut cluster = Cluster::builder().size(5).factor(3).sharded(false).yaml(STABLE_LEADERS).start();
+    cluster.wait_until_settled();
+    let leader = cluster.leader_of("default", 0);
+    let (mut writer, mut reader) = (cluster[leader].client(), cluster[leader].client());
+    assert_eq!(writer.text_when_served("SET key 1"), "OK");
+    let in_sync = |cluster: &Cluster| cluster[leader].status()["partitions"][0]["in_sync"].as_array().unwrap().clone();
+    let names = in_sync(&cluster);
+    let replicas: Vec<usize> =
+        (0..5).filter(|index| *index != leader && names.contains(&Cluster::name(*index).into())).collect();
+    cluster.kill_nodes(&replicas);
+    writer.send(wire(&["SET", "key", "2"]));
+    wait_until("the replicas are dropped", || in_sync(&cluster).len() == 1);
+    wait_until("the leader has a lease", || cluster[leader].healthy_status().is_some());
+    let reads = ["DBSIZE", "GET key", "EVAL_RO return(redis.call('GET',KEYS[1])) 1 key"];
+    let replies = reads.map(|read| reader.text(read));
+    // The replicas may have been dropped before the write arrived.
+    let was_refused = replies == ["1"; 3];
+    assert!(was_refused || replies.iter().all(|it| it.starts_with("CLUSTERDOWN")), "{replies:?}");
+    cluster.start_nodes(&replicas);
+    assert_eq!(reader.text_when_served("GET key"), if was_refused { "1" } else { "2" });
+}
