@@ -3,6 +3,7 @@
 
 mod addresses;
 mod bootstrap;
+mod isolation;
 mod join;
 mod voters;
 
@@ -92,6 +93,8 @@ pub struct ControllerState {
     waited_with: usize,
     /// The seeds that `SeedsAwaited` last named.
     awaited_seeds: String,
+    /// When `ClusterNotFound` is due, if the node stays isolated.
+    warns_at: Option<Instant>,
     /// The Unix time in milliseconds at which founders compare their keys. It is fixed, so they can cache the result.
     compared_at: Option<u64>,
     leader: Option<NodeId>,
@@ -122,6 +125,7 @@ impl Controller {
             let has_formed = self.raft_group.has_formed().await;
             let view = self.raft_group.view();
             self.log_leader(view.leader, view.term);
+            self.warn_if_isolated(&now, has_formed);
             if metadata.feature_level >= founding::LEVEL && !self.identity.is_upgraded() {
                 // A failure is retried in the next round.
                 drop(self.raft_group.upgrade_files().await);

@@ -287,3 +287,21 @@ fn a_stale_copy_that_replaces_the_only_replica_destroys_nothing() {
     production.start(leader);
     assert_intact(&production, "after");
 }
+
+#[test]
+fn nodes_whose_seeds_are_all_gone_say_what_to_do() {
+    let (mut cluster, gone) = stopped_and_copied(durable());
+    let (seeds, new) = (cluster.seeds(), cluster.add());
+    cluster.configure(|options| options.seeds(&gone.seeds()));
+    cluster.start_nodes(&[0, 1, new]);
+    for node in cluster.running() {
+        wait_for_event(node, "cluster-not-found");
+        let line = node.lines("node").into_iter().find(|line| line["event.action"] == "cluster-not-found").unwrap();
+        let message = line["error.message"].as_str().unwrap();
+        assert!(message.contains(&gone.seeds()[0].to_string()) && message.contains("cluster.seeds"), "{message}");
+    }
+    cluster.stop(new);
+    cluster.configure(|options| options.seeds(&seeds[1..2]));
+    cluster.restart(0);
+    assert_value(&cluster, "before");
+}

@@ -76,6 +76,11 @@ impl Seeds {
         self.failing(|_| true).is_empty()
     }
 
+    /// The seeds that have not answered lately.
+    pub fn silent(&self) -> Vec<&str> {
+        self.failing(|(_, last)| last.elapsed() < SILENCE)
+    }
+
     /// The seeds that a cluster must wait for before it forms, because they may belong to one already. It need not wait
     /// for a minority if it has the first seed and `expect` is a majority: two such groups cannot exist.
     pub fn awaited(&self, expect: usize) -> Vec<&str> {

@@ -45,6 +45,12 @@ events! {
         addresses: &'a str as "hypercache.cluster.address",
     };
 
+    /// Repeated every minute.
+    WARN Node ["network"] ["info"] failure "cluster.not_found" "this node cannot find enough nodes through its seeds"
+    ClusterNotFound<'a> {
+        message: &'a str as "error.message",
+    };
+
     /// The node has moved, or its data directory is a copy.
     WARN Node ["network"] ["change"] unknown "cluster.address_changed" "this node's data directory was last used at another address"
     AddressChanged<'a> {
