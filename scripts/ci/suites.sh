@@ -144,8 +144,8 @@ each_suite() {
     'scripts/fault-generator.sh --size large --cases all
      scripts/fault-generator.sh --size large --seeds 1-40'
   $1 generator-long 3 alone 60m 'release root git python3 redis-7.0' \
-    'The fault generator with 300 more seeds' \
-    'scripts/fault-generator.sh --seeds 21-320'
+    'The fault generator with 300 more seeds, and 50 with mistakes' \
+    'scripts/fault-generator.sh --seeds 21-320,1000-1049'
   $1 planted-faults 3 alone 15m 'release root git python3 ip mkfs.ext4 redis-7.0' \
     'The linearizability check and the fault generator find planted bugs in replica reads' \
     'scripts/planted-faults.sh'

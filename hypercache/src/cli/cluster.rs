@@ -147,11 +147,10 @@ fn is_up(status: &Value, name: &str) -> bool {
 pub fn cluster(task: &Task) -> ExitCode {
     let response = match task {
         Task::ForceQuorum(options) => return force_quorum::run(options),
-        Task::Leave { node, wait, connection } => drain(node, connection)
-            .and_then(|response| {
-                println!("{}: {}", text(&response["node"]), text(&response["standing"]));
-                connection.until_moved(Some(node), *wait).map(|()| response)
-            }),
+        Task::Leave { node, wait, connection } => drain(node, connection).and_then(|response| {
+            println!("{}: {}", text(&response["node"]), text(&response["standing"]));
+            connection.until_moved(Some(node), *wait).map(|()| response)
+        }),
         Task::Rebalance { wait, connection } => connection.until_moved(None, *wait).map(|()| Value::Null),
         Task::Recover(recover) => return recover.run(),
         Task::Status { connection, .. } => connection.ask("GET", PATH),

@@ -87,7 +87,9 @@ impl Engine {
             match () {
                 () if !streams.leads(partition) && !caller.pinned.contains(&partition) => Err(error::NOT_LED),
                 () if writes && is_short() => Err(error::NO_REPLICAS),
-                () if !writes && caller.pinned.is_empty() && is_stuck(streams, section) => Err(error::NOT_LED),
+                () if !writes && caller.pinned.is_empty() && is_stuck(streams, section) => {
+                    Err(error::NOT_LED)
+                }
                 () => Ok(()),
             }
         };

@@ -100,7 +100,10 @@ impl Claim {
             None => !self.has_lease && other.rank() > self.rank(),
             // The copies have the seeds of the original, but have forked before they heard of it.
             Some((own, theirs)) if own.descends_from(theirs) => {
-                started_moved && seeded.contains(&theirs.id()) && other.is_serving() && other.started < self.started
+                started_moved
+                    && seeded.contains(&theirs.id())
+                    && other.is_serving()
+                    && other.started < self.started
             }
             Some(_) => other.established > 0 && self.accepts(other, seeded),
         }
@@ -213,7 +216,11 @@ mod tests {
                     [0, 1, 2, 3, 4].map(|bit| (bits >> bit) & 1 == 1);
                 let (started, established) = (u64::from(!is_old), u64::from(is_established));
                 let claim = Claim { process, is_moved, has_lease, started, established, ..restarted(forks) };
-                let seeded = if has_all_seeds { [0, 5, 6, 9].into() } else { [forks.last().copied().unwrap_or(0)].into() };
+                let seeded = if has_all_seeds {
+                    [0, 5, 6, 9].into()
+                } else {
+                    [forks.last().copied().unwrap_or(0)].into()
+                };
                 states.push((claim, seeded));
             }
         }

@@ -318,7 +318,8 @@ impl Gossip {
             let other = parse(state).map(|process| process.claim());
             other.is_some_and(|other| claim.accepts(&other, &seeded) && (is_live || !other.is_moved))
         };
-        let strangers = last.into_iter().filter(|(address, process)| !seeds.contains(address) && !is_peer(*process));
+        let strangers =
+            last.into_iter().filter(|(address, process)| !seeds.contains(address) && !is_peer(*process));
         strangers.map(|(address, _)| address).collect()
     }
 

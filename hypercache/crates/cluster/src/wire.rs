@@ -159,7 +159,12 @@ impl fmt::Debug for Wire {
 
 impl Wire {
     /// Starts to listen. The current runtime serves every connection that has no other.
-    pub fn start(speaker: Speaker, admission: Admission, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
+    pub fn start(
+        speaker: Speaker,
+        admission: Admission,
+        connector: Arc<dyn Connector>,
+        listener: Box<dyn Listener>,
+    ) -> Self {
         let runtime = Handle::current();
         let wire = Self {
             inner: Arc::new(Inner {

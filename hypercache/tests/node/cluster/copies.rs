@@ -263,7 +263,8 @@ fn a_drill_from_one_copy_counts_its_keys_while_the_other_replicas_are_absent() {
     });
     let mut client = copy[0].client();
     assert_eq!(client.text_when_served("GET key"), "before");
-    let offset = |info: String| info.lines().find(|line| line.starts_with("master_repl_offset:")).unwrap().to_owned();
+    let offset =
+        |info: String| info.lines().find(|line| line.starts_with("master_repl_offset:")).unwrap().to_owned();
     let before = offset(client.text("INFO replication"));
     wait_until("verification has added an entry", || offset(client.text("INFO replication")) != before);
     assert_eq!(client.text_when_served("DBSIZE"), "1");
@@ -296,9 +297,13 @@ fn nodes_whose_seeds_are_all_gone_say_what_to_do() {
     cluster.start_nodes(&[0, 1, new]);
     for node in cluster.running() {
         wait_for_event(node, "cluster-not-found");
-        let line = node.lines("node").into_iter().find(|line| line["event.action"] == "cluster-not-found").unwrap();
+        let line =
+            node.lines("node").into_iter().find(|line| line["event.action"] == "cluster-not-found").unwrap();
         let message = line["error.message"].as_str().unwrap();
-        assert!(message.contains(&gone.seeds()[0].to_string()) && message.contains("cluster.seeds"), "{message}");
+        assert!(
+            message.contains(&gone.seeds()[0].to_string()) && message.contains("cluster.seeds"),
+            "{message}"
+        );
     }
     cluster.stop(new);
     cluster.configure(|options| options.seeds(&seeds[1..2]));

@@ -77,7 +77,8 @@ fn a_read_of_a_write_that_cannot_be_confirmed_fails_instead_of_waiting() {
     let leader = cluster.leader_of("default", 0);
     let (mut writer, mut reader) = (cluster[leader].client(), cluster[leader].client());
     assert_eq!(writer.text_when_served("SET key 1"), "OK");
-    let in_sync = |cluster: &Cluster| cluster[leader].status()["partitions"][0]["in_sync"].as_array().unwrap().clone();
+    let in_sync =
+        |cluster: &Cluster| cluster[leader].status()["partitions"][0]["in_sync"].as_array().unwrap().clone();
     let names = in_sync(&cluster);
     let replicas: Vec<usize> =
         (0..5).filter(|index| *index != leader && names.contains(&Cluster::name(*index).into())).collect();

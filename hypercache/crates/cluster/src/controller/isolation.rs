@@ -30,13 +30,18 @@ impl Controller {
         }
         self.state.warns_at = Some(now + WARNING_INTERVAL);
         let silent = self.gossip.seeds().silent().join(", ");
-        let seeds = if silent.is_empty() { String::new() } else { format!(", and these seeds do not answer: {silent}") };
+        let seeds = if silent.is_empty() {
+            String::new()
+        } else {
+            format!(", and these seeds do not answer: {silent}")
+        };
         ClusterNotFound { message: &format!("{problem}{seeds}. {ADVICE}") }.emit();
     }
 
     fn isolation(&self, live_nodes: &LiveNodes, is_member: bool) -> Option<String> {
         if !is_member {
-            let is_waiting = live_nodes.len() < self.expect || !self.gossip.seeds().awaited(self.expect).is_empty();
+            let is_waiting =
+                live_nodes.len() < self.expect || !self.gossip.seeds().awaited(self.expect).is_empty();
             let has_found = live_nodes.values().any(|node| node.has_formed);
             return (is_waiting && !has_found).then(|| "it has found no cluster to join".to_owned());
         }

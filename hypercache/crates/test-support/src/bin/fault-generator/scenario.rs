@@ -217,7 +217,9 @@ mod tests {
     fn every_operation_is_drawn_and_every_case_is_valid() {
         let drawn: Vec<_> =
             (0..1200).map(|seed| Scenario::draw(seed, Size::Small, "", "").unwrap()).collect();
-        for operation in OPERATIONS.iter().filter(|it| it.weight + it.mistake_weight > 0 || it.has(Trait::Searches)) {
+        for operation in
+            OPERATIONS.iter().filter(|it| it.weight + it.mistake_weight > 0 || it.has(Trait::Searches))
+        {
             let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
             assert!(names.any(|name| name == operation.name), "{}", operation.name);
         }
