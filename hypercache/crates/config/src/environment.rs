@@ -122,6 +122,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_REPLICAOF_ANNOUNCE_IP", "replicaof.announce_ip"),
     ("HYPERCACHE_REPLICAOF_ANNOUNCE_PORT", "replicaof.announce_port"),
     ("HYPERCACHE_REPLICAOF_EMPTY_PRIMARY", "replicaof.empty_primary"),
+    ("HYPERCACHE_REPLICAOF_GUARD", "replicaof.guard"),
     ("HYPERCACHE_BACKUP_SCHEDULE", "backup.schedule"),
     ("HYPERCACHE_BACKUP_DESTINATION", "backup.destination"),
     ("HYPERCACHE_BACKUP_KEEP", "backup.keep"),

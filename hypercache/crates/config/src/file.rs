@@ -267,6 +267,7 @@ section! {
         announce_ip: String,
         announce_port: u16,
         empty_primary: EmptyPrimary,
+        guard: bool,
     }
 }
 

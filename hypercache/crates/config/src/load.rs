@@ -178,6 +178,13 @@ fn load_redis(
     for layer in [&redis.defaults, &environment.settings, &redis.settings, &flags.settings] {
         given = put_over(layer, given, &mut reader);
     }
+    if let Some(replicaof) = given.replicaof.as_ref().filter(|it| it.guard == Some(false)) {
+        // Redis sends JSON documents to every replica.
+        redis.parameters.entry("redis-replica-json".to_owned()).or_insert_with(|| "yes".to_owned());
+        if replicaof.address.is_some() {
+            reader.faults.append(&mut redis.replica_faults);
+        }
+    }
     given.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
     let security = given.security.get_or_insert_default();
     security.users = Some(redis.users);

@@ -151,6 +151,7 @@ impl Config {
         page.key(2, "announce_ip", quoted(&replicaof.announce_ip));
         page.key(2, "announce_port", replicaof.announce_port);
         page.key(2, "empty_primary", replicaof.empty_primary.word());
+        page.key(2, "guard", !replicaof.is_unguarded);
     }
 
     fn render_backup(&self, page: &mut Page) {

@@ -11,6 +11,9 @@ use crate::file::ReplicaOfSection;
 use crate::notice::Findings;
 use crate::secret::secret;
 
+/// The default of Redis's `replica-priority`.
+const REDIS_PRIORITY: u32 = 100;
+
 /// The address of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerAddress {
@@ -75,6 +78,8 @@ pub struct ReplicaOf {
     pub announce_port: u16,
     /// What happens when the primary has lost its data.
     pub empty_primary: EmptyPrimary,
+    /// `guard: false`: the configuration and Sentinels may replace the data, as in Redis.
+    pub is_unguarded: bool,
 }
 
 pub(super) fn resolve(section: ReplicaOfSection, findings: &mut Findings) -> ReplicaOf {
@@ -82,6 +87,7 @@ pub(super) fn resolve(section: ReplicaOfSection, findings: &mut Findings) -> Rep
     let address = section.address.filter(|text| !text.is_empty() && !text.eq_ignore_ascii_case("no one"));
     let address = address
         .and_then(|text| text.parse().map_err(|error| findings.fault("replicaof.address", error)).ok());
+    let is_unguarded = section.guard == Some(false);
     let config = ReplicaOf {
         address,
         user: section.user.unwrap_or_default(),
@@ -96,11 +102,12 @@ pub(super) fn resolve(section: ReplicaOfSection, findings: &mut Findings) -> Rep
         ca_cert_file: path(section.ca_cert_file),
         cert_file: path(section.cert_file),
         key_file: path(section.key_file),
-        priority: section.priority.unwrap_or_default(),
-        announced: section.announced.unwrap_or_default(),
+        priority: section.priority.unwrap_or(if is_unguarded { REDIS_PRIORITY } else { 0 }),
+        announced: section.announced.unwrap_or(is_unguarded),
         announce_ip: section.announce_ip.unwrap_or_default(),
         announce_port: section.announce_port.unwrap_or_default(),
         empty_primary: section.empty_primary.unwrap_or_default(),
+        is_unguarded,
     };
     if !config.announce_ip.is_empty() && !is_host(&config.announce_ip) {
         findings.fault("replicaof.announce_ip", "must be a host name or an IP address");

@@ -295,6 +295,9 @@ pub fn validate(config: &Config, unlisted: usize, findings: &mut Findings) {
     }
     stores(config, unlisted, findings);
     first_import(config, findings);
+    if config.replicaof.is_unguarded && config.cluster.enabled {
+        findings.fault("replicaof.guard", "is false, which only a standalone node supports");
+    }
     cluster::validate(config, unlisted, findings);
     security(config, findings);
     tls::validate(config, findings);

@@ -74,20 +74,32 @@ impl Follower {
             && (policy == EmptyPrimary::Hold || policy == EmptyPrimary::Auto && state.is_guarded())
     }
 
-    /// Applies `replicaof.address`, which counts once for each value. Returns false if the cluster is not ready for that.
+    /// Whether `replicaof.guard` is false.
+    pub(super) fn is_unguarded(&self) -> bool {
+        self.settings.lock().is_unguarded
+    }
+
+    /// Applies `replicaof.address`, which the guard allows once for each value. Returns false if the cluster is not ready
+    /// for that.
     pub(super) fn apply_configured(&self) -> Result<bool, ReplyError> {
-        let Some(primary) = self.settings.lock().address.clone() else { return Ok(true) };
+        let (address, is_unguarded) = (self.settings.lock().address.clone(), self.is_unguarded());
+        if address.is_none() && !is_unguarded {
+            return Ok(true);
+        }
         let is_ready = self.node.cluster.as_ref().is_none_or(|it| it.view().may_serve_at(Instant::now()));
         if !is_ready || self.check_support().is_err() {
             return Ok(false);
         }
-        let (has_data, mut objection) = (self.count_items()? > 0, None);
+        let (has_data, mut objection) = (!is_unguarded && self.count_items()? > 0, None);
         self.update(|state| {
             let new;
-            (new, objection) = state.after_configuration(&primary, has_data);
+            (new, objection) = match &address {
+                Some(primary) if !is_unguarded => state.after_configuration(primary, has_data),
+                _ => state.after_unguarded_start(address.as_ref()),
+            };
             (new != *state).then_some(new)
         })?;
-        if let Some(objection) = objection {
+        if let Some((objection, primary)) = objection.zip(address) {
             drop(objection.report("the configuration", &primary));
         }
         Ok(true)

@@ -243,15 +243,19 @@ impl Follower {
 
     /// The second step of `release`.
     fn finish_release(&self) -> Result<State, ReplyError> {
-        let mut released = None;
+        let (mut released, is_unguarded) = (None, self.is_unguarded());
         let state = self.update(|state| {
             released = state.primary().filter(|_| state.is_ending);
+            let is_cut_over = state.promoted.is_none();
+            // As in Redis, the next start applies the configuration again.
+            let is_forgotten = is_cut_over && is_unguarded;
             released.is_some().then(|| State {
                 primary: None,
                 owner: None,
                 is_ending: false,
                 is_confirmed: false,
-                cut_over_from: state.primary().filter(|_| state.promoted.is_none()).map(|it| it.to_string()),
+                cut_over_from: state.primary().filter(|_| is_cut_over && !is_forgotten).map(|it| it.to_string()),
+                configured: state.configured.clone().filter(|_| !is_forgotten),
                 ..state.clone()
             })
         })?;

@@ -72,11 +72,16 @@ impl Follower {
 
     fn follow_for_sentinel(&self, primary: &ServerAddress) -> Result<(), ReplyError> {
         self.check_support()?;
+        let is_unguarded = self.is_unguarded();
         // The link checks again before it replaces anything.
-        let has_data = self.primary().is_none() && self.count_items()? > 0;
+        let has_data = !is_unguarded && self.primary().is_none() && self.count_items()? > 0;
         let mut objection = None;
         self.update(|state| {
-            let new = state.after_sentinel(primary, self.me(), has_data);
+            let new = if is_unguarded {
+                state.after_unguarded_sentinel(primary)
+            } else {
+                state.after_sentinel(primary, self.me(), has_data)
+            };
             objection = new.as_ref().err().copied();
             new.ok().filter(|new| new != state)
         })?;

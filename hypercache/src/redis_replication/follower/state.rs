@@ -57,6 +57,8 @@ pub(super) struct State {
     pub cut_over_from: Option<String>,
     /// The node that a Sentinel has made its primary.
     pub promoted: Option<NodeId>,
+    /// A Sentinel has named the primary of an unguarded link. Redis would have written that to its configuration.
+    pub is_from_sentinel: bool,
     /// The `replicaof.address` that was last applied. A restart with the same value must not undo a cut-over.
     pub configured: Option<String>,
     /// The revision of the cluster's settings that it comes from.

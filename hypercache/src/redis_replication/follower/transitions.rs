@@ -1,4 +1,5 @@
-//! How the operator, the configuration and a Sentinel change the state. Only the operator may have data replaced.
+//! How the operator, the configuration and a Sentinel change the state. Only the operator may have data replaced,
+//! unless `replicaof.guard` is false.
 
 use crate::cluster::NodeId;
 use crate::config::ServerAddress;
@@ -87,6 +88,38 @@ impl State {
             () if has_data || self.promoted.is_some() => Err(Objection::HasData),
             () => Ok(Self { needs_empty: true, ..self.following(primary) }),
         }
+    }
+
+    /// As `after_configuration`, without the guard. As in Redis, the configuration replaces what `REPLICAOF` has set.
+    /// What a Sentinel has set lasts until the configuration changes, and so does a decision made under the guard.
+    pub(super) fn after_unguarded_start(&self, address: Option<&ServerAddress>) -> (Self, Option<Objection>) {
+        let configured = address.map(ToString::to_string);
+        let is_new = self.configured != configured;
+        let is_migration = self.configured.is_none() && self.guard == Some(true);
+        // Incomplete data must not become a primary's.
+        let keeps_link = !is_new && (self.is_from_sentinel || is_migration) || address.is_none() && self.is_loading;
+        let objection = match () {
+            () if address.is_none() || self.primary.is_some() || self.promoted.is_some() => None,
+            () if self.cut_over_from == configured => Some(Objection::CutOver),
+            () => (!is_new).then_some(Objection::AppliedBefore),
+        };
+        let stays_primary = objection.is_some() || !is_new && self.primary.is_none();
+        let state = match address {
+            _ if keeps_link && self.primary.is_some() || stays_primary => self.clone(),
+            Some(primary) => Self { guard: Some(false), ..self.following(primary) },
+            None => Self { epoch: self.epoch, ..Self::default() },
+        };
+        (Self { configured, ..state }, objection)
+    }
+
+    /// As `after_sentinel`, without the guard.
+    pub(super) fn after_unguarded_sentinel(&self, primary: &ServerAddress) -> Result<Self, Objection> {
+        if self.cut_over_from.is_some() || self.is_ending {
+            return Err(Objection::CutOver);
+        }
+        let guard = Some(self.primary.is_some() && self.is_guarded());
+        let state = if self.follows(primary) { self.clone() } else { self.following(primary) };
+        Ok(Self { guard, is_from_sentinel: true, ..state })
     }
 
     /// The state of a node whose data comes from a Redis replica of `primary`.

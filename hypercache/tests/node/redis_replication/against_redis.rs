@@ -4,6 +4,7 @@ mod failover;
 mod guard;
 mod migrate_command;
 pub(super) mod migrate_tool;
+mod unguarded;
 
 pub(super) use migrate_tool::migrate;
 

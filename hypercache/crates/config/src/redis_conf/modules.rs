@@ -1,4 +1,4 @@
-//! `loadmodule`, for the modules that the official Redis and Valkey images bundle.
+//! `loadmodule`, for the modules that the images of Redis, Redis Stack and Valkey bundle.
 
 use std::path::Path;
 
@@ -7,14 +7,17 @@ use crate::redis_conf::Translation;
 use crate::redis_conf::translation::unsupported;
 
 /// The file name of each module, without `lib` and the extension, and the commands of it that a node lacks.
-const BUNDLED: [(&str, Option<&str>); 7] = [
+const BUNDLED: [(&str, Option<&str>); 10] = [
     ("rejson", None),
     ("json", None),
     ("redisbloom", None),
     ("valkey_bloom", None),
     ("redisearch", None),
     ("search", None),
+    ("rediscompat", None),
     ("redistimeseries", Some("TS.*")),
+    ("redisgears", Some("TFUNCTION and TFCALL")),
+    ("redisgraph", Some("GRAPH.*")),
 ];
 
 /// `loadmodule PATH ARGUMENT...`. The file is not read, so it need not exist.

@@ -1,7 +1,16 @@
 //! The directives of a replica.
 
+use crate::notice::Notice;
 use crate::notice::Place;
 use crate::redis_conf::Translation;
+use crate::redis_conf::translation::unsupported;
+
+/// The directives of which a replica honours only one value, and why.
+const FIXED: [(&str, &str, &str); 3] = [
+    ("replica-read-only", "yes", "a replica is always read-only"),
+    ("replica-serve-stale-data", "yes", "a replica serves reads while its link is down"),
+    ("tls-client-key-file-pass", "", "the private key must not have a passphrase"),
+];
 
 /// `replicaof HOST PORT`, or `replicaof no one`.
 pub(super) fn address(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
@@ -32,6 +41,13 @@ pub(super) fn resolve(translation: &mut Translation) {
     for name in ["tls-client-cert-file", "tls-client-key-file"] {
         if translation.take(name).is_some() && !uses_tls {
             translation.ignored.insert(name);
+        }
+    }
+    for (name, honoured, reason) in FIXED {
+        let Some((place, value)) = translation.deferred.remove(name) else { continue };
+        translation.ignored.insert(name);
+        if value != honoured {
+            translation.replica_faults.push(Notice::new(Some(place), name, unsupported(reason)));
         }
     }
 }

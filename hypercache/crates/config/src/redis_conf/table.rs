@@ -160,6 +160,9 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("tls-replication", Deferred(Kind::YesNo)),
     ("tls-client-cert-file", Deferred(Kind::Text)),
     ("tls-client-key-file", Deferred(Kind::Text)),
+    ("tls-client-key-file-pass", Deferred(Kind::Text)),
+    ("replica-read-only slave-read-only", Deferred(Kind::YesNo)),
+    ("replica-serve-stale-data slave-serve-stale-data", Deferred(Kind::YesNo)),
     // Unsupported directives.
     (
         "min-replicas-to-write min-slaves-to-write",
@@ -249,8 +252,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
          repl-diskless-sync-max-replicas repl-mptcp repl-ping-replica-period repl-ping-slave-period repl-timeout \
          replica-full-sync-buffer-limit \
          replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush \
-         replica-read-only replica-serve-stale-data slave-ignore-maxmemory \
-         slave-lazy-flush slave-read-only slave-serve-stale-data tls-client-key-file-pass",
+         slave-ignore-maxmemory slave-lazy-flush",
         Ignored,
     ),
     // These matter only with `cluster-enabled yes`.

@@ -38,6 +38,8 @@ pub struct Translation {
     /// Where Redis would persist its data.
     pub files: DataFiles,
     pub faults: Vec<Notice>,
+    /// Errors only for a node that must behave like a Redis replica.
+    pub replica_faults: Vec<Notice>,
     pub warnings: Vec<Notice>,
     /// The directory that Redis would be in now.
     pub(super) directory: PathBuf,

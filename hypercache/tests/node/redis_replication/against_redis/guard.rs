@@ -15,7 +15,7 @@ use crate::redis_replication::info;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::sentinel::follow_guarded;
 
-fn filled() -> Redis {
+pub(super) fn filled() -> Redis {
     let source = Redis::start(REDIS_7, &[]);
     run_all(&mut source.client(), &["MSET a 1 b 2 c 3"]);
     source
@@ -29,7 +29,7 @@ fn assert_held(client: &mut Client) {
 }
 
 /// Sends what a Sentinel sends.
-fn reconfigure(client: &mut Client, primary: &Redis) {
+pub(super) fn reconfigure(client: &mut Client, primary: &Redis) {
     run_all(client, &["MULTI", &format!("SLAVEOF 127.0.0.1 {}", primary.address.port())]);
     assert_eq!(client.query("EXEC"), "OK");
 }
