@@ -36,10 +36,10 @@ ARG BUILD_COMMIT
 RUN cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen \
  && install -D --target-directory=/out "target/$PROFILE/hypercache" "target/$PROFILE/loadgen"
 
-# Replaces the official Redis or Valkey image; see docs/redis-image.md.
+# Replaces the official, Redis Stack and Bitnami images; see docs/redis-image.md.
 FROM debian:bookworm-slim AS redis
 LABEL org.opencontainers.image.title="HyperCache" \
-      org.opencontainers.image.description="HyperCache with the conventions of the official Redis image" \
+      org.opencontainers.image.description="HyperCache with the conventions of the Redis and Valkey images" \
       org.opencontainers.image.licenses="MIT AND BSD-3-Clause"
 # The users of both official images have ID 999. As in Valkey's, any user can write to a new volume.
 RUN groupadd --system --gid 999 redis \
@@ -62,17 +62,36 @@ COPY deploy/docker/redis-server.sh /usr/local/bin/redis-server
 COPY deploy/docker/valkey-cli.sh /usr/local/bin/valkey-cli
 COPY deploy/docker/supervise.sh /usr/local/libexec/supervise
 COPY deploy/docker/sh.sh /usr/local/libexec/sh
+COPY deploy/docker/conventions.sh /usr/local/libexec/conventions
 # COPY keeps the modes of the checkout, which may have been made with umask 077.
 RUN chmod 755 /usr/local/bin/docker-entrypoint.sh /usr/local/bin/redis-server /usr/local/bin/valkey-cli \
-      /usr/local/libexec/supervise /usr/local/libexec/sh \
+      /usr/local/libexec/supervise /usr/local/libexec/sh /usr/local/libexec/conventions \
  && ln -sf /usr/local/libexec/sh /bin/sh
+# The paths of Redis Stack and Bitnami. A service may mount its own script on one, so those are not symbolic links.
+RUN cd /usr/local/bin \
+ && cp redis-server redis-stack-server \
+ && cp redis-server /run.sh \
+ && cp docker-entrypoint.sh /entrypoint.sh \
+ && mkdir -p /opt/redis-stack/bin /opt/redis-stack/etc \
+ && ln -s "$PWD/redis-server" "$PWD/redis-stack-server" "$PWD/redis-cli" /opt/redis-stack/bin/ \
+ && install -d -o redis -g redis -m 1777 /var/lib/redis-stack \
+ && for name in redis valkey; do \
+      install -D redis-server "/opt/bitnami/scripts/$name/run.sh" \
+      && install docker-entrypoint.sh "/opt/bitnami/scripts/$name/entrypoint.sh" \
+      && install /bin/true "/opt/bitnami/scripts/$name/setup.sh" \
+      && install -d -m 775 "/opt/bitnami/$name/bin" "/opt/bitnami/$name/etc" \
+      && ln -s "$PWD/$name-server" "$PWD/$name-cli" "/opt/bitnami/$name/bin/" \
+      && install -d -o 1001 -m 1777 "/bitnami/$name" "/bitnami/$name/data" "/opt/bitnami/$name/tmp" \
+      || exit; \
+    done
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/hypercache /usr/local/bin/
 
 # The official images also turn protected mode off, and have no health check.
 # Log collectors get JSON even if the container has a terminal.
 ENV HYPERCACHE_PROTECTED_MODE=no \
-    HYPERCACHE_LOG_FORMAT=json
+    HYPERCACHE_LOG_FORMAT=json \
+    HYPERCACHE_REPLICAOF_GUARD=false
 VOLUME /data
 WORKDIR /data
 EXPOSE 6379

@@ -1,28 +1,36 @@
 #!/bin/bash
-# Installed as redis-server and valkey-server. Prepares the files, drops root and runs the node.
+# Installed as redis-server, valkey-server, redis-stack-server and Bitnami's run.sh. Prepares the arguments and the
+# files, drops root and runs the node.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -u
-server=/usr/local/libexec/${0##*/}
+libexec=${DROP_IN_TEST_ROOT:-}/usr/local/libexec
+server=$libexec/redis-server
+[[ $0 != *valkey* ]] || server=$libexec/valkey-server
 case ${1:-} in -v | --version | -h | --help) exec "$server" "$@" ;; esac
 
-as_redis=(setpriv --reuid redis --regid redis --clear-groups --no-new-privs)
-warn() { echo "warning: $*" >&2; }
-
 # A script that uses this flag expects to continue. PID 1 must stay in the foreground.
-if [[ $$ != 1 && " $* " == *" --daemonize yes "* && ! -v SERVER_IS_DETACHED ]]; then
+if [[ $$ != 1 && " $* " == *" --daemonize yes "* && ! -v SERVER_IS_DETACHED && -z ${HYPERCACHE_GO_BACK:-} ]]; then
   SERVER_IS_DETACHED=1 "$0" "$@" <&0 &
   exit 0
 fi
+
+[ -z "${HYPERCACHE_REDIS_DIR:-}" ] || cd "$HYPERCACHE_REDIS_DIR" || exit
+# shellcheck source=deploy/docker/conventions.sh
+source "$libexec/conventions"
+apply_conventions "$0" "$@"
+set -- "${arguments[@]}"
+user=$(server_user)
+as_redis=(setpriv --reuid "${user%:*}" --regid "${user#*:}" --clear-groups --no-new-privs)
 
 drops_root=false
 if [[ $EUID == 0 && -z ${SKIP_DROP_PRIVS:-} ]]; then
   if "${as_redis[@]}" true 2>/dev/null; then
     drops_root=true
   else
-    warn "the server runs as root, because the container cannot change users; set its user to 999:999"
+    warn "the server runs as root, because the container cannot change users; set its user to $user"
   fi
 fi
 
-[ -z "${HYPERCACHE_REDIS_DIR:-}" ] || cd "$HYPERCACHE_REDIS_DIR" || exit
 config=() input=()
 if [[ $# -gt 0 && $1 != -* ]]; then config=("$1"); shift; fi
 if [ "${1:-}" = - ]; then
@@ -39,7 +47,12 @@ copy_input() {
   copy=/dev/fd/$descriptor
   { rm "$file" && cat >"$copy" && chmod 0444 "$copy"; } || exit
 }
-if [[ -v config && -r $config && ! -d $config ]]; then
+if [ -v lines ]; then
+  # Unlike a flag, a file keeps the password out of the process list.
+  [ ! -v config ] || set -- --include "${config[0]}" "$@"
+  copy_input < <(printf '%s\n' "${lines[@]}")
+  config=("$copy")
+elif [[ -v config && -r $config && ! -d $config ]]; then
   if [ ! -f "$config" ] || { "$drops_root" && ! "${as_redis[@]}" test -r "$config"; }; then
     copy_input <"$config"
     config=("$copy")
@@ -53,7 +66,8 @@ set -- "${input[@]}" "$@"
 
 # The settings come from the parser of the server, which also reports any error when it starts.
 check=(hypercache check-config redis-server "${config[@]}" "${@:---protected-mode no}")
-settings=$("${check[@]}" 2>/dev/null)
+settings=$("${check[@]}" 2>&1)
+check_conventions "$settings" "${config:-}"
 setting() { sed -n "s/^  $1: //p" <<<"$settings" | tr -d \"; }
 
 # Containers that share a network cannot all use port 9080. They also share this directory of sysfs,
@@ -84,22 +98,22 @@ imported=(${import:+"$import"})
 
 has_only_redis_files() {
   [ -z "$(find -H "$directory" -mindepth 1 -maxdepth 1 ! -name "*.rdb" ! -name "*.aof" ! -name "*.conf" \
-    ! -name "*.acl" ! -name appendonlydir ! -name hypercache-data ! -name lost+found -print -quit)" ]
+    ! -name "*.acl" ! -name "*.previous" ! -name appendonlydir ! -name hypercache-data ! -name lost+found -print -quit)" ]
 }
 
 # Changes the owner of as little as possible. It follows no symbolic link, and changes no mode.
 fix_owners() {
   local file
   if ! "${as_redis[@]}" test -w "$directory" -a -x "$directory"; then
-    if has_only_redis_files; then chown redis: "$directory"; fi
+    if has_only_redis_files; then chown "$user" "$directory"; fi
     "${as_redis[@]}" test -w "$directory" -a -x "$directory" || mkdir -p "$data"
   fi
-  find "$data" ! -user redis -execdir chown --no-dereference redis: {} +
+  find "$data" ! -uid "${user%:*}" -execdir chown --no-dereference "$user" {} +
   for file in "${imported[@]}"; do
-    "${as_redis[@]}" test -r "$file" || chown --no-dereference redis: "$file"
+    "${as_redis[@]}" test -r "$file" || chown --no-dereference "$user" "$file"
   done
-  [ ! -S "$socket" ] || chown --no-dereference redis: "$socket"
-  [ ! -d "$backups" ] || find "$backups" -maxdepth 0 -empty -exec chown redis: {} +
+  [ ! -S "$socket" ] || chown --no-dereference "$user" "$socket"
+  [ ! -d "$backups" ] || find "$backups" -maxdepth 0 -empty -exec chown "$user" {} +
 }
 if [[ -z ${SKIP_FIX_PERMS:-} && /$data == */hypercache-data ]]; then fix_owners 2>/dev/null; fi
 
@@ -107,6 +121,9 @@ if [[ -z ${SKIP_FIX_PERMS:-} && /$data == */hypercache-data ]]; then fix_owners 
 obstacle() {
   local file name written=("$directory") read=("${imported[@]}")
   [ ! -e "$data" ] || written=("$data")
+  if [ -n "${HYPERCACHE_GO_BACK:-}" ]; then
+    for file in "$directory" "$directory"/*/*.manifest; do [ ! -e "$file" ] || written+=("${file%/*.manifest}"); done
+  fi
   [ -z "$socket" ] || written+=("$(dirname -- "$socket")")
   [ ! -d "$backups" ] || written+=("$backups")
   for name in "${!HYPERCACHE_@}"; do
@@ -122,9 +139,9 @@ problem=$(obstacle "${as_redis[@]}")
 if [[ -n $problem && -z $(obstacle env) ]]; then
   as_redis+=(--inh-caps +dac_override --ambient-caps +dac_override)
   if "${as_redis[@]}" true 2>/dev/null; then
-    warn "the user redis (999) cannot $problem, so the server keeps the capability DAC_OVERRIDE"
+    warn "user ${user%:*} cannot $problem, so the server keeps the capability DAC_OVERRIDE"
   else
-    warn "the user redis (999) cannot $problem, so the server runs as root"
+    warn "user ${user%:*} cannot $problem, so the server runs as root"
     as_redis=()
   fi
 fi

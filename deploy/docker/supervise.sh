@@ -15,7 +15,7 @@ servers() {
 
 # Without CAP_KILL, root can signal the server only as the user of the server.
 send() { # signal, PID
-  kill "-$1" "$2" || setpriv --reuid redis sh -c "kill -$1 $2"
+  kill "-$1" "$2" || setpriv --reuid "$(awk '/^Uid:/ { print $2 }' "/proc/$2/status")" sh -c "kill -$1 $2"
 } 2>/dev/null
 
 # A background command would ignore SIGINT and SIGQUIT, and read from /dev/null.
