@@ -97,6 +97,14 @@ fn wrapped(paragraph: &str) -> String {
     lines.join("\n")
 }
 
+/// The variable that sets a key, and that for the file of a secret, unless that has a row of its own.
+fn variables(key: &str, keys: &[String]) -> String {
+    let file = Some(format!("{key}_file")).filter(|file| !keys.contains(file));
+    let find = |key: &str| environment::VARIABLES.iter().find(|(_, sets)| *sets == key);
+    let found = find(key).into_iter().chain(file.as_deref().and_then(find));
+    found.map(|(name, _)| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+}
+
 fn section(page: &mut String, name: &str, keys: &[String], reference: &BTreeMap<String, Documented>) {
     writeln!(page, "\n## `{name}`\n").unwrap();
     if let Some(Documented { description, .. }) =
@@ -108,8 +116,7 @@ fn section(page: &mut String, name: &str, keys: &[String], reference: &BTreeMap<
     for key in keys {
         let Some(below) = key.strip_prefix(&format!("{name}.")) else { continue };
         let documented = reference.get(key).unwrap_or_else(|| panic!("{key} is not in the reference"));
-        let variable = environment::VARIABLES.iter().find(|(_, sets)| sets == key);
-        let variable = variable.map(|(name, _)| format!("`{name}`")).unwrap_or_default();
+        let variable = variables(key, keys);
         let default =
             if documented.default.is_empty() { String::new() } else { format!("`{}`", documented.default) };
         writeln!(
