@@ -1,10 +1,12 @@
-# Services as they would be written for the official Redis or Valkey image. drop_in_test.py fills their volumes, and
-# creates the files in $FILES.
-x-service: &service
+# Services as they would be written for the official, Redis Stack and Bitnami images. drop_in_test.py fills their
+# volumes, and creates the files in $FILES.
+x-networked: &networked
   image: ${IMAGE}
   pull_policy: never
-  network_mode: bridge
   ports: ["127.0.0.1::6379"]
+x-service: &service
+  <<: *networked
+  network_mode: bridge
 x-check: &check { interval: 2s, timeout: 10s, retries: 60 }
 
 services:
@@ -138,6 +140,96 @@ services:
     ports: []
     volumes: [second-of-two:/data]
 
+  stack:
+    <<: *service
+    environment: { REDIS_ARGS: --requirepass secret --save 60 10 }
+    volumes: [stack:/data]
+    healthcheck: { <<: *check, test: "/opt/redis-stack/bin/redis-cli -a secret ping | grep PONG" }
+  stack-file:
+    <<: *service
+    volumes: [stack-file:/data, "${FILES}/stack.conf:/redis-stack.conf:ro", "${FILES}/users.acl:/users.acl:ro"]
+  stack-empty:
+    <<: *service
+    environment: { REDIS_ARGS: --requirepass secret --appendonly yes --save "" }
+    volumes: [stack-empty:/data]
+  stack-server:
+    <<: *service
+    command: redis-stack-server --requirepass secret --appendonly yes
+    volumes: [stack-server:/var/lib/redis-stack]
+  stack-script:
+    <<: *service
+    command: sh -c 'REDIS_ARGS="--requirepass $$(cat /run/secrets/password)" /entrypoint.sh'
+    environment: { REDIS_DATA_DIR: /store }
+    secrets: [password]
+    volumes: [stack-script:/store]
+  stack-own-script:
+    <<: *service
+    volumes: [stack-own-script:/data, "${FILES}/entrypoint.sh:/entrypoint.sh:ro"]
+  stray-variables:
+    <<: *service
+    environment: { REDIS_PASSWORD: secret, REDIS_HOST: redis, REDIS_PORT: "6380", REDIS_DATA_DIR: /srv/redis }
+    volumes: [stray-variables:/data]
+
+  bitnami:
+    <<: *service
+    environment: { REDIS_PASSWORD: secret, ALLOW_EMPTY_PASSWORD: "no", REDIS_DISABLE_COMMANDS: "FLUSHDB,FLUSHALL" }
+    volumes: [bitnami:/bitnami/redis/data]
+    healthcheck: { <<: *check, test: "redis-cli -a $$REDIS_PASSWORD ping | grep PONG" }
+  bitnami-empty:
+    <<: *service
+    user: "1001"
+    environment: { REDIS_PASSWORD: secret }
+    volumes: [bitnami-empty:/bitnami/redis/data]
+  bitnami-rdb:
+    <<: *service
+    environment:
+      REDIS_PASSWORD: secret
+      REDIS_AOF_ENABLED: "no"
+      REDIS_RDB_POLICY: 900#1 60#100
+      REDIS_EXTRA_FLAGS: --dbfilename app.rdb
+    volumes: [bitnami-rdb:/bitnami/redis/data]
+  bitnami-valkey:
+    <<: *service
+    environment: { VALKEY_PASSWORD_FILE: /run/secrets/password, VALKEY_EXTRA_FLAGS: --maxmemory 100mb }
+    secrets: [password]
+    volumes: [bitnami-valkey:/bitnami]
+    healthcheck: { <<: *check, test: "/opt/bitnami/valkey/bin/valkey-cli -a secret ping | grep PONG" }
+  bitnami-script:
+    <<: *service
+    entrypoint: /opt/bitnami/scripts/redis/entrypoint.sh
+    command: /opt/bitnami/scripts/redis/run.sh --appendfilename app.aof --appenddirname journal --dbfilename app.rdb
+    environment: { REDIS_ACLFILE: /users.acl, ALLOW_EMPTY_PASSWORD: "yes" }
+    volumes: [bitnami-script:/bitnami/redis/data, "${FILES}/users.acl:/users.acl:ro"]
+  bitnami-file:
+    <<: *service
+    command: /run.sh
+    environment: { ALLOW_EMPTY_PASSWORD: "yes" }
+    volumes: [bitnami-file:/bitnami/redis/data, "${FILES}/bitnami.conf:/opt/bitnami/redis/mounted-etc/redis.conf:ro"]
+  bitnami-tls:
+    <<: *service
+    environment:
+      REDIS_PASSWORD: secret
+      REDIS_TLS_ENABLED: "yes"
+      REDIS_TLS_AUTH_CLIENTS: "no"
+      REDIS_TLS_CERT_FILE: /tls/server.crt
+      REDIS_TLS_KEY_FILE: /tls/server.key
+      REDIS_TLS_CA_FILE: /tls/server.crt
+    volumes: [bitnami-tls:/bitnami/redis/data, "${FILES}/bitnami-tls:/tls:ro"]
+
+  primary:
+    <<: *networked
+    command: [redis-server, --requirepass, secret, --save, ""]
+  replica:
+    <<: *networked
+    command: redis-server --requirepass secret --replicaof primary 6379 --masterauth secret
+  bitnami-replica:
+    <<: *networked
+    environment:
+      REDIS_PASSWORD: secret
+      REDIS_REPLICATION_MODE: slave
+      REDIS_MASTER_HOST: primary
+      REDIS_MASTER_PASSWORD: secret
+
 secrets:
   password: { file: "${FILES}/password" }
 
@@ -165,3 +257,17 @@ volumes:
   backups:
   first-of-two:
   second-of-two:
+  stack:
+  stack-file:
+  stack-empty:
+  stack-server:
+  stack-script:
+  stack-own-script:
+  stray-variables:
+  bitnami:
+  bitnami-empty:
+  bitnami-rdb:
+  bitnami-valkey:
+  bitnami-script:
+  bitnami-file:
+  bitnami-tls:

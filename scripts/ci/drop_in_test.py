@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the services of drop-in-compose.yml in the image hypercache:redis, on files that Redis and Valkey wrote.
 
-Those servers run on the host, not in the official images. Their files are copied into each volume, with the owner and
+Those servers run on the host, not in the original images. Their files are copied into each volume, with the owner and
 the modes that the service would have left. Requires root, a local Docker Engine, openssl and the three servers.
 """
 
@@ -55,7 +55,21 @@ class Service:
     capabilities: int = 0
     # Whether the files in the volume must keep their owners.
     keeps_owners: bool = False
+    # Where the volume is mounted, and the directory of the data in it.
+    mount: str = "/data"
+    directory: str = "."
+    # The flags with which the original server has named its files.
+    flags: tuple[str, ...] = ()
+    is_empty: bool = False
+    can_go_back: bool = True
 
+
+# Redis Stack runs as root. Bitnami's images run as user 1001, and write an AOF by default.
+stack = functools.partial(Service, owner=0, has_password=True)
+bitnami = functools.partial(
+    Service, aof=True, owner=1001, has_password=True, user=1001, keeps_owners=True, mount="/bitnami/redis/data"
+)
+NAMES = ("--dbfilename", "app.rdb", "--appendfilename", "app.aof", "--appenddirname", "journal")
 
 SERVICES = {
     "no-command": Service("redis-8.8", keeps_owners=True),
@@ -64,10 +78,10 @@ SERVICES = {
     "shell": Service(owner=0, has_password=True),
     "shell-secret": Service("redis-8.8", aof=True, owner=0, has_password=True),
     "shell-input": Service(owner=0, has_password=True),
-    "shell-daemon": Service(owner=0),
+    "shell-daemon": Service(owner=0, can_go_back=False),
     "own-entrypoint": Service(aof=True, owner=0),
     "shell-entrypoint": Service(owner=0),
-    "config-file": Service(owner=1001, mode=0o700, has_password=True),
+    "config-file": Service(owner=1001, mode=0o700, has_password=True, mount="/var/lib/redis"),
     "lost-and-found": Service(aof=True, owner=0, mode=0o700, other="lost+found"),
     "project-directory": Service(owner=1000, other="src"),
     "other-user": Service("valkey-9.1", owner=1000, user=1000, keeps_owners=True),
@@ -77,12 +91,26 @@ SERVICES = {
     "skip-drop": Service(owner=0, user=0, keeps_owners=True),
     "skip-fix": Service(owner=1000, capabilities=DAC_OVERRIDE, keeps_owners=True),
     "tls": Service(owner=0, capabilities=DAC_OVERRIDE),
-    "socket": Service(),
+    "socket": Service(can_go_back=False),
     "renamed": Service(),
     "console": Service(),
     "backups": Service(),
     "first-of-two": Service(),
-    "second-of-two": Service(),
+    "second-of-two": Service(can_go_back=False),
+    "stack": stack(other="redisinsight"),
+    "stack-file": stack(aof=True, flags=NAMES),
+    "stack-empty": stack(aof=True, is_empty=True),
+    "stack-server": stack(aof=True, mount="/var/lib/redis-stack"),
+    "stack-script": stack(mount="/store"),
+    "stack-own-script": stack(flags=NAMES),
+    "bitnami": bitnami(),
+    "bitnami-empty": bitnami(is_empty=True),
+    "bitnami-rdb": bitnami(aof=False, flags=NAMES),
+    "bitnami-valkey": bitnami("valkey-9.1", mount="/bitnami", directory="valkey/data", keeps_owners=False),
+    "bitnami-script": bitnami("redis-8.8", flags=NAMES),
+    "bitnami-file": bitnami(),
+    "bitnami-tls": bitnami(),
+    "stray-variables": Service(has_password=True),
 }
 
 
@@ -145,10 +173,13 @@ class Client(Connection):
 
 
 @contextlib.contextmanager
-def redis(source: str, directory: pathlib.Path, aof: bool, user: int = 0) -> Iterator[Client]:
+def redis(
+    source: str, directory: pathlib.Path, aof: bool, user: int = 0, flags: tuple[str, ...] = ()
+) -> Iterator[Client]:
     """Runs a real server in `directory`, with the umask of the official images."""
     path = directory / "redis.sock"
     command = [SERVERS[source], "--port", "0", "--unixsocket", str(path), "--appendonly", "yes" if aof else "no"]
+    command += flags
     with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, umask=0o077, user=user) as process:
         try:
             with eventually(lambda: Client(path)) as client:
@@ -210,6 +241,8 @@ class Services(unittest.TestCase):
 
     image: str
     names: tuple[str, ...]
+    # The services that go back to Redis, if not all.
+    goes_back: tuple[str, ...] = ()
     files: pathlib.Path
     containers: dict[str, Any]
     expected: dict[str, Keys]
@@ -234,6 +267,14 @@ class Services(unittest.TestCase):
         os.chown(cls.files / "run", 999, 999)
         (cls.files / "password").write_text("secret\n")
         (cls.files / "redis.conf").write_text("requirepass secret\ndir /var/lib/redis\ndaemonize no\n")
+        for name, text in {
+            "users.acl": "user default on >secret ~* &* +@all\n",
+            "stack.conf": "aclfile /users.acl\nappendonly yes\nappendfilename app.aof\nappenddirname journal\n",
+            "bitnami.conf": "dir /bitnami/redis/data\nappendonly yes\nrequirepass secret\n",
+            "entrypoint.sh": "#!/bin/sh\n/opt/redis-stack/bin/redis-server --requirepass secret --dbfilename app.rdb\n",
+        }.items():
+            (cls.files / name).write_text(text)
+            (cls.files / name).chmod(0o755)
         run(
             *"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost".split(),
             *("-addext", "subjectAltName=DNS:localhost"),
@@ -241,12 +282,14 @@ class Services(unittest.TestCase):
         )
         for name in ("password", "redis.conf", "tls/server.key"):
             (cls.files / name).chmod(0o600)
+        shutil.copytree(cls.files / "tls", cls.files / "bitnami-tls")
+        run("chown", "--recursive", "1001", cls.files / "bitnami-tls")
 
     @classmethod
     @functools.cache
-    def written_by(cls, source: str, aof: bool) -> tuple[pathlib.Path, Keys]:
+    def written_by(cls, source: str, aof: bool, flags: tuple[str, ...]) -> tuple[pathlib.Path, Keys]:
         directory = pathlib.Path(tempfile.mkdtemp(dir=cls.files))
-        with redis(source, directory, aof) as client:
+        with redis(source, directory, aof, flags=flags) as client:
             write_keys(client, 0)
             if aof:
                 client.ask("BGREWRITEAOF")
@@ -262,13 +305,15 @@ class Services(unittest.TestCase):
 
     @classmethod
     def volume(cls, name: str) -> pathlib.Path:
-        target = "/var/lib/redis" if name == "config-file" else "/data"
-        return next(pathlib.Path(it["Source"]) for it in cls.containers[name]["Mounts"] if it["Destination"] == target)
+        (source,) = (it["Source"] for it in cls.containers[name]["Mounts"] if it["Destination"] == SERVICES[name].mount)
+        return pathlib.Path(source, SERVICES[name].directory)
 
     @classmethod
     def fill_volume(cls, name: str) -> Keys:
         service, volume = SERVICES[name], cls.volume(name)
-        directory, keys = cls.written_by(service.source, service.aof)
+        if service.is_empty:
+            return {}
+        directory, keys = cls.written_by(service.source, service.aof, service.flags)
         shutil.copytree(directory, volume, dirs_exist_ok=True)
         if service.other:
             (volume / service.other).mkdir(0o700)
@@ -301,7 +346,7 @@ class Services(unittest.TestCase):
         address: int | pathlib.Path = self.files / "run/redis.sock"
         if name != "socket":
             address = self.port("first-of-two", 6380) if name == "second-of-two" else self.port(name, 6379)
-        client = eventually(lambda: Client(address, self.files / "tls/server.crt" if name == "tls" else None))
+        client = eventually(lambda: Client(address, self.files / "tls/server.crt" if name.endswith("tls") else None))
         if SERVICES[name].has_password:
             self.assertRaisesRegex(Refused, "NOAUTH", client.ask, "DBSIZE")
             client.ask("AUTH", "secret")
@@ -340,7 +385,7 @@ class Services(unittest.TestCase):
             self.assertEqual([path for path in unchanged if path.stat().st_uid != service.owner], [])
         self.assertEqual({(self.files / name).stat().st_uid for name in ("redis.conf", "password")}, {0})
 
-    def test_5_a_stop_saves_every_key(self) -> None:
+    def test_5_every_key_survives_a_new_container(self) -> None:
         for name in self.names:
             with self.connect(name) as client:
                 write_keys(client, 2)
@@ -352,6 +397,8 @@ class Services(unittest.TestCase):
         # A shell that the signal ends has status 143.
         statuses = {name: self.containers[name]["State"]["ExitCode"] for name in self.names}
         self.assertEqual({name: it for name, it in statuses.items() if it not in (0, 143)}, {})
+        # As "down" does, but it leaves no anonymous volume behind.
+        compose("rm", "--force", "--volumes")
         self.start()
         self.test_1_every_key_is_imported()
         self.test_2_the_server_has_no_privileges_that_it_does_not_need()
@@ -359,13 +406,27 @@ class Services(unittest.TestCase):
     def test_6_the_files_of_redis_are_unchanged(self) -> None:
         compose("stop", "--timeout", "60")
         for name in self.names:
-            original = contents(self.written_by(SERVICES[name].source, SERVICES[name].aof)[0])
+            service = SERVICES[name]
+            original = {} if service.is_empty else contents(self.written_by(service.source, service.aof, service.flags)[0])
             changed = [path for path, data in original.items() if (self.volume(name) / path).read_bytes() != data]
             self.assertEqual(changed, [], name)
 
+    def test_7_the_original_server_has_every_key_after_going_back(self) -> None:
+        for name in self.goes_back or (name for name in self.names if SERVICES[name].can_go_back):
+            service = SERVICES[name]
+            with self.subTest(name):
+                compose("run", "--rm", "--no-TTY", "--env", "HYPERCACHE_GO_BACK=yes", name)
+                # Only root can reach Docker's directory. The official images start as root, and change the owners.
+                copy = self.files / f"back-{name}"
+                run("cp", "--archive", self.volume(name), copy)
+                user = service.user if name.startswith("bitnami") else 0
+                with redis(service.source, copy, service.aof, user, service.flags) as client:
+                    self.assert_keys(client, self.expected[name])
+
 
 class CommonServices(Services):
-    names = ("no-command", "flags", "valkey", "shell", "socket", "renamed", "console")
+    names = ("no-command", "flags", "valkey", "shell", "socket", "console", "stack", "bitnami")
+    goes_back = ("shell", "stack", "bitnami")
 
     def test_4_logs_clients_and_health_checks(self) -> None:
         container = self.containers["no-command"]["Id"]
@@ -388,11 +449,10 @@ class CommonServices(Services):
         rows = [line.split() for line in table.splitlines()]
         self.assertEqual({int(row[1][-4:], 16) for row in rows if row[3] == "0A"}, {6379, 9080})
 
-    def test_4_renamed_commands(self) -> None:
-        with self.connect("renamed") as client:
-            self.assertEqual(client.ask("SAY", "a"), b"a")
-            self.assertRaisesRegex(Refused, "unknown command", client.ask, "ECHO", "a")
-            self.assertRaisesRegex(Refused, "unknown command", client.ask, "FLUSHALL")
+    def test_4_disabled_commands(self) -> None:
+        with self.connect("bitnami") as client:
+            for command in ("FLUSHDB", "FLUSHALL"):
+                self.assertRaisesRegex(Refused, "unknown command", client.ask, command)
 
     def test_4_the_console_and_the_metrics(self) -> None:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -401,21 +461,15 @@ class CommonServices(Services):
             with opener.open(urllib.request.Request(url, headers={"Accept": "text/html"}), timeout=60) as response:
                 self.assertIn(expected, response.read())
 
-    def test_7_the_manual_leads_back_to_redis(self) -> None:
-        page = (ROOT / "docs/redis-image.md").read_text()
-        script = page.split("docker compose run --rm redis sh -ec '")[1].split("'")[0]
-        for name in ("flags", "shell"):
-            with self.subTest(name):
-                compose("run", "--rm", "--no-TTY", name, "sh", "-ec", script)
-                # User 999 cannot reach Docker's directory.
-                copy = self.files / f"back-{name}"
-                run("cp", "--archive", self.volume(name), copy)
-                with redis("redis-7.0", copy, SERVICES[name].aof, user=999) as client:
-                    self.assert_keys(client, self.expected[name])
-
 
 class Shells(Services):
-    names = ("shell-secret", "shell-input", "shell-daemon", "own-entrypoint", "shell-entrypoint", "tls")
+    names = ("shell-secret", "shell-input", "shell-daemon", "own-entrypoint", "shell-entrypoint", "tls", "renamed")
+
+    def test_4_renamed_commands(self) -> None:
+        with self.connect("renamed") as client:
+            self.assertEqual(client.ask("SAY", "a"), b"a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "ECHO", "a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "FLUSHALL")
 
 
 class Volumes(Services):
@@ -424,6 +478,42 @@ class Volumes(Services):
 
 class CapabilitiesAndNetworks(Services):
     names = ("hardened", "few-capabilities", "no-capabilities", "skip-drop", "first-of-two", "second-of-two")
+
+
+class RedisStack(Services):
+    names = ("stack-file", "stack-empty", "stack-server", "stack-script", "stack-own-script", "stray-variables")
+
+
+class Bitnami(Services):
+    names = ("bitnami-empty", "bitnami-rdb", "bitnami-valkey", "bitnami-script", "bitnami-file", "bitnami-tls")
+
+
+class Replication(unittest.TestCase):
+    """A primary without persistence, a replica with flags, and a replica with Bitnami's variables."""
+
+    def connect(self, name: str) -> Client:
+        port = int(compose("port", name, "6379").rpartition(":")[2])
+        client: Client = self.enterContext(eventually(lambda: Client(port)))
+        client.ask("AUTH", "secret")
+        return client
+
+    def test_replicas_follow_a_primary_that_restarts_empty(self) -> None:
+        os.environ.update(IMAGE=Services.image, FILES="/", COMPOSE_PROJECT_NAME=f"hypercache-drop-in-{os.getpid()}")
+        self.addCleanup(compose, "down", "--volumes", "--timeout", "0")
+        compose("up", "--detach", "primary", "replica", "bitnami-replica")
+        replicas = [self.connect(name) for name in ("replica", "bitnami-replica")]
+
+        def wait_for(keys: list[bytes]) -> None:
+            deadline = time.monotonic() + 120
+            while (found := [sorted(replica.ask("KEYS", "*")) for replica in replicas]) != [keys, keys]:
+                self.assertLess(time.monotonic(), deadline, found)
+                time.sleep(0.1)
+
+        self.connect("primary").ask("MSET", "a", "1", "b", "2", "c", "3")
+        wait_for([b"a", b"b", b"c"])
+        compose("restart", "primary")
+        self.connect("primary").ask("SET", "new", "1")
+        wait_for([b"new"])
 
 
 def build() -> str:
@@ -438,8 +528,10 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quick", action="store_true", help="run only the most common services")
     parser.add_argument("--image", help="test this image instead of building one")
+    parser.add_argument("group", nargs="*", help="run only these classes of tests")
     options = parser.parse_args()
     Services.image = options.image or build()
     groups = [CommonServices] if options.quick else Services.__subclasses__()
     assert options.quick or {name for group in groups for name in group.names} == set(SERVICES)
-    unittest.main(defaultTest=[group.__name__ for group in groups], argv=sys.argv[:1], verbosity=2)
+    tests = [group.__name__ for group in groups] + ([] if options.quick else [Replication.__name__])
+    unittest.main(defaultTest=options.group or tests, argv=sys.argv[:1], verbosity=2)
