@@ -66,7 +66,8 @@ read_settings() {
       if [ -n "${!file:-}" ]; then
         [[ -r ${!file} && ! -d ${!file} ]] || refuse "$file: cannot read ${!file}"
         value=$(<"${!file}") name=$file
-        [[ $setting != PASSWORD || -n $value ]] || is_yes "${ALLOW_EMPTY_PASSWORD:-}" || refuse "$file: ${!file} is empty"
+        [[ $setting != PASSWORD || -n $value ]] || is_yes "${ALLOW_EMPTY_PASSWORD:-}" ||
+          refuse "$file: ${!file} is empty"
       else
         value=${!name:-}
       fi
@@ -241,9 +242,10 @@ refuse_other_bitnami_services() {
     [[ -z ${!name:-} || ($name == *_SET && -v given[REPLICATION_MODE]) ]] ||
       refuse "$name: not supported: this image replaces no Cluster node or Sentinel; see docs/cluster.md"
   done
-  for name in /bitnami/{redis,valkey}-sentinel/etc /opt/bitnami/scripts/{lib{redis,valkey},{redis,valkey}{-env,/setup,/run}}.sh; do
-    if grep -q " $root${name%/etc}[ /]" "$root/proc/self/mountinfo"; then
-      refuse "${name%/etc}: not supported: this image cannot apply that mount; put its settings in the command"
+  for name in /bitnami/{redis,valkey}-sentinel /opt/bitnami/scripts/lib{redis,valkey}.sh \
+    /opt/bitnami/scripts/{redis,valkey}{-env,/setup,/run}.sh; do
+    if grep -q " $root${name}[ /]" "$root/proc/self/mountinfo"; then
+      refuse "$name: not supported: this image cannot apply that mount; put its settings in the command"
     fi
   done
 }

@@ -98,7 +98,8 @@ imported=(${import:+"$import"})
 
 has_only_redis_files() {
   [ -z "$(find -H "$directory" -mindepth 1 -maxdepth 1 ! -name "*.rdb" ! -name "*.aof" ! -name "*.conf" \
-    ! -name "*.acl" ! -name "*.previous" ! -name appendonlydir ! -name hypercache-data ! -name lost+found -print -quit)" ]
+    ! -name "*.acl" ! -name "*.previous" ! -name appendonlydir ! -name hypercache-data ! -name lost+found \
+    -print -quit)" ]
 }
 
 # Changes the owner of as little as possible. It follows no symbolic link, and changes no mode.

@@ -407,7 +407,9 @@ class Services(unittest.TestCase):
         compose("stop", "--timeout", "60")
         for name in self.names:
             service = SERVICES[name]
-            original = {} if service.is_empty else contents(self.written_by(service.source, service.aof, service.flags)[0])
+            if service.is_empty:
+                continue
+            original = contents(self.written_by(service.source, service.aof, service.flags)[0])
             changed = [path for path, data in original.items() if (self.volume(name) / path).read_bytes() != data]
             self.assertEqual(changed, [], name)
 

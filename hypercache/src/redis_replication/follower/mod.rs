@@ -254,7 +254,10 @@ impl Follower {
                 owner: None,
                 is_ending: false,
                 is_confirmed: false,
-                cut_over_from: state.primary().filter(|_| is_cut_over && !is_forgotten).map(|it| it.to_string()),
+                cut_over_from: state
+                    .primary()
+                    .filter(|_| is_cut_over && !is_forgotten)
+                    .map(|it| it.to_string()),
                 configured: state.configured.clone().filter(|_| !is_forgotten),
                 ..state.clone()
             })

@@ -97,7 +97,8 @@ impl State {
         let is_new = self.configured != configured;
         let is_migration = self.configured.is_none() && self.guard == Some(true);
         // Incomplete data must not become a primary's.
-        let keeps_link = !is_new && (self.is_from_sentinel || is_migration) || address.is_none() && self.is_loading;
+        let keeps_link =
+            !is_new && (self.is_from_sentinel || is_migration) || address.is_none() && self.is_loading;
         let objection = match () {
             () if address.is_none() || self.primary.is_some() || self.promoted.is_some() => None,
             () if self.cut_over_from == configured => Some(Objection::CutOver),
