@@ -208,6 +208,8 @@ impl Node {
 struct Opened {
     parts: Parts,
     manifest: Option<Manifest>,
+    /// The stored cluster metadata lists this node.
+    is_member: bool,
     resp_address: SocketAddr,
     http_address: SocketAddr,
     stopping: watch::Sender<bool>,
@@ -247,16 +249,17 @@ impl Opened {
         let (stopping, stopping_seen) = watch::channel(false);
         let (stop, shutdown_requested) = mpsc::channel(1);
         let stored = membership::stored::read(&config)?;
+        let rewound = cluster_stores::rewind::check(&config, stored.as_ref(), manifest.as_ref())?;
         if membership.is_none() {
             membership = cluster::join(&mut config, &directory, &tls)?;
         }
         let signals = (stop, stopping_seen);
         let cluster_port = membership.as_mut().and_then(|membership| membership.port.take());
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
-        membership::stored::adopt(&parts.state, stored.as_ref(), manifest.as_ref())?;
-        if let Some((replication, stored)) = parts.replication.as_ref().zip(stored.as_ref())
-            && parts.state.cluster.as_ref().is_some_and(|it| stored.map.members.contains_key(&it.me()))
-        {
+        membership::stored::adopt(&parts.state, stored.as_ref(), rewound.as_ref().or(manifest.as_ref()))?;
+        let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());
+        let stored = stored.filter(|stored| me.is_some_and(|me| stored.map.members.contains_key(&me)));
+        if let Some((replication, stored)) = parts.replication.as_ref().zip(stored.as_ref()) {
             // Recovery must know whether it may compress.
             replication.note_feature_level(stored.feature_level);
         }
@@ -289,6 +292,7 @@ impl Opened {
             http: http_server.map(|server| tokio::spawn(server.serve(network.shutdown_timeout))),
             data_dir,
             manifest,
+            is_member: stored.is_some(),
             parts,
         })
     }
@@ -313,6 +317,7 @@ impl Opened {
                 Arc::clone(&state),
                 Arc::clone(cluster),
                 parts.replication.clone(),
+                self.is_member,
             ));
             tokio::spawn(sentinel::run(Arc::clone(&state), Arc::clone(cluster.view())));
             if let Some(replication) = &parts.replication {

@@ -1,12 +1,17 @@
 //! Keeps a node's stores in line with the cluster metadata.
 
+mod catalogs;
 mod migrations;
+mod persistent_groups;
+pub mod rewind;
 mod swaps;
 mod switches;
 
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::admin::NodeState;
 use crate::admin::store::local;
@@ -15,6 +20,8 @@ use crate::cluster::features;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::stores::Rules;
 use crate::config;
+use crate::node::cluster_stores::catalogs::Catalogs;
+use crate::node::cluster_stores::persistent_groups::PersistentGroups;
 use crate::node::membership::shared_state;
 use crate::replication::Replication;
 use crate::store::Store;
@@ -33,8 +40,15 @@ const ROLES_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The name of the store that could not be changed, and the reason.
 type Failure = (String, String);
 
-/// Applies each change to the metadata for as long as the node runs. The node's data must be loaded.
-pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: Option<Arc<Replication>>) {
+/// Applies each change to the metadata for as long as the node runs. The node's data must be loaded. `is_member` is
+/// whether the stored metadata lists the node.
+pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: Option<Arc<Replication>>, is_member: bool) {
+    rewind::take_part(&state, &cluster, is_member).await;
+    let groups = PersistentGroups::read(&state.config.node.data_dir);
+    if let Some((replication, groups)) = replication.as_ref().zip(groups.groups()) {
+        replication.positions().note_persistent_groups(groups);
+    }
+    let records = Arc::new(Mutex::new((Catalogs::of(&state.config.node.data_dir), groups)));
     migrations::start(&state, &cluster);
     // A store without a WAL may have lost acknowledged writes.
     cluster.ready(state.registry.all().all(|store| store.wal_policy().is_some()));
@@ -44,8 +58,9 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: O
         let metadata = Arc::clone(&metadata_updates.borrow_and_update());
         if metadata.map.has_formed() {
             let (node, wanted, previous) = (Arc::clone(&state), Arc::clone(&metadata), applied.take());
+            let records = Arc::clone(&records);
             let followed = tokio::task::spawn_blocking(move || {
-                node.telemetry.scope(|| apply(&node, &wanted, previous.as_deref()))
+                node.telemetry.scope(|| record_and_apply(&node, &wanted, previous.as_deref(), &mut records.lock()))
             });
             // The panic hook has logged a panic; the change is retried like any other failure.
             let followed = followed.await.unwrap_or_else(|_| Err((String::new(), "a panic".to_owned())));
@@ -79,6 +94,22 @@ async fn await_roles(replication: &Replication, cluster: &Cluster) {
     }
 }
 
+/// Like `apply`. A failing disk must not hold up the node, so a record that cannot be written waits for the next change.
+fn record_and_apply(
+    state: &NodeState,
+    metadata: &ClusterMetadata,
+    previous: Option<&ClusterMetadata>,
+    (catalogs, groups): &mut (Catalogs, PersistentGroups),
+) -> Result<(), Failure> {
+    if !state.config.persistence.enabled {
+        return apply(state, metadata, previous);
+    }
+    drop(catalogs.note(metadata));
+    apply(state, metadata, previous)?;
+    drop(groups.note(&state.registry));
+    Ok(())
+}
+
 /// Swaps, drops, creates and alters stores until they match `metadata`.
 ///
 /// Only the settings that have changed since `previous` are applied, so that a `CONFIG SET` on this node outlasts
@@ -93,7 +124,7 @@ fn apply(
         !metadata.stores.contains_key(&store.index())
             || metadata.number_of(store.index()) != store.shared_as()
     };
-    if previous.is_none() {
+    if previous.is_none_or(|previous| previous.rewinds.discarded != metadata.rewinds.discarded) {
         set_aside_unknown_stores(state, metadata)?;
     }
     let replication = state.durability.replication().filter(|_| registry.all().any(is_replaced));
@@ -139,14 +170,15 @@ fn apply(
 }
 
 /// Preserves the keys of stores that are about to be dropped although the cluster may never have had them: they come from
-/// a standalone node, or are newer than the metadata of a forced quorum.
+/// a standalone node, or are newer than the metadata of a forced quorum or of a point-in-time recovery.
 fn set_aside_unknown_stores(state: &NodeState, metadata: &ClusterMetadata) -> Result<(), Failure> {
     let is_unknown = |store: &&Store| {
         let is_known = match store.assigned_cluster_id() {
             Some(id) => id <= metadata.next_number(),
             None => metadata.stores.get(&store.index()).is_some_and(|wanted| wanted.name == store.name()),
         };
-        !is_known && store.disk_id() != 0 && store.census().keys > 0
+        let is_discarded = metadata.rewinds.discarded.contains(&store.shared_as());
+        (!is_known || is_discarded) && store.disk_id() != 0 && store.census().keys > 0
     };
     if let Some((store, storage)) = state.registry.all().find(is_unknown).zip(state.durability.storage()) {
         let failed = |error| (store.name(), format!("cannot set its keys aside: {error}"));

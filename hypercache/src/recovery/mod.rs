@@ -4,6 +4,7 @@
 //! `persistence`.
 
 mod backup;
+mod definitions;
 pub mod loading;
 mod places;
 mod settings;
@@ -31,6 +32,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use parking_lot::RwLock;
 use parking_lot::RwLockUpgradableReadGuard;
 
@@ -47,6 +49,7 @@ use crate::persistence::manifest;
 use crate::persistence::record;
 use crate::persistence::record::Circumstances;
 use crate::persistence::snapshot;
+use crate::recovery::definitions::Definitions;
 use crate::recovery::snapshots::Snapshots;
 use crate::replication::positions::Mark;
 use crate::replication::positions::Place;
@@ -85,6 +88,8 @@ pub struct Storage {
     /// Matches the file: a change is written before the lock is released.
     /// Disk work takes the upgradable lock, which excludes other disk work but not `INFO` and the metrics.
     manifest: RwLock<Manifest>,
+    /// Locked after the manifest.
+    definitions: Mutex<Definitions>,
     snapshots: Snapshots,
     /// The replication positions that the last clean stop saved.
     places: Vec<Place>,
@@ -126,6 +131,11 @@ impl Storage {
 
     /// Atomically replaces the persisted function libraries with a `FUNCTION DUMP` payload.
     pub fn save_functions(&self, payload: &[u8]) -> io::Result<()> {
+        let previous = self.functions()?.unwrap_or_default();
+        if previous != payload {
+            let manifest = self.manifest.upgradable_read();
+            self.definitions.lock().note_functions(&previous, &manifest, self.log.appended())?;
+        }
         manifest::replace(&*self.disk, &self.directory, FUNCTIONS, payload)
     }
 
@@ -174,6 +184,7 @@ impl Storage {
         let mut changed = manifest.clone();
         let result = change(&mut changed);
         if changed != *manifest {
+            self.definitions.lock().note_stores(&manifest, &changed, self.log.appended())?;
             changed.write(&*self.disk, &self.directory)?;
             *RwLockUpgradableReadGuard::upgrade(manifest) = changed;
         }
@@ -185,13 +196,19 @@ impl Storage {
     }
 
     /// Removes the snapshots that the manifest no longer names, and the WAL segments that no store needs. A failed
-    /// removal is retried next time.
-    fn clean(&self) -> io::Result<()> {
+    /// removal is retried next time. A dropped store keeps its files while a recovery can reach it, unless it was dropped before
+    /// the time `forgets_before`.
+    fn clean(&self, forgets_before: u64) -> io::Result<()> {
         let (named, needs_after) = {
             let manifest = self.manifest.upgradable_read();
-            let files = manifest.stores.iter().flat_map(|persisted| &persisted.snapshots);
+            let mut definitions = self.definitions.lock();
+            // After a failure the files only stay longer.
+            drop(definitions.expire(&manifest, forgets_before));
+            let dropped = definitions.dropped(&manifest);
+            let stores = || manifest.stores.iter().chain(dropped.values().copied());
+            let files = stores().flat_map(|persisted| &persisted.snapshots);
             let named: Vec<String> = files.map(|snapshot| snapshot.file.clone()).collect();
-            let needed = manifest.stores.iter().filter_map(|persisted| persisted.needs_after()).min();
+            let needed = stores().filter_map(|persisted| persisted.needs_after()).min();
             (named, needed.unwrap_or_else(|| self.log.appended()))
         };
         let directory = snapshot_directory(&self.directory);

@@ -299,6 +299,7 @@ impl Storage {
     }
 
     fn take_claimed(&self, claim: &Claim, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+        let forgets_before = if reason == Reason::Rewrite { unix_millis() + 1 } else { 0 };
         if reason == Reason::Rewrite {
             // Rotate, so that everything the snapshots cover is in removable segments. After a failure, the next
             // rewrite removes it.
@@ -357,7 +358,7 @@ impl Storage {
             }
         })?;
         self.snapshots.counted.lock().extend(counts);
-        if let Err(error) = self.clean() {
+        if let Err(error) = self.clean(forgets_before) {
             // The WAL logs its own failures. Everything else is retried after the next snapshot.
             drop(error);
         }

@@ -43,6 +43,7 @@ use crate::persistence::snapshot::Snapshot;
 use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
 use crate::recovery::Storage;
+use crate::recovery::definitions::Definitions;
 use crate::recovery::loading::Loading;
 use crate::recovery::places;
 use crate::recovery::places::Run;
@@ -86,6 +87,12 @@ pub enum RecoveryError {
     /// The recovery target is older than the data on disk.
     #[error("cannot restore store {store} to {moment}: the oldest data on disk is more recent")]
     TooEarly { store: String, moment: RecoverTo },
+    /// A definition has changed since the recovery target, and cannot be changed back.
+    #[error("cannot restore {subject} to {moment}: the state before a later change is no longer on disk")]
+    Forgotten { subject: String, moment: RecoverTo },
+    /// The cluster metadata cannot go back to the recovery target.
+    #[error("cannot restore the cluster's stores and function libraries to {moment}: {reason}")]
+    ClusterStores { moment: RecoverTo, reason: String },
     /// The files that recovery would replace cannot be preserved.
     #[error("cannot set the data files aside in {path}: {error}. No data was discarded")]
     SetAside { path: PathBuf, error: io::Error },
@@ -177,29 +184,35 @@ impl OpenParams<'_> {
     ) -> Result<Arc<Storage>, RecoveryError> {
         let is_new = manifest.is_none();
         let manifest = manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
-        self.make_stores(&manifest)?;
+        let rewound = match self.settings.recover_to {
+            Some(target) => Self::manifest_at(&self.disk, self.directory, &manifest, target),
+            None => Ok(manifest.clone()),
+        };
+        self.make_stores(rewound.as_ref().unwrap_or(&manifest))?;
         let is_replicated =
             positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
         if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
             return Err(RecoveryError::RecordInCluster);
         }
-        if let Err(error) = self.check_target(&manifest) {
-            // The other replicas may reach the target, and they wait for this node.
-            let Some(positions) = positions.filter(|_| is_replicated && !self.has_other_rewind()) else {
-                return Err(error);
-            };
-            RecoveryTargetUnreachable { message: &error.to_string() }.emit();
-            positions.note_past_target();
-            let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
-            let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
-            return present.load(manifest, is_new, Some(positions));
-        }
-        self.load(manifest, is_new, positions)
+        let error = match rewound {
+            Ok(rewound) => return self.load((rewound, &manifest), is_new, positions),
+            Err(error) => error,
+        };
+        // The other replicas may reach the target, and they wait for this node.
+        let Some(positions) = positions.filter(|_| is_replicated && !self.has_other_rewind()) else {
+            return Err(error);
+        };
+        RecoveryTargetUnreachable { message: &error.to_string() }.emit();
+        positions.note_past_target();
+        let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
+        let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
+        present.load((manifest.clone(), &manifest), is_new, Some(positions))
     }
 
+    /// Loads the stores of `manifest`. It differs from the one `on_disk` only in a point-in-time recovery.
     fn load(
         &self,
-        mut manifest: Manifest,
+        (mut manifest, on_disk): (Manifest, &Manifest),
         is_new: bool,
         positions: Option<Arc<Positions>>,
     ) -> Result<Arc<Storage>, RecoveryError> {
@@ -254,14 +267,15 @@ impl OpenParams<'_> {
             () => self.unpersists_keys(&manifest).then_some("persistence disabled"),
         };
         if let Some(reason) = loss {
-            self.set_aside(&manifest, reason)?;
-        }
-        if positions.is_some() && !is_new {
-            self.record_rewind()?;
+            self.set_aside(on_disk, reason)?;
         }
         let places = self.load_positions(evidence, positions.as_deref(), manifest.log_id)?;
         if is_rewinding {
+            self.rewind_functions(on_disk.log_id)?;
             manifest.log_id = rand::random();
+            if positions.is_some() && !is_new {
+                self.record_rewind(manifest.log_id)?;
+            }
         }
         let needs_snapshots = damages > 0 || is_rewinding || has_evicted;
         let storage = self.begin(manifest, next, needs_snapshots, (places, positions))?;
@@ -452,7 +466,12 @@ impl OpenParams<'_> {
                 (persisted.logged_since, persisted.was_empty) = (Some(next - 1), store.census().keys == 0);
             }
         }
+        let mut definitions = Definitions::read(&self.disk, self.directory, manifest.log_id)?;
+        if !before.stores.is_empty() {
+            definitions.note_stores(&before, &manifest, next - 1).map_err(disk_error)?;
+        }
         let storage = Storage {
+            definitions: parking_lot::Mutex::new(definitions),
             disk: Arc::clone(&self.disk),
             directory: self.directory.to_owned(),
             registry: Arc::clone(self.registry),
@@ -475,7 +494,7 @@ impl OpenParams<'_> {
             storage.write_manifest().map_err(disk_error)?;
         }
         storage.note_running().map_err(disk_error)?;
-        storage.clean().map_err(disk_error)?;
+        storage.clean(0).map_err(disk_error)?;
         self.registry.set_recorder(Arc::clone(&storage) as Arc<dyn Recorder>);
         Ok(storage)
     }
@@ -492,6 +511,6 @@ impl OpenParams<'_> {
     }
 }
 
-fn none_if_missing(error: io::Error) -> io::Result<Vec<PathBuf>> {
+pub(super) fn none_if_missing(error: io::Error) -> io::Result<Vec<PathBuf>> {
     if error.kind() == io::ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) }
 }

@@ -180,6 +180,8 @@ pub struct Positions {
     is_loaded: AtomicBool,
     /// The node was started with a `--recover-to` that is older than its files.
     is_past_target: AtomicBool,
+    /// The groups that had a persistent store before the node started, if it knows them.
+    persistent_groups: OnceLock<Vec<PlacementGroup>>,
 }
 
 impl Positions {
@@ -192,6 +194,7 @@ impl Positions {
             initial: Mutex::new([Mark::default(); PlacementGroup::COUNT]),
             is_loaded: AtomicBool::new(false),
             is_past_target: AtomicBool::new(false),
+            persistent_groups: OnceLock::new(),
         }
     }
 
@@ -212,6 +215,16 @@ impl Positions {
     pub fn is_past_target(&self, partition: Partition) -> bool {
         self.is_past_target.load(Relaxed)
             && self.lock(partition).is_some_and(|slot| !slot.was_in_sync && !slot.mark.rewound)
+    }
+
+    pub fn note_persistent_groups(&self, groups: &[PlacementGroup]) {
+        self.persistent_groups.get_or_init(|| groups.to_vec());
+    }
+
+    /// Whether this node has never acknowledged a persistent write to a partition, so that it cannot have lost one.
+    pub fn is_unused(&self, partition: Partition) -> bool {
+        self.persistent_groups.get().is_some_and(|groups| !groups.contains(&partition.group))
+            && self.lock(partition).is_some_and(|slot| !slot.was_in_sync)
     }
 
     /// Sets the marks of a group from disk.

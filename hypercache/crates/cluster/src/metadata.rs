@@ -15,6 +15,7 @@ mod properties;
 mod replicas;
 #[cfg(test)]
 mod restarts;
+pub mod rewind;
 pub mod shared;
 
 pub use change::Change;
@@ -43,6 +44,7 @@ use crate::map::Member;
 use crate::map::MemberStatus;
 use crate::map::Partition;
 use crate::metadata::lineage::Lineage;
+use crate::metadata::rewind::Rewinds;
 use crate::metadata::migration::Cancelled;
 use crate::metadata::migration::Migration;
 use crate::stores::FoundingConfig;
@@ -85,6 +87,8 @@ pub struct ClusterMetadata {
     pub cancelled_migration: Option<Cancelled>,
     #[serde(default, skip_serializing_if = "Lineage::is_unused")]
     pub lineage: Lineage,
+    #[serde(default, skip_serializing_if = "Rewinds::is_empty")]
+    pub rewinds: Rewinds,
     /// The Raft term of the lease grantor.
     pub term: u64,
     /// For each partition, the map version at which it last changed or one of its replicas restarted.
@@ -100,7 +104,9 @@ impl ClusterMetadata {
             return outcome.clone();
         }
         let before = self.map.clone();
+        let catalog = (!self.rewinds.votes.is_empty()).then(|| self.catalog());
         let outcome = self.change(&proposal.change).map(|()| {
+            self.advance_rewind(catalog.as_ref());
             self.advance_migrations();
             self.note_unused_groups();
             self.version += 1;
@@ -175,6 +181,7 @@ impl ClusterMetadata {
             Change::Returned { node, kept } => {
                 self.member(*node)?.standing = MemberStatus::Up;
                 self.restart(*node, *kept);
+                self.rewinds.votes.retain(|voter, vote| voter != node || !vote.waits);
             }
             Change::Report { node, reports } => self.report(*node, reports)?,
             Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
@@ -207,6 +214,7 @@ impl ClusterMetadata {
             Change::EditShared { kind, revision, step } => {
                 self.shared.apply((*kind, *revision), step, &self.map)?
             }
+            Change::Rewind { node, vote } => drop(self.rewinds.votes.insert(*node, vote.clone())),
             Change::Configure(edit) => self.configure(edit)?,
             Change::EditIndexes { store, edit } => self.edit_indexes(store, edit)?,
         }

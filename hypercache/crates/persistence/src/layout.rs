@@ -8,6 +8,8 @@ pub const MANIFEST_COPY: &str = "manifest.copy.json";
 pub const WAL: &str = "log";
 pub const SNAPSHOTS: &str = "snapshots";
 pub const FUNCTIONS: &str = "functions";
+/// The directory of earlier definitions of stores and function libraries.
+pub const DEFINITIONS: &str = "definitions";
 /// The directory of a cluster member's identity and Raft files.
 pub const CLUSTER: &str = "cluster";
 /// Which Redis primary a standalone node follows. A backup lacks it, so that no full sync erases the restored data.
@@ -16,7 +18,7 @@ pub const REPLICAOF: &str = "replicaof.json";
 pub const POSITIONS: &str = "places.json";
 
 /// What a restore replaces or removes. The manifests are last, because they make the data complete.
-pub const DATA: [&str; 7] = [CLUSTER, REPLICAOF, FUNCTIONS, SNAPSHOTS, WAL, MANIFEST_COPY, MANIFEST];
+pub const DATA: [&str; 8] = [CLUSTER, REPLICAOF, DEFINITIONS, FUNCTIONS, SNAPSHOTS, WAL, MANIFEST_COPY, MANIFEST];
 
 /// The data files that an online backup lacks, in the order to copy them from a running node: the Raft snapshot may be
 /// ahead of the Raft log, but not behind its start.
@@ -37,6 +39,11 @@ pub fn is_data_file(path: &str) -> bool {
 /// Each WAL has its own directory, so that a new WAL never finds the records of an old one.
 pub fn wal_directory(directory: &Path, log_id: u64) -> PathBuf {
     directory.join(WAL).join(format!("{log_id:016x}"))
+}
+
+/// The definitions that have been replaced since a WAL began.
+pub fn definitions_directory(directory: &Path, log_id: u64) -> PathBuf {
+    directory.join(DEFINITIONS).join(format!("{log_id:016x}"))
 }
 
 pub fn snapshot_directory(directory: &Path) -> PathBuf {

@@ -103,7 +103,7 @@ fn has_found_cluster(cluster: &Cluster) -> bool {
 }
 
 /// Waits until the local metadata has everything that was committed before this call.
-async fn catch_up(cluster: &Cluster) {
+pub async fn catch_up(cluster: &Cluster) {
     let mut metadata_updates = cluster.metadata_updates();
     drop(metadata_updates.wait_for(|metadata| metadata.map.has_formed()).await);
     // A read barrier: every build understands this entry, and it changes nothing.

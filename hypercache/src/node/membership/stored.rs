@@ -131,14 +131,12 @@ fn initial_stores(
             return None;
         }
         let mut rules = in_cluster.clone();
-        // A placement belongs to a store ID. The data on disk has another ID until the node has applied a migration's switch.
+        // The data on disk has another ID, and so another placement, until the node has applied a migration's switch. After a
+        // point-in-time recovery it may also be that of an earlier store with this name.
         if let Some(saved_store) = saved_store
             .filter(|saved_store| saved_store.shared_as.unwrap_or(index as u64) != metadata.number_of(index))
         {
-            for key in ["replication_factor", "sharded"] {
-                rules.rules.remove(key);
-                rules.rules.extend(saved_store.rules.get(key).map(|value| (key.to_owned(), value.clone())));
-            }
+            rules.rules.clone_from(&saved_store.rules);
         }
         Some((index, rules))
     };

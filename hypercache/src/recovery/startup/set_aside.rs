@@ -9,6 +9,7 @@ use crate::persistence::Manifest;
 use crate::persistence::disk::Disk;
 use crate::persistence::disk::append_all;
 use crate::persistence::disk::read_up_to;
+use crate::persistence::layout::definitions_directory;
 use crate::persistence::layout::functions_file;
 use crate::persistence::layout::set_aside_directory;
 use crate::recovery::backup::unique_name;
@@ -47,7 +48,7 @@ impl OpenParams<'_> {
 
     fn link_files(&self, manifest: &Manifest, target: &Path) -> io::Result<()> {
         let disk = &*self.disk;
-        let directories = |root: &Path| [wal_directory(root, manifest.log_id), snapshot_directory(root)];
+        let directories = |root: &Path| [wal_directory(root, manifest.log_id), snapshot_directory(root), definitions_directory(root, manifest.log_id)];
         for (from, to) in directories(self.directory).iter().zip(directories(target)) {
             disk.create_dir(&to)?;
             let paths: Vec<PathBuf> = disk.list(from).or_else(none_if_missing)?;

@@ -1,4 +1,8 @@
-//! Checks whether the files reach back to the target of a point-in-time recovery.
+//! Finds what a node had at the target of a point-in-time recovery, and whether its files reach back that far.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -6,9 +10,13 @@ use serde::Serialize;
 use crate::clock::unix_millis;
 use crate::config::RecoverTo;
 use crate::persistence::Manifest;
+use crate::persistence::disk::Disk;
+use crate::persistence::layout;
 use crate::persistence::manifest;
 use crate::persistence::manifest::Base;
 use crate::persistence::manifest::StoreEntry;
+use crate::recovery::Storage;
+use crate::recovery::definitions::Definitions;
 use crate::recovery::startup::OpenParams;
 use crate::recovery::startup::RecoveryError;
 
@@ -21,43 +29,80 @@ const BYTES_MAX: u64 = 1024;
 struct Rewind {
     target: u64,
     time: u64,
+    /// The ID of the WAL that it began.
+    log_id: u64,
+}
+
+/// Whether a base has no write after a target.
+fn is_in_time(base: &Base<'_>, target: RecoverTo) -> bool {
+    match target {
+        RecoverTo::Time(time) => base.snapshot.is_none_or(|snapshot| snapshot.taken_at <= time),
+        RecoverTo::Record(record) => {
+            base.snapshot.map_or(base.covered.unwrap_or(0), |snapshot| snapshot.covered) <= record
+        }
+    }
+}
+
+fn last_rewind(disk: &dyn Disk, directory: &Path) -> Option<Rewind> {
+    serde_json::from_slice(&disk.read(&directory.join(FILE), BYTES_MAX).ok()?).ok()
+}
+
+impl Storage {
+    /// The target and the WAL's ID, if the WAL began with a cluster node's point-in-time recovery.
+    pub fn last_rewind(&self) -> Option<(u64, u64)> {
+        let last = last_rewind(&*self.disk, &self.directory)?;
+        (last.log_id == self.manifest.read().log_id).then_some((last.target, last.log_id))
+    }
 }
 
 impl OpenParams<'_> {
     /// Whether a base has no write after the recovery target.
     pub(super) fn is_in_time(&self, base: &Base<'_>) -> bool {
-        match self.settings.recover_to {
-            None => true,
-            Some(RecoverTo::Time(time)) => base.snapshot.is_none_or(|snapshot| snapshot.taken_at <= time),
-            Some(RecoverTo::Record(record)) => {
-                base.snapshot.map_or(base.covered.unwrap_or(0), |snapshot| snapshot.covered) <= record
-            }
-        }
+        self.settings.recover_to.is_none_or(|target| is_in_time(base, target))
     }
 
-    /// Fails if all files of a store are more recent than the target.
-    pub(super) fn check_target(&self, manifest: &Manifest) -> Result<(), RecoveryError> {
+    /// The manifest with the stores that a data directory had at a target. Fails if all files of one are more recent.
+    pub fn manifest_at(
+        disk: &Arc<dyn Disk>,
+        directory: &Path,
+        manifest: &Manifest,
+        moment: RecoverTo,
+    ) -> Result<Manifest, RecoveryError> {
+        let rewound = Definitions::read(disk, directory, manifest.log_id)?.manifest_at(manifest, moment)?;
         let is_too_recent = |store: &&StoreEntry| {
-            store.bases().next().is_some() && !store.bases().any(|base| self.is_in_time(&base))
+            store.bases().next().is_some() && !store.bases().any(|base| is_in_time(&base, moment))
         };
-        match self.settings.recover_to.zip(manifest.stores.iter().find(is_too_recent)) {
-            Some((moment, store)) => Err(RecoveryError::TooEarly { store: store.name.clone(), moment }),
-            None => Ok(()),
+        if let Some(store) = rewound.stores.iter().find(is_too_recent) {
+            return Err(RecoveryError::TooEarly { store: store.name.clone(), moment });
         }
+        Ok(rewound)
+    }
+
+    /// Puts back the function libraries that the node had at the recovery target.
+    pub(super) fn rewind_functions(&self, log_id: u64) -> Result<(), RecoveryError> {
+        let Some(target) = self.settings.recover_to else { return Ok(()) };
+        let path = layout::functions_file(self.directory);
+        let replaced = match Definitions::read(&self.disk, self.directory, log_id)?.functions_at(target)? {
+            None => Ok(()),
+            Some(payload) if payload.is_empty() => match self.disk.remove(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                removed => removed,
+            },
+            Some(payload) => manifest::replace(&*self.disk, self.directory, layout::FUNCTIONS, &payload),
+        };
+        replaced.map_err(|error| RecoveryError::Disk { path, error })
     }
 
     /// Whether the node was already recovered to another time, after the target. Its replicas would pass for recovered
     /// ones.
     pub(super) fn has_other_rewind(&self) -> bool {
         let Some(RecoverTo::Time(target)) = self.settings.recover_to else { return false };
-        let json = self.disk.read(&self.directory.join(FILE), BYTES_MAX).ok();
-        let last = json.and_then(|json| serde_json::from_slice::<Rewind>(&json).ok());
-        last.is_some_and(|last| last.target != target && target < last.time)
+        last_rewind(&*self.disk, self.directory).is_some_and(|last| last.target != target && target < last.time)
     }
 
-    pub(super) fn record_rewind(&self) -> Result<(), RecoveryError> {
+    pub(super) fn record_rewind(&self, log_id: u64) -> Result<(), RecoveryError> {
         let Some(RecoverTo::Time(target)) = self.settings.recover_to else { return Ok(()) };
-        serde_json::to_vec(&Rewind { target, time: unix_millis() })
+        serde_json::to_vec(&Rewind { target, time: unix_millis(), log_id })
             .map_err(std::io::Error::other)
             .and_then(|json| manifest::replace(&*self.disk, self.directory, FILE, &json))
             .map_err(|error| RecoveryError::Disk { path: self.directory.join(FILE), error })

@@ -18,6 +18,7 @@ use crate::map::Member;
 use crate::map::MemberStatus;
 use crate::map::PartitionId;
 use crate::metadata::migration::Progress;
+use crate::metadata::rewind::Vote;
 use crate::metadata::shared;
 use crate::recovery::Report;
 use crate::stores::FoundingConfig;
@@ -93,6 +94,8 @@ pub enum Change {
     },
     /// A node reports whether its clock disagrees with the cluster time. Needs `features::SAFEGUARDS`.
     Clock { node: NodeId, is_skewed: bool },
+    /// A node votes to take the stores back to a recovery target. Needs `features::SAFEGUARDS`.
+    Rewind { node: NodeId, vote: Vote },
     /// Removes a member.
     Remove {
         node: NodeId,
@@ -215,6 +218,7 @@ impl fmt::Display for Proposal {
             Change::Report { .. } => "report",
             Change::AcceptLoss { .. } => "accept loss",
             Change::Clock { .. } => "clock",
+            Change::Rewind { .. } => "rewind",
             Change::Remove { .. } => "remove",
             Change::Lay { .. } => "lay",
             Change::Place { .. } => "place",

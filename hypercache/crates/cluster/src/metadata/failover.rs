@@ -15,6 +15,7 @@ use crate::metadata::Refused;
 use crate::recovery::ELECTIONS_MAX;
 use crate::recovery::Election;
 use crate::recovery::Integrity;
+use crate::recovery::Outcome;
 use crate::recovery::Report;
 use crate::recovery::Verdict;
 
@@ -40,7 +41,7 @@ impl ClusterMetadata {
         for (group, partitions) in &mut placements {
             for (number, partition) in (0..).zip(partitions) {
                 change(PartitionId { group: *group, number }, partition);
-                partition.fail_over(&self.map);
+                partition.fail_over(&self.map, self.feature_level);
             }
         }
         self.map.placements = placements;
@@ -104,7 +105,7 @@ impl ClusterMetadata {
 
 impl Partition {
     /// Replaces a leader that is down or has restarted. Only the members of `map` are used.
-    fn fail_over(&mut self, map: &ClusterMap) {
+    fn fail_over(&mut self, map: &ClusterMap, level: features::Level) {
         let can_lead = |node: &NodeId| map.is_live(*node) && self.is_current(*node);
         if self.leader.as_ref().is_some_and(can_lead) {
             return;
@@ -119,6 +120,14 @@ impl Partition {
         self.recovery.reports.retain(|node, _| map.is_live(*node));
         let Verdict::Elect(node, outcome) = self.verdict(map) else { return };
         let reports = std::mem::take(&mut self.recovery.reports);
+        // A winner that was started without `--recover-to` undoes the recovery, and the other replicas must learn that.
+        let has_later_data = |report: &&Report| !report.rewound && report.integrity > Integrity::Missing;
+        let outcome = match reports.get(&node).filter(has_later_data).map(|report| report.integrity) {
+            _ if outcome != Outcome::Rewound || level < features::SAFEGUARDS => outcome,
+            None => outcome,
+            Some(Integrity::Unsynced) => Outcome::Unsynced,
+            Some(_) => Outcome::Restored,
+        };
         // After a forced quorum, the metadata can be older than the data.
         self.generation =
             reports.values().map(|report| report.rank.generation).fold(self.generation, u32::max);

@@ -164,6 +164,12 @@ events! {
         message: &'a str as "error.message",
     };
 
+    /// A cluster node serves nothing until every member has been started with the same `--recover-to`.
+    WARN Node ["database"] ["error"] failure "recovery.awaits_nodes" "stores or function libraries have changed since the recovery target, so this node waits for all others"
+    RecoveryAwaitsNodes<'a> {
+        message: &'a str as "error.message",
+    };
+
     INFO Node ["database"] ["end"] success "recovery.finished" "data loaded from disk"
     RecoveryFinished {
         keys: u64 as "hypercache.keys",

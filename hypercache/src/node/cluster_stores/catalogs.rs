@@ -1,0 +1,97 @@
+//! Records when the cluster's stores and function libraries have changed, for point-in-time recovery.
+//!
+//! A state is recorded before the node applies it, so the node's files are never ahead of the record.
+
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::clock::unix_millis;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::rewind::Catalog;
+use crate::cluster::metadata::shared::Definitions;
+use crate::cluster::metadata::shared::Kind;
+use crate::persistence::disk::Disk;
+use crate::persistence::disk::RealDisk;
+use crate::persistence::layout;
+use crate::persistence::manifest;
+
+/// The number of states that are retained.
+const STATES_MAX: usize = 256;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct State {
+    /// The metadata version.
+    pub version: u64,
+    pub catalog: Catalog,
+    pub libraries: Definitions,
+}
+
+impl State {
+    pub fn has_libraries_of(&self, metadata: &ClusterMetadata) -> bool {
+        let entries = &metadata.shared.table(Kind::Libraries).entries;
+        entries.iter().map(|(name, entry)| (name, &entry.definition)).eq(&self.libraries)
+    }
+}
+
+/// The recorded states. Each is a file that is named by its number and its time.
+pub struct Catalogs {
+    directory: PathBuf,
+    last: Option<State>,
+}
+
+impl Catalogs {
+    pub fn of(data_dir: &Path) -> Self {
+        Self { directory: data_dir.join(layout::DEFINITIONS).join("cluster"), last: None }
+    }
+
+    /// The number, the time and the path of each state, oldest first.
+    fn list(&self) -> io::Result<Vec<(u64, u64, PathBuf)>> {
+        let parse = |path: PathBuf| {
+            let (number, time) = path.file_name()?.to_str()?.strip_suffix(".json")?.split_once('-')?;
+            Some((number.parse::<u64>().ok()?, time.parse::<u64>().ok()?, path.clone()))
+        };
+        match RealDisk.list(&self.directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            listed => Ok(listed?.into_iter().filter_map(parse).collect()),
+        }
+    }
+
+    /// Records the state in `metadata`, unless it is the last one.
+    pub fn note(&mut self, metadata: &ClusterMetadata) -> io::Result<()> {
+        if self.last.is_none() {
+            self.last = self.list()?.last().and_then(|(.., path)| read(path).ok());
+        }
+        let catalog = metadata.catalog();
+        if self.last.as_ref().is_some_and(|last| last.catalog == catalog && last.has_libraries_of(metadata)) {
+            return Ok(());
+        }
+        let entries = metadata.shared.table(Kind::Libraries).entries.iter();
+        let libraries = entries.map(|(name, entry)| (name.clone(), entry.definition.clone())).collect();
+        let (state, states) = (State { version: metadata.version, catalog, libraries }, self.list()?);
+        let name = format!("{:020}-{}.json", states.last().map_or(0, |(number, ..)| number + 1), unix_millis());
+        RealDisk.create_dir(&self.directory)?;
+        manifest::replace(&RealDisk, &self.directory, &name, &serde_json::to_vec(&state)?)?;
+        self.last = Some(state);
+        states.iter().rev().skip(STATES_MAX).try_for_each(|(.., path)| RealDisk.remove(path))
+    }
+
+    /// The state at a time, or none if the node had recorded none by then.
+    pub fn at(&self, target: u64) -> io::Result<Option<State>> {
+        let states = self.list()?;
+        match states.iter().take_while(|(_, time, _)| *time <= target).last() {
+            Some((.., path)) => read(path).map(Some),
+            None if states.first().is_some_and(|(number, ..)| *number > 0) => {
+                Err(io::Error::other(format!("they have changed more than {STATES_MAX} times since")))
+            }
+            None => Ok(None),
+        }
+    }
+}
+
+fn read(path: &Path) -> io::Result<State> {
+    Ok(serde_json::from_slice(&std::fs::read(path)?)?)
+}
