@@ -81,7 +81,7 @@ impl SchedulerThread {
         let ((end, ended), status) = (oneshot::channel::<()>(), Arc::clone(&node.status));
         if let Backup { schedule: Some(schedule), destination: Some(location), .. } = &config.backup {
             let has_keys = node.source.durability.storage().is_some_and(|storage| storage.loaded_keys() > 0);
-            let record = Record::load(&config.node.data_dir, location, has_keys, unix_seconds());
+            let record = Record::load(config, location, has_keys, unix_seconds());
             status.begin(schedule, &record);
             let scheduler = Scheduler {
                 config: config.backup.clone(),

@@ -43,7 +43,9 @@ pub(super) fn recovery(error: &RecoveryError) -> &'static str {
         RecoveryError::Manifest(ManifestError::Later { .. })
         | RecoveryError::Log(ReadError::Version { .. }) => NEWER,
         RecoveryError::Log(ReadError::OtherLog { .. }) => RESTORE,
-        RecoveryError::TooEarly { .. } | RecoveryError::Forgotten { .. } | RecoveryError::ClusterStores { .. } => {
+        RecoveryError::TooEarly { .. }
+        | RecoveryError::Forgotten { .. }
+        | RecoveryError::ClusterStores { .. } => {
             ". No files were changed. If the node has already been recovered, remove --recover-to; its earlier files \
              are in set-aside/. Otherwise give --recover-to a later point, or restore an older backup into a new node"
         }

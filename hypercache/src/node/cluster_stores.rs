@@ -42,7 +42,12 @@ type Failure = (String, String);
 
 /// Applies each change to the metadata for as long as the node runs. The node's data must be loaded. `is_member` is
 /// whether the stored metadata lists the node.
-pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: Option<Arc<Replication>>, is_member: bool) {
+pub async fn follow(
+    state: Arc<NodeState>,
+    cluster: Arc<Cluster>,
+    replication: Option<Arc<Replication>>,
+    is_member: bool,
+) {
     rewind::take_part(&state, &cluster, is_member).await;
     let groups = PersistentGroups::read(&state.config.node.data_dir);
     if let Some((replication, groups)) = replication.as_ref().zip(groups.groups()) {
@@ -60,7 +65,8 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: O
             let (node, wanted, previous) = (Arc::clone(&state), Arc::clone(&metadata), applied.take());
             let records = Arc::clone(&records);
             let followed = tokio::task::spawn_blocking(move || {
-                node.telemetry.scope(|| record_and_apply(&node, &wanted, previous.as_deref(), &mut records.lock()))
+                node.telemetry
+                    .scope(|| record_and_apply(&node, &wanted, previous.as_deref(), &mut records.lock()))
             });
             // The panic hook has logged a panic; the change is retried like any other failure.
             let followed = followed.await.unwrap_or_else(|_| Err((String::new(), "a panic".to_owned())));

@@ -119,7 +119,12 @@ impl Definitions {
     }
 
     /// Records the function libraries that are about to be replaced.
-    pub fn note_functions(&mut self, payload: &[u8], manifest: &Manifest, record: Sequence) -> io::Result<()> {
+    pub fn note_functions(
+        &mut self,
+        payload: &[u8],
+        manifest: &Manifest,
+        record: Sequence,
+    ) -> io::Result<()> {
         let subjects = BTreeSet::from(["the function libraries".to_owned()]);
         let (time, stores) = (unix_millis(), Some(manifest.stores.clone()));
         self.add(Change { time, record, subjects, is_drop: false, stores, has_functions: true }, payload)
@@ -218,7 +223,10 @@ impl Definitions {
             return Ok(None);
         };
         let path = self.directory.join(format!("{number}.{FUNCTIONS}"));
-        self.disk.read(&path, FUNCTIONS_BYTES_MAX).map(Some).map_err(|error| RecoveryError::Disk { path, error })
+        self.disk
+            .read(&path, FUNCTIONS_BYTES_MAX)
+            .map(Some)
+            .map_err(|error| RecoveryError::Disk { path, error })
     }
 }
 

@@ -162,7 +162,10 @@ impl Replication {
                 .any(|store| !store.is_shadow() && store.persistence_mode() != PersistenceMode::Disabled);
         let keys = self.stores_of(partition).map(|store| self.keys_of(store, partition)).sum();
         // The node has stopped before it created the partition's first persistent store.
-        let is_new = is_persistent && keys == 0 && mark.integrity == Integrity::Missing && self.positions.is_unused(partition);
+        let is_new = is_persistent
+            && keys == 0
+            && mark.integrity == Integrity::Missing
+            && self.positions.is_unused(partition);
         Report {
             rank: mark.position.rank(),
             integrity: if is_new { Integrity::Unsynced } else { mark.integrity },

@@ -18,6 +18,7 @@ mod own_invalidations;
 #[cfg(target_os = "linux")]
 mod reachability;
 mod recovery;
+mod recovery_of_stores;
 mod redis_rs;
 #[cfg(target_os = "linux")]
 mod replica_reads;

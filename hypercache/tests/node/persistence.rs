@@ -170,4 +170,5 @@ fn a_corrupt_wal_is_reported_before_anything_is_changed() {
     assert_eq!(node.client().text("DBSIZE"), "19");
 }
 
+pub mod point_in_time;
 mod set_aside;

@@ -18,7 +18,8 @@ pub const REPLICAOF: &str = "replicaof.json";
 pub const POSITIONS: &str = "places.json";
 
 /// What a restore replaces or removes. The manifests are last, because they make the data complete.
-pub const DATA: [&str; 8] = [CLUSTER, REPLICAOF, DEFINITIONS, FUNCTIONS, SNAPSHOTS, WAL, MANIFEST_COPY, MANIFEST];
+pub const DATA: [&str; 8] =
+    [CLUSTER, REPLICAOF, DEFINITIONS, FUNCTIONS, SNAPSHOTS, WAL, MANIFEST_COPY, MANIFEST];
 
 /// The data files that an online backup lacks, in the order to copy them from a running node: the Raft snapshot may be
 /// ahead of the Raft log, but not behind its start.

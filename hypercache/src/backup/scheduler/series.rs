@@ -1,7 +1,7 @@
 //! Decides which series of archives a node continues. It writes to, and deletes from, no other.
 //!
 //! A copy of a data directory must start its own series. Most copies are recognized locally (`record`). A block-level
-//! clone is not, and neither is an empty node with the same `backup.name`. For those, a new process lets the previous
+//! clone with the original's host name and path is not, and neither is an empty node with the same `backup.name`. For those, a new process lets the previous
 //! writer of the series go first, and leaves the series when it finds an archive that none of its nodes began.
 
 use std::cmp::Reverse;

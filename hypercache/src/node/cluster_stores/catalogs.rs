@@ -1,7 +1,8 @@
-//! Records when the cluster's stores and function libraries have changed, for point-in-time recovery.
+//! Records when the cluster's stores, function libraries and members have changed, for point-in-time recovery.
 //!
 //! A state is recorded before the node applies it, so the node's files are never ahead of the record.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
@@ -10,6 +11,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::clock::unix_millis;
+use crate::cluster::NodeId;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::metadata::rewind::Catalog;
 use crate::cluster::metadata::shared::Definitions;
@@ -28,6 +30,8 @@ pub struct State {
     pub version: u64,
     pub catalog: Catalog,
     pub libraries: Definitions,
+    /// The names of the members.
+    pub members: BTreeMap<NodeId, String>,
 }
 
 impl State {
@@ -66,17 +70,30 @@ impl Catalogs {
             self.last = self.list()?.last().and_then(|(.., path)| read(path).ok());
         }
         let catalog = metadata.catalog();
-        if self.last.as_ref().is_some_and(|last| last.catalog == catalog && last.has_libraries_of(metadata)) {
+        let is_same = |last: &State| {
+            last.catalog == catalog
+                && last.has_libraries_of(metadata)
+                && last.members.keys().eq(metadata.map.members.keys())
+        };
+        if self.last.as_ref().is_some_and(is_same) {
             return Ok(());
         }
         let entries = metadata.shared.table(Kind::Libraries).entries.iter();
         let libraries = entries.map(|(name, entry)| (name.clone(), entry.definition.clone())).collect();
-        let (state, states) = (State { version: metadata.version, catalog, libraries }, self.list()?);
-        let name = format!("{:020}-{}.json", states.last().map_or(0, |(number, ..)| number + 1), unix_millis());
+        let members = metadata.map.members.iter().map(|(id, member)| (*id, member.name.clone())).collect();
+        let (state, states) =
+            (State { version: metadata.version, catalog, libraries, members }, self.list()?);
+        let name =
+            format!("{:020}-{}.json", states.last().map_or(0, |(number, ..)| number + 1), unix_millis());
         RealDisk.create_dir(&self.directory)?;
         manifest::replace(&RealDisk, &self.directory, &name, &serde_json::to_vec(&state)?)?;
         self.last = Some(state);
         states.iter().rev().skip(STATES_MAX).try_for_each(|(.., path)| RealDisk.remove(path))
+    }
+
+    /// The oldest state.
+    pub fn first(&self) -> Option<State> {
+        read(&self.list().ok()?.first()?.2).ok()
     }
 
     /// The state at a time, or none if the node had recorded none by then.

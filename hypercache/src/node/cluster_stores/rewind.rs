@@ -17,7 +17,9 @@ use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::metadata::rewind::Vote;
 use crate::cluster::metadata::shared::Edit;
 use crate::cluster::metadata::shared::Kind;
+use crate::cluster::stores::Rules;
 use crate::config::Config;
+use crate::config::PersistenceMode;
 use crate::config::RecoverTo;
 use crate::node::cluster_stores::catalogs::Catalogs;
 use crate::node::cluster_stores::catalogs::State;
@@ -47,7 +49,8 @@ pub fn check(
     stored: Option<&ClusterMetadata>,
     manifest: Option<&Manifest>,
 ) -> Result<Option<Manifest>, RecoveryError> {
-    let (Some(moment), Some(manifest), Some(stored)) = (config.persistence.recover_to, manifest, stored) else {
+    let (Some(moment), Some(manifest), Some(stored)) = (config.persistence.recover_to, manifest, stored)
+    else {
         return Ok(None);
     };
     let (disk, data_dir): (Arc<dyn Disk>, _) = (Arc::new(RealDisk), &config.node.data_dir);
@@ -57,11 +60,32 @@ pub fn check(
         return if rewound == *manifest { Ok(None) } else { Err(RecoveryError::RecordInCluster) };
     };
     let refused = |reason| RecoveryError::ClusterStores { moment, reason };
-    let earlier = Catalogs::of(data_dir).at(target).map_err(|error| refused(error.to_string()))?;
-    if stored.feature_level < features::SAFEGUARDS && earlier.is_some_and(|it| has_changed(stored, &it)) {
+    let catalogs = Catalogs::of(data_dir);
+    let earlier = catalogs.at(target).map_err(|error| refused(error.to_string()))?;
+    if stored.feature_level < features::SAFEGUARDS
+        && earlier.as_ref().is_some_and(|it| has_changed(stored, it))
+    {
         return Err(refused("they have changed since, and not every node has been upgraded".to_owned()));
     }
-    Ok(Some(rewound))
+    match earlier.or_else(|| catalogs.first()).and_then(|earlier| lost_replicas(stored, &earlier)) {
+        Some(reason) => Err(refused(reason)),
+        None => Ok(Some(rewound)),
+    }
+}
+
+/// Names a store that may have had all replicas of a partition on nodes which have been removed since.
+fn lost_replicas(metadata: &ClusterMetadata, earlier: &State) -> Option<String> {
+    let removed = earlier.members.iter().filter(|(id, _)| !metadata.map.members.contains_key(id));
+    let removed: Vec<&str> = removed.map(|(_, name)| name.as_str()).collect();
+    let is_at_risk = |rules: &&Rules| {
+        usize::from(rules.replication_factor()) <= removed.len()
+            && rules.store().is_ok_and(|store| store.persistence.mode != PersistenceMode::Disabled)
+    };
+    let store = &earlier.catalog.stores().find(is_at_risk)?.name;
+    Some(format!(
+        "keys of store {store} may have been only on {}, removed or replaced since",
+        removed.join(", ")
+    ))
 }
 
 fn has_changed(metadata: &ClusterMetadata, earlier: &State) -> bool {
@@ -73,7 +97,8 @@ fn has_changed(metadata: &ClusterMetadata, earlier: &State) -> bool {
 pub async fn take_part(state: &NodeState, cluster: &Arc<Cluster>, is_member: bool) {
     let data_dir = &state.config.node.data_dir;
     let directory = data_dir.join(layout::DEFINITIONS);
-    let finished = std::fs::read_to_string(directory.join(FINISHED)).ok().and_then(|it| it.parse::<u64>().ok());
+    let finished =
+        std::fs::read_to_string(directory.join(FINISHED)).ok().and_then(|it| it.parse::<u64>().ok());
     let recovered = state.durability.storage().and_then(|storage| storage.last_rewind());
     let (target, token, is_recovered) = match (state.config.persistence.recover_to, recovered) {
         (_, Some((target, token))) if finished != Some(token) => (target, token, true),

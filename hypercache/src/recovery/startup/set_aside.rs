@@ -48,7 +48,13 @@ impl OpenParams<'_> {
 
     fn link_files(&self, manifest: &Manifest, target: &Path) -> io::Result<()> {
         let disk = &*self.disk;
-        let directories = |root: &Path| [wal_directory(root, manifest.log_id), snapshot_directory(root), definitions_directory(root, manifest.log_id)];
+        let directories = |root: &Path| {
+            [
+                wal_directory(root, manifest.log_id),
+                snapshot_directory(root),
+                definitions_directory(root, manifest.log_id),
+            ]
+        };
         for (from, to) in directories(self.directory).iter().zip(directories(target)) {
             disk.create_dir(&to)?;
             let paths: Vec<PathBuf> = disk.list(from).or_else(none_if_missing)?;

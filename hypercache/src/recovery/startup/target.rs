@@ -97,7 +97,8 @@ impl OpenParams<'_> {
     /// ones.
     pub(super) fn has_other_rewind(&self) -> bool {
         let Some(RecoverTo::Time(target)) = self.settings.recover_to else { return false };
-        last_rewind(&*self.disk, self.directory).is_some_and(|last| last.target != target && target < last.time)
+        last_rewind(&*self.disk, self.directory)
+            .is_some_and(|last| last.target != target && target < last.time)
     }
 
     pub(super) fn record_rewind(&self, log_id: u64) -> Result<(), RecoveryError> {

@@ -402,14 +402,32 @@ fn a_target_that_no_node_reaches_changes_nothing() {
 
 #[test]
 fn recovered_data_is_set_aside_if_a_node_starts_without_the_target() {
+    start_one_node_without_the_target(|_| {});
+}
+
+/// That node cannot prove that it has all its writes, as after a restore or a power cut.
+#[test]
+fn recovered_data_is_set_aside_if_a_restored_node_starts_without_the_target() {
+    start_one_node_without_the_target(|cluster| {
+        std::fs::remove_file(cluster.data_dir(2).join("places.json")).unwrap();
+    });
+}
+
+fn start_one_node_without_the_target(prepare: impl FnOnce(&Cluster)) {
     let mut cluster = filled(3, PERIODIC);
     let target = flush_and_stop(&mut cluster, &[]);
+    prepare(&cluster);
     start_at(&mut cluster, &[0, 1], &target);
     cluster.start(2);
     assert_eq!(count(&cluster, "first"), 0);
     cluster.wait_until_settled();
-    let lines = cluster[0].lines("node");
-    let first = lines.iter().find(|line| line["event.action"] == "replication-replica-set-aside").unwrap();
+    cluster.wait_for_event("replication-rewind-ignored");
+    let first = wait_for("the log names the directory", || {
+        cluster[0]
+            .lines("node")
+            .into_iter()
+            .find(|line| line["event.action"] == "replication-replica-set-aside")
+    });
     let directory = cluster.directory(0).join(first["file.path"].as_str().unwrap());
     let kept = TestNode::start_with(|command| {
         command.args(["--persistence", "aof+snapshot", "--data-dir"]).arg(&directory);

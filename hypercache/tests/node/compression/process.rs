@@ -155,6 +155,16 @@ fn a_cache_starts_under_a_lower_limit_with_whole_values() {
     cluster.configure(|options| options.yaml(&for_tests(&yaml("lru", 8 * ROOM))));
     cluster.start(0);
     assert!((1..=found).contains(&whole_hashes(&cluster[0], count)));
+
+    // The files that were set aside still have them.
+    cluster.kill(0);
+    let kept = cluster.directory(0).join("kept");
+    let mut set_aside = std::fs::read_dir(cluster.data_dir(0).join("set-aside")).unwrap();
+    std::fs::rename(set_aside.next().unwrap().unwrap().path(), &kept).unwrap();
+    cluster.wipe(0);
+    std::fs::rename(kept, cluster.data_dir(0)).unwrap();
+    cluster.start(0);
+    assert_eq!(whole_hashes(&cluster[0], count), count);
 }
 
 fn files_below(directory: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) {

@@ -89,6 +89,49 @@ fn a_restart_continues_the_series_and_an_outdated_clone_does_not() {
     assert_leaves_archives_alone(&home, place.path(), "");
 }
 
+/// Makes a stopped node look like a block-level clone that starts on another machine.
+fn clone_to_another_machine(home: &TempDir, is_renamed: bool) {
+    let path = home.path().join(RECORD);
+    let mut record: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    record["place"]["mount"] = serde_json::json!(["another boot", 1]);
+    if is_renamed {
+        record["place"]["host"] = "the-original".into();
+    }
+    fs::write(path, record.to_string()).unwrap();
+}
+
+#[test]
+fn a_clone_on_another_host_starts_its_own_series_while_the_original_is_down() {
+    for name in ["", "shop"] {
+        let place = temp_dir();
+        let home = original(place.path(), name);
+        clone_to_another_machine(&home, true);
+        assert_leaves_archives_alone(&home, place.path(), name);
+    }
+}
+
+#[test]
+fn a_clone_that_looks_like_a_reboot_deletes_only_its_own_archives() {
+    let place = temp_dir();
+    let home = original(place.path(), "");
+    clone_to_another_machine(&home, false);
+    let archives = || files(place.path()).into_iter().filter(|name| name.ends_with(".hcb"));
+    let before: Vec<_> =
+        archives().filter(|name| place.path().join(format!("{name}.json")).exists()).collect();
+    assert!(!before.is_empty());
+    // The second start is that of the clone's own process.
+    for _ in 0..2 {
+        let mut node = start(&home, place.path(), "1s", "");
+        wait_until("retention has deleted an archive", || {
+            logged(&node, "finished").iter().any(|line| line["hypercache.backup.deleted"].as_u64() > Some(0))
+        });
+        node.stop();
+        let after: Vec<_> = archives().collect();
+        assert!(before.iter().all(|name| after.contains(name)), "{before:?} {after:?}");
+    }
+    cli(place.path(), "restore . --latest --verify-only").success();
+}
+
 #[test]
 fn an_empty_node_with_the_same_name_leaves_the_series_of_a_running_one() {
     let place = temp_dir();

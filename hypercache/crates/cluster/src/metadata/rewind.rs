@@ -23,6 +23,13 @@ pub struct Catalog {
     search_indexes: SearchIndexes,
 }
 
+impl Catalog {
+    /// The settings of its stores.
+    pub fn stores(&self) -> impl Iterator<Item = &Rules> {
+        self.stores.values().map(|(_, rules)| rules)
+    }
+}
+
 /// A node has been started with `--recover-to`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
@@ -75,9 +82,8 @@ impl ClusterMetadata {
     fn restored(&self, earlier: &Catalog) -> Catalog {
         let mut restored = earlier.clone();
         for (index, (id, rules)) in &mut restored.stores {
-            let is_same = |present: &&Rules| {
-                present.name == rules.name && present.group(*index) == rules.group(*index)
-            };
+            let is_same =
+                |present: &&Rules| present.name == rules.name && present.group(*index) == rules.group(*index);
             if let Some(present) = self.stores.get(index).filter(is_same)
                 && self.index_of(*id).is_some()
             {
@@ -89,7 +95,8 @@ impl ClusterMetadata {
 
     /// The members that have not voted for a target.
     pub fn missing_votes(&self, target: u64) -> Vec<NodeId> {
-        let has_voted = |node: &NodeId| self.rewinds.votes.get(node).is_some_and(|vote| vote.target == target);
+        let has_voted =
+            |node: &NodeId| self.rewinds.votes.get(node).is_some_and(|vote| vote.target == target);
         self.map.members.keys().copied().filter(|node| !has_voted(node)).collect()
     }
 
@@ -100,7 +107,8 @@ impl ClusterMetadata {
             self.rewinds.votes.clear();
         }
         self.rewinds.votes.retain(|node, _| self.map.members.contains_key(node));
-        if !self.rewinds.votes.values().next().is_some_and(|vote| self.missing_votes(vote.target).is_empty()) {
+        if !self.rewinds.votes.values().next().is_some_and(|vote| self.missing_votes(vote.target).is_empty())
+        {
             return;
         }
         let votes = std::mem::take(&mut self.rewinds.votes);

@@ -97,6 +97,11 @@ pub const CASES: &[Case] = &[
         "sharded,factor=3,persistence=aof_only,memory=64,fill=10,burst=0",
         "undo-flush:other@500",
     ),
+    case(
+        "undo-drop",
+        "sharded,factor=3,persistence=aof_only,memory=64,fill=10,burst=0",
+        "undo-drop:other@500",
+    ),
     case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
     case("transaction-when-full", "sharded,factor=3,partitions=1,eviction=lru,fill=100", "snapshot@0+1000"),
     case(

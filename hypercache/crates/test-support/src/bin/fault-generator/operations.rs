@@ -365,6 +365,10 @@ pub const OPERATIONS: &[Operation] = &[
     .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only")
     .with(&[RunsAlone])
     .mistake(1),
+    Operation::new("undo-drop", "SWAPDB, STORE DROP, and --recover-to", Outage, drills::undo_drop)
+        .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only")
+        .with(&[RunsAlone])
+        .weight(0),
     Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
         .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
         .weight(1),

@@ -60,6 +60,16 @@ pub fn share_destination(run: &Run<'_>, node: usize, duration: Duration) {
 
 /// Undoes a `FLUSHALL` that one node's snapshots have already covered. The final comparison expects every key.
 pub fn undo_flush(run: &Run<'_>, node: usize, _: Duration) {
+    undo(run, node, &["FLUSHALL", "SAVE", "SAVE"]);
+}
+
+/// Undoes a `SWAPDB` with an empty database, and the drop of the database that then has the keys.
+pub fn undo_drop(run: &Run<'_>, node: usize, _: Duration) {
+    undo(run, node, &["SWAPDB 0 9", "STORE DROP 9"]);
+}
+
+/// Runs commands, and recovers all nodes to the time before them.
+fn undo(run: &Run<'_>, node: usize, commands: &[&str]) {
     run.load.paused(|| run.load.register.while_flushed(|| flush_and_recover(run, node)));
 }
 
@@ -67,7 +77,7 @@ fn flush_and_recover(run: &Run<'_>, node: usize) {
     let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
     let target = now();
     run.wait("clock", || ensure(now() > target + 1, || "the clock stands still".to_owned()));
-    for command in ["FLUSHALL", "SAVE", "SAVE"] {
+    for command in commands {
         run.operate(|| run.connect(node).text(command));
     }
     let members = run.members();
