@@ -466,12 +466,8 @@ impl OpenParams<'_> {
                 (persisted.logged_since, persisted.was_empty) = (Some(next - 1), store.census().keys == 0);
             }
         }
-        let mut definitions = Definitions::read(&self.disk, self.directory, manifest.log_id)?;
-        if !before.stores.is_empty() {
-            definitions.note_stores(&before, &manifest, next - 1).map_err(disk_error)?;
-        }
         let storage = Storage {
-            definitions: parking_lot::Mutex::new(definitions),
+            definitions: parking_lot::Mutex::new(self.open_definitions(&before, &manifest, next - 1)?),
             disk: Arc::clone(&self.disk),
             directory: self.directory.to_owned(),
             registry: Arc::clone(self.registry),
@@ -497,6 +493,16 @@ impl OpenParams<'_> {
         storage.clean(0).map_err(disk_error)?;
         self.registry.set_recorder(Arc::clone(&storage) as Arc<dyn Recorder>);
         Ok(storage)
+    }
+
+    /// Reads the earlier definitions, and adds what the configuration has changed.
+    fn open_definitions(&self, before: &Manifest, after: &Manifest, record: Sequence) -> Result<Definitions, RecoveryError> {
+        let mut definitions = Definitions::read(&self.disk, self.directory, after.log_id)?;
+        if !before.stores.is_empty() {
+            let noted = definitions.note_stores(before, after, record);
+            noted.map_err(|error| RecoveryError::Disk { path: self.directory.to_owned(), error })?;
+        }
+        Ok(definitions)
     }
 
     /// Removes the old WAL after a point-in-time recovery.

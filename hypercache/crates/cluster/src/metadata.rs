@@ -178,11 +178,7 @@ impl ClusterMetadata {
                 }
                 self.settle();
             }
-            Change::Returned { node, kept } => {
-                self.member(*node)?.standing = MemberStatus::Up;
-                self.restart(*node, *kept);
-                self.rewinds.votes.retain(|voter, vote| voter != node || !vote.waits);
-            }
+            Change::Returned { node, kept } => self.note_return(*node, *kept)?,
             Change::Report { node, reports } => self.report(*node, reports)?,
             Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
             Change::Clock { node, is_skewed } => self.note_clock(*node, *is_skewed)?,
@@ -236,6 +232,14 @@ impl ClusterMetadata {
         }
         self.stores = common.stores.iter().cloned().enumerate().collect();
         self.founded_on.clone_from(common);
+        Ok(())
+    }
+
+    fn note_return(&mut self, node: NodeId, kept: bool) -> Result<(), Refused> {
+        self.member(node)?.standing = MemberStatus::Up;
+        self.restart(node, kept);
+        // A node that waits for a recovery returns earlier only if that was cancelled.
+        self.rewinds.votes.retain(|voter, vote| *voter != node || !vote.waits);
         Ok(())
     }
 

@@ -4,7 +4,7 @@
 //! for the same time, so a node that is started with `--recover-to` by mistake cannot change the others.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -45,7 +45,7 @@ pub struct Vote {
     pub earlier: Option<(u64, Catalog)>,
 }
 
-/// The state of point-in-time recoveries. It stays empty below `features::SAFEGUARDS`.
+/// The state of point-in-time recoveries, and what they and forced quorums have discarded. It stays empty below `features::SAFEGUARDS`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rewinds {
     /// The votes that are not decided yet.
@@ -54,8 +54,8 @@ pub struct Rewinds {
     pub decided: BTreeMap<NodeId, u64>,
     /// The node that restores the function libraries, unless they have changed since this revision.
     pub restorer: Option<(NodeId, u64)>,
-    /// The IDs of the stores that recoveries have removed.
-    pub discarded: BTreeSet<u64>,
+    /// The IDs of stores that may have disappeared without having been dropped.
+    pub discarded: Vec<RangeInclusive<u64>>,
 }
 
 impl Rewinds {
@@ -91,6 +91,18 @@ impl ClusterMetadata {
             }
         }
         restored
+    }
+
+    /// Skips the versions that a lost majority may have used, and with them the IDs of its stores.
+    pub(crate) fn skip_versions(&mut self, count: u64) {
+        let first = self.next_number();
+        self.version += count;
+        self.rewinds.discarded.push(first..=self.next_number());
+    }
+
+    /// Whether a store has disappeared although no client has dropped it.
+    pub fn has_discarded(&self, id: u64) -> bool {
+        self.index_of(id).is_none() && self.rewinds.discarded.iter().any(|ids| ids.contains(&id))
     }
 
     /// The members that have not voted for a target.
@@ -131,9 +143,10 @@ impl ClusterMetadata {
         self.stores = stores.into_iter().map(|(index, (_, rules))| (index, rules)).collect();
         self.search_indexes = search_indexes;
         self.migrations.clear();
-        let mut discarded = std::mem::take(&mut self.rewinds.discarded);
-        discarded.extend(present);
-        discarded.retain(|id| self.index_of(*id).is_none());
-        self.rewinds.discarded = discarded;
+        for id in present {
+            if self.index_of(id).is_none() {
+                self.rewinds.discarded.push(id..=id);
+            }
+        }
     }
 }

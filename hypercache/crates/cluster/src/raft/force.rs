@@ -124,7 +124,7 @@ impl Survivor {
 /// The metadata as after a crash of all nodes, so that no partition gets a leader until its replicas have reported what
 /// they have.
 fn restarted(mut metadata: ClusterMetadata) -> Result<ClusterMetadata, Refused> {
-    metadata.version += u64::from(GAP);
+    metadata.skip_versions(u64::from(GAP));
     metadata.map.version += u64::from(GAP);
     for partition in metadata.map.placements.values_mut().flatten() {
         partition.generation = partition.generation.saturating_add(GAP);

@@ -70,10 +70,10 @@ pub fn undo_drop(run: &Run<'_>, node: usize, _: Duration) {
 
 /// Runs commands, and recovers all nodes to the time before them.
 fn undo(run: &Run<'_>, node: usize, commands: &[&str]) {
-    run.load.paused(|| run.load.register.while_flushed(|| flush_and_recover(run, node)));
+    run.load.paused(|| run.load.register.while_flushed(|| run_and_recover(run, node, commands)));
 }
 
-fn flush_and_recover(run: &Run<'_>, node: usize) {
+fn run_and_recover(run: &Run<'_>, node: usize, commands: &[&str]) {
     let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
     let target = now();
     run.wait("clock", || ensure(now() > target + 1, || "the clock stands still".to_owned()));
