@@ -183,7 +183,9 @@ fn set_aside_unknown_stores(state: &NodeState, metadata: &ClusterMetadata) -> Re
             Some(id) => id <= metadata.next_number(),
             None => metadata.stores.get(&store.index()).is_some_and(|wanted| wanted.name == store.name()),
         };
-        (!is_known || metadata.has_discarded(store.shared_as())) && store.disk_id() != 0 && store.census().keys > 0
+        (!is_known || metadata.has_discarded(store.shared_as()))
+            && store.disk_id() != 0
+            && store.census().keys > 0
     };
     if let Some((store, storage)) = state.registry.all().find(is_unknown).zip(state.durability.storage()) {
         let failed = |error| (store.name(), format!("cannot set its keys aside: {error}"));

@@ -496,7 +496,12 @@ impl OpenParams<'_> {
     }
 
     /// Reads the earlier definitions, and adds what the configuration has changed.
-    fn open_definitions(&self, before: &Manifest, after: &Manifest, record: Sequence) -> Result<Definitions, RecoveryError> {
+    fn open_definitions(
+        &self,
+        before: &Manifest,
+        after: &Manifest,
+        record: Sequence,
+    ) -> Result<Definitions, RecoveryError> {
         let mut definitions = Definitions::read(&self.disk, self.directory, after.log_id)?;
         if !before.stores.is_empty() {
             let noted = definitions.note_stores(before, after, record);
