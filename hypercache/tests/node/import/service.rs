@@ -238,7 +238,8 @@ fn going_back_writes_the_format_of_the_previous_server() {
 #[test]
 fn going_back_reports_named_stores() {
     let mut service = Service::new("--databases|1");
-    assert_eq!(service.query("STORE CREATE pages; SELECT pages; SET k v"), "OK");
+    assert_eq!(service.query("STORE CREATE pages"), "1");
+    assert_eq!(service.query("SELECT pages; SET k v"), "OK");
     service.assert_stays("yes", 1, "key \"k\" in database 1: store pages is not one of Redis's 1 databases");
     service.arguments.clear();
     assert_exit(&service.go_back("yes"), 0, "warning: store pages becomes database 1");

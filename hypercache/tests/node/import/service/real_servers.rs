@@ -75,11 +75,15 @@ fn write_keys(client: &mut Client, round: u32) {
         let lines = format!(
             "SELECT {database};SET text{round} v;SET expiring{round} v PXAT 4000000000000;DEL text{};INCR counter;\
              RPUSH list {round} x;SADD set m{round};SADD numbers {round};HSET hash f{round} v;ZADD zset 1.5 m{round};\
-             SADD large-set{numbers} x;ZADD large-zset{numbers};XADD stream {round}-1 f v;XADD stream {round}-2 f w;\
-             XGROUP CREATE stream g{round} 0;XREADGROUP GROUP g{round} ada COUNT 1 STREAMS stream >",
+             SADD large-set{numbers} x;ZADD large-zset{numbers};XADD stream {round}-1 f v;XADD stream {round}-2 f w",
             round.wrapping_sub(1)
         );
         run_all(client, &Vec::from_iter(lines.split(';')));
+        // The commands in the AOF of Redis 7.0 lack the counter of a group, so its later rounds read nothing.
+        if [0, 2].contains(&round) {
+            let read = format!("XREADGROUP GROUP g{round} ada COUNT 1 STREAMS stream >");
+            run_all(client, &[&format!("XGROUP CREATE stream g{round} 0"), &read]);
+        }
     }
 }
 
