@@ -96,7 +96,7 @@ class Service(unittest.TestCase):
     def assert_serves(self, keys: int) -> None:
         with self.up() as client:
             client.ask_all([[b"SET", b"new:%d" % number, b"value"] for number in range(100)])
-            self.assertEqual(client.ask("DBSIZE"), keys + 100)
+            self.assertEqual(int(client.ask("DBSIZE")), keys + 100)
         self.down()
 
 
