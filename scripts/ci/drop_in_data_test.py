@@ -134,6 +134,14 @@ class Others(Service):
         self.define(command="redis-server --appendonly yes")
         self.swap_twice(keys, aof=True)
 
+    def test_a_redis_that_only_reads_in_between(self) -> None:
+        self.define(command="sh -c 'redis-server --appendonly yes'")
+        keys = self.in_image(self.in_redis({}, 0, aof=True), 1)
+        self.go_back()
+        with redis("redis-7.0", self.volume, aof=True) as client:
+            self.assertTrue(read_keys(client) == keys)
+        self.in_image(keys, 2)
+
     def test_going_back_is_refused_while_the_service_runs(self) -> None:
         with self.up():
             self.assertIn("still running", self.go_back(status=1))

@@ -52,10 +52,12 @@ each_suite() {
     'scripts/persistence-faults.sh --rounds 10 --seed 1'
   $1 drop-in 2 shared 20m 'image compose root python3 openssl redis-7.0 redis-8.8 valkey-9.1' \
     'The most common Redis services in the image that replaces Redis' \
-    'python3 scripts/ci/drop_in_test.py --quick'
+    'python3 scripts/ci/drop_in_test.py --quick
+     python3 scripts/ci/drop_in_data_test.py --quick --image hypercache:redis'
   $1 drop-in-all 3 shared 30m 'image compose root python3 openssl redis-7.0 redis-8.8 valkey-9.1' \
     'The same with more shells, volume owners, capabilities and shared networks' \
-    'python3 scripts/ci/drop_in_test.py'
+    'python3 scripts/ci/drop_in_test.py
+     python3 scripts/ci/drop_in_data_test.py --image hypercache:redis'
   $1 documents 3 shared 20m 'release root git python3 ip jq curl redis-cli redis-7.0' \
     'The commands in the documentation' \
     'python3 scripts/ci/documents_test.py'

@@ -132,8 +132,10 @@ fn replace(destination: &Path, output: OutputFile, receipt: &Receipt) -> io::Res
     // It is missing, unless this is a repetition.
     drop(fs::remove_file(&previous));
     let original = fs::canonicalize(destination)?;
-    // Not every file system has hard links.
-    fs::hard_link(&original, &previous).or_else(|_| fs::copy(&original, &previous).map(drop))?;
+    // Not every file system has hard links, and the server may be unable to read a file that Redis would not load.
+    fs::hard_link(&original, &previous)
+        .or_else(|_| fs::copy(&original, &previous).map(drop))
+        .or_else(|_| fs::rename(&original, &previous))?;
     output.commit()
 }
 

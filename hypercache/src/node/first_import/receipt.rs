@@ -84,11 +84,14 @@ impl Receipt {
                 || content_hash(source).is_ok_and(has))
     }
 
-    /// The first of `sources` that Redis has written since the node last ran.
+    /// The first of `sources` that Redis has written since the node last ran. They start with the one that Redis loads.
+    /// The others count only if they can be read: a Redis that runs as root saves a private RDB file beside its AOF.
     pub fn newer<'a>(&self, sources: &[&'a Path]) -> Option<&'a Path> {
         // Going back lists all of Redis's files, so their times do not matter then.
         let since = if self.has_gone_back() { None } else { last_write(&self.directory) };
-        sources.iter().copied().find(|source| modified(source) > since && !self.lists(source))
+        let counted =
+            sources.iter().enumerate().filter(|(at, source)| *at == 0 || File::open(source).is_ok());
+        counted.map(|(_, source)| *source).find(|source| modified(source) > since && !self.lists(source))
     }
 
     /// When the receipt was written, since the Unix epoch.
