@@ -82,7 +82,8 @@ impl Follower {
     /// Applies `replicaof.address`, which the guard allows once for each value. Returns false if the cluster is not ready
     /// for that.
     pub(super) fn apply_configured(&self) -> Result<bool, ReplyError> {
-        let (address, is_unguarded) = (self.settings.lock().address.clone(), self.is_unguarded());
+        let is_unguarded = self.is_unguarded();
+        let address = self.settings.lock().address.clone();
         if address.is_none() && !is_unguarded {
             return Ok(true);
         }
