@@ -229,10 +229,7 @@ fn the_seeds_of_the_original_on_one_copy_harm_no_other_copy() {
     // Before the copies have forked.
     drill.start_nodes(&[0, 1]);
     start_with_wrong_seeds(&mut drill);
-    wait_until("the copy exits, or has joined the drill", || {
-        drill[2].exit_status().is_some() || drill[2].healthy_status().is_some()
-    });
-    drill.kill(2);
+    assert_exits_as_a_copy(&mut drill[2]);
     drill.start(2);
     assert_intact(&drill, "before");
 
