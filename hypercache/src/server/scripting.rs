@@ -197,7 +197,13 @@ impl Dispatch {
             Locks::none(self.engine.registry()),
             reply,
         );
-        self.engine.finish(locks, session);
+        if outcome.as_ref().is_err_and(|error| *error == error::NOT_LED) && locks.writes.is_nothing() {
+            // The refusal reveals nothing, so it waits for no replica.
+            drop(locks);
+            session.pinned.clear();
+        } else {
+            self.engine.finish(locks, session);
+        }
         drop(world);
         self.engine.registry().script_gate().do_deferred();
         indexes::flush::finish(session, &self.node);

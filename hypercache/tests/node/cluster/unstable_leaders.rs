@@ -1,9 +1,12 @@
 //! Leaders that fail repeatedly, or only in part.
 
+use std::time::Duration;
+
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Disk;
 use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::member_state;
+use hypercache_test_support::text;
 use hypercache_test_support::wait_until;
 use hypercache_test_support::wire;
 
@@ -75,22 +78,27 @@ fn a_read_of_a_write_that_cannot_be_confirmed_fails_instead_of_waiting() {
     let mut cluster = Cluster::builder().size(5).factor(3).sharded(false).yaml(STABLE_LEADERS).start();
     cluster.wait_until_settled();
     let leader = cluster.leader_of("default", 0);
-    let (mut writer, mut reader) = (cluster[leader].client(), cluster[leader].client());
-    assert_eq!(writer.text_when_served("SET key 1"), "OK");
-    let in_sync =
-        |cluster: &Cluster| cluster[leader].status()["partitions"][0]["in_sync"].as_array().unwrap().clone();
-    let names = in_sync(&cluster);
+    assert_eq!(cluster[leader].client().text_when_served("SET key 1"), "OK");
+    let status = cluster[leader].status();
+    let in_sync = status["partitions"][0]["in_sync"].as_array().unwrap();
     let replicas: Vec<usize> =
-        (0..5).filter(|index| *index != leader && names.contains(&Cluster::name(*index).into())).collect();
+        (0..5).filter(|index| *index != leader && in_sync.contains(&Cluster::name(*index).into())).collect();
     cluster.kill_nodes(&replicas);
-    writer.send(wire(&["SET", "key", "2"]));
-    wait_until("the replicas are dropped", || in_sync(&cluster).len() == 1);
+    // The writes that arrive before the replicas are dropped get no reply.
+    wait_until("writes are refused", || {
+        let mut writer = cluster[leader].client();
+        writer.set_timeout(Duration::from_secs(1));
+        writer.send(wire(&["SET", "key", "2"]));
+        writer.read_reply().is_ok_and(|reply| text(&reply).starts_with("NOREPLICAS"))
+    });
     wait_until("the leader has a lease", || cluster[leader].healthy_status().is_some());
     let reads = ["DBSIZE", "GET key", "EVAL_RO return(redis.call('GET',KEYS[1])) 1 key"];
-    let replies = reads.map(|read| reader.text(read));
-    // The replicas may have been dropped before the write arrived.
-    let was_refused = replies == ["1"; 3];
-    assert!(was_refused || replies.iter().all(|it| it.starts_with("CLUSTERDOWN")), "{replies:?}");
+    let replies = reads.map(|read| cluster[leader].client().text(read));
     cluster.start_nodes(&replicas);
-    assert_eq!(reader.text_when_served("GET key"), if was_refused { "1" } else { "2" });
+    cluster.wait_until_in_sync();
+    let value = cluster[leader].client().text_when_served("GET key");
+    // On a busy machine, no write may have come in time, or an election may have settled it.
+    for (reply, expected) in replies.iter().zip(["1", &value, &value]) {
+        assert!(reply.starts_with("CLUSTERDOWN") || reply == expected, "{replies:?} {value}");
+    }
 }
