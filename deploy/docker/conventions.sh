@@ -338,12 +338,12 @@ apply_conventions() {
   esac
 }
 
-# Prints the user and the group of the server. Bitnami's image must be able to use the volume again.
+# Prints the user and the group for the data in a directory. Bitnami's image must be able to use the volume again.
 server_user() {
-  local owner=
-  "$is_bitnami" || { echo 999:999; return; }
-  owner=$(stat -c %u:%g appendonlydir ./*.aof ./*.rdb . 2>/dev/null | grep -v -m 1 ^0:)
-  echo "${owner:-1001:0}"
+  local owner paths=("$1"/*/*.manifest "$1"/*.aof "$1"/*.rdb)
+  [ "$1" -ef /data ] || paths+=("$1")
+  owner=$(stat -c %u:%g "${paths[@]}" 2>/dev/null | grep -v -m 1 ^0:)
+  if "$is_bitnami" || [[ -v lines && $owner == 1001:* ]]; then echo "${owner:-1001:0}"; else echo 999:999; fi
 }
 
 # Takes the output of check-config and the path of the generated file. Names the variables that its errors are about,

@@ -19,8 +19,12 @@ fi
 source "$libexec/conventions"
 apply_conventions "$0" "$@"
 set -- "${arguments[@]}"
-user=$(server_user)
-as_redis=(setpriv --reuid "${user%:*}" --regid "${user#*:}" --clear-groups --no-new-privs)
+
+choose_user() { # directory
+  user=$(server_user "$1")
+  as_redis=(setpriv --reuid "${user%:*}" --regid "${user#*:}" --clear-groups --no-new-privs)
+}
+choose_user .
 
 drops_root=false
 if [[ $EUID == 0 && -z ${SKIP_DROP_PRIVS:-} ]]; then
@@ -93,6 +97,7 @@ set -- "${config[@]}" "$@"
 
 data=$(setting data_dir) import=$(setting import_from) socket=$(setting unix_socket)
 directory=$(dirname -- "$data") backups=${HYPERCACHE_BACKUP_DESTINATION:-}
+choose_user "$directory"
 imported=(${import:+"$import"})
 [[ $import != *.manifest ]] || imported=("$(dirname -- "$import")" "${import%.manifest}".*)
 
