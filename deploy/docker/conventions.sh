@@ -142,6 +142,7 @@ bitnami_access() {
   fi
   ! is_yes "${ALLOW_EMPTY_PASSWORD:-}" || directive - protected-mode no
   copy_setting PASSWORD requirepass
+  [ -e "${given[ACLFILE]:-.}" ] || refuse "${origin[ACLFILE]}: ${given[ACLFILE]} does not exist"
   copy_setting ACLFILE aclfile
   IFS=', ' read -r -a commands <<<"${given[DISABLE_COMMANDS]:-}"
   for command in "${commands[@]}"; do

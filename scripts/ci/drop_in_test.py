@@ -421,7 +421,8 @@ class Services(unittest.TestCase):
                 # Only root can reach Docker's directory. The official images start as root, and change the owners.
                 copy = self.files / f"back-{name}"
                 run("cp", "--archive", self.volume(name), copy)
-                user = service.user if name.startswith("bitnami") else 0
+                # The other two servers may be installed where only root can run them.
+                user = service.user if name.startswith("bitnami") and service.source == "redis-7.0" else 0
                 with redis(service.source, copy, service.aof, user, service.flags) as client:
                     self.assert_keys(client, self.expected[name])
 

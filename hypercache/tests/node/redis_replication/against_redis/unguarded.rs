@@ -107,7 +107,9 @@ fn a_sentinel_is_obeyed_and_its_decision_survives_a_restart() {
     let node = restart(node, &directory, Some(&first));
     assert_follows(&node, &second);
 
-    assert_eq!(node.query("MULTI; SLAVEOF NO ONE; EXEC"), "OK");
+    let mut client = node.client();
+    run_all(&mut client, &["MULTI", "SLAVEOF NO ONE"]);
+    assert_eq!(client.query("EXEC"), "OK");
     assert_accepts_writes(&node);
     assert_eq!(restart(node, &directory, Some(&first)).query("INCR own"), "2");
 }
