@@ -66,8 +66,8 @@ fn files(data_dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn dropped_and_swapped_stores_indexes_and_functions_go_back() {
     let home = temp_dir();
     let mut node = start(&home, None);
-    run(&node, "STORE CREATE pages PERSISTENCE aof+snapshot;SELECT pages;SET saved 1;SAVE;SET logged 2");
     run(&node, "SET db 0;FT.CREATE early SCHEMA title TEXT;SELECT 5;SET db 5");
+    run(&node, "STORE CREATE pages PERSISTENCE aof+snapshot;SELECT pages;SET saved 1;SAVE;SET logged 2");
     load_function(&node, 1);
     let target = target();
     load_function(&node, 2);
