@@ -155,10 +155,11 @@ impl Definitions {
 
     /// Forgets the changes that no recovery can undo any longer, and those before the time `before`.
     pub fn expire(&mut self, manifest: &Manifest, before: u64) -> io::Result<()> {
-        let has_expired = |change: &Change| {
-            change.stores.is_some() && (change.time < before || change.is_out_of_reach(manifest))
-        };
-        let last = self.changes.iter().rfind(|(_, change)| has_expired(change)).map(|(number, _)| *number);
+        // A store that is too recent for one change did not exist at an earlier one, which may still be in reach.
+        let retained = self.changes.iter().filter(|(_, change)| change.stores.is_some());
+        let expired =
+            retained.take_while(|(_, change)| change.time < before || change.is_out_of_reach(manifest));
+        let last = expired.last().map(|(number, _)| *number);
         self.expire_through(last)
     }
 

@@ -38,7 +38,7 @@ fn await_unavailable(cluster: &Cluster, reason: &str) -> usize {
 fn write(cluster: &Cluster, value: &str) {
     let mut client = cluster.any().client();
     for key in 0..KEYS {
-        assert_eq!(client.text(&format!("SET key:{key} {value}-{key} EX 100000")), "OK");
+        assert_eq!(client.text_when_served(&format!("SET key:{key} {value}-{key} EX 100000")), "OK");
     }
 }
 
