@@ -197,8 +197,8 @@ fn sampled_spans_carry_the_ratio_that_restores_the_count() {
 fn operations_are_exported_except_fast_periodic_ones() {
     let collector = Collector::start();
     let node = Node::start(|config| config.tracing.endpoint = Some(collector.endpoint()));
+    node.telemetry.succeeded(&operation::EXPIRY_CYCLE, Duration::from_millis(1));
     node.telemetry.scope(|| {
-        operation::EXPIRY_CYCLE.start().succeed();
         let outer = operation::NODE_START.start();
         outer.scope(|| operation::STORE_FLUSH.start().fail("io", "no space"));
         outer.succeed();

@@ -252,7 +252,8 @@ impl Telemetry {
 
     /// Sets the log filter, in `tracing`'s syntax: a level, or `target=level` terms. An invalid filter changes nothing.
     pub fn set_log_level(&self, filter: &str) -> Result<(), TelemetryError> {
-        (self.inner.set_filter)(filter)?;
+        // If a process has one subscriber, `tracing` updates its cached levels from the thread's current one.
+        self.scope(|| (self.inner.set_filter)(filter))?;
         filter.clone_into(&mut self.inner.level.lock());
         self.inner.emitter.emit(&LogLevelChanged { filter });
         Ok(())
