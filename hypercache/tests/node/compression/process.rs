@@ -150,7 +150,8 @@ fn a_cache_starts_under_a_lower_limit_with_whole_values() {
     assert!((1..count).contains(&found), "{found} of {count}");
     assert_peak_within(&cluster[0], ROOM);
 
-    // The evicted keys do not return.
+    // The evicted keys do not return. An acknowledged write takes the latest evictions to the WAL.
+    assert_eq!([cluster[0].query("SET last 1"), cluster[0].query("DEL last")], ["OK", "1"]);
     cluster.kill(0);
     cluster.configure(|options| options.yaml(&for_tests(&yaml("lru", 8 * ROOM))));
     cluster.start(0);
