@@ -461,6 +461,9 @@ impl Engine {
         }
         queues::note_followed(&aside.followed, client, store);
         self.disposal.discard(aside.garbage);
+        for index in aside.changed_stores {
+            self.telemetry.meters().changed(index as u16, 1);
+        }
         if let Some(lags) = aside.lags {
             let meters = self.telemetry.meters();
             meters.expiry_lags(store.index() as u16, lags.counts(), lags.sum_ms());

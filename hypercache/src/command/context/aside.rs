@@ -26,6 +26,8 @@ pub struct Aside {
     pub lags: Option<Lags>,
     /// The hashes of the streams that `XREAD` has read, each with the number of entries.
     pub followed: Vec<(u64, usize)>,
+    /// The indexes of the stores, other than the selected one, that the command has changed.
+    pub changed_stores: Vec<usize>,
     /// Data that is slow to drop, and should be dropped where it delays no client.
     pub garbage: Garbage,
 }
@@ -45,6 +47,13 @@ impl Context<'_> {
 
     pub(super) fn aside(&mut self) -> &mut Aside {
         self.aside.get_or_insert_default()
+    }
+
+    /// Makes a store due for a snapshot. The selected store is due if the command has any change.
+    pub(super) fn note_changed_store(&mut self, index: usize) {
+        if index != self.store().index() {
+            self.aside().changed_stores.push(index);
+        }
     }
 
     /// Drops a value, or sets it aside if dropping it is slow.

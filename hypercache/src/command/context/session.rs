@@ -31,6 +31,7 @@ impl Context<'_> {
         self.remove_silently(store, key);
         let deadline = deadline.filter(|_| !self.joins_session(store, key));
         self.put(store, key, value, deadline);
+        self.note_changed_store(store);
     }
 
     pub(super) fn remove_silently(&mut self, store: usize, key: &[u8]) {

@@ -60,7 +60,7 @@ impl Context<'_> {
             self.remove_partition(&stores, number.into(), bits);
             return Ok(Vec::new());
         }
-        let mut taken = Vec::with_capacity(self.locks.held.len());
+        let (mut taken, mut emptied) = (Vec::with_capacity(self.locks.held.len()), Vec::new());
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
             let store = self.registry.get(lock.store()).expect("a locked store exists");
             let goes = match partition {
@@ -72,11 +72,16 @@ impl Context<'_> {
                 continue;
             }
             let keyspace = store.keyspace();
-            taken.push(lock.data.take(keyspace.empty_shard()));
+            let shard = lock.data.take(keyspace.empty_shard());
+            if !shard.is_empty() && emptied.last() != Some(&store.index()) {
+                emptied.push(store.index());
+            }
+            taken.push(shard);
             lock.data.journal().flushed(self.stamp.now, self.author);
             store.prefixes().flushed(self.stamp.now);
         }
         self.changed(taken.iter().map(Shard::len).sum());
+        emptied.into_iter().for_each(|index| self.note_changed_store(index));
         self.note_emptied();
         Ok(taken)
     }
