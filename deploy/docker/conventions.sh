@@ -256,6 +256,7 @@ default_command() {
   local is_stack=false stack_file=$root/redis-stack.conf
   read_settings "${BITNAMI_SETTINGS[@]}"
   refuse_other_bitnami_services
+  [ ! -d "$stack_file" ] || warn "$stack_file is a directory, and is ignored; does the mounted file exist on the host?"
   if [[ -f $stack_file || -n ${REDIS_ARGS:-} ]]; then
     is_stack=true
     [ -n "${HYPERCACHE_REDIS_DIR:-}" ] || holds_data . || cd "$root/data" || exit

@@ -249,7 +249,7 @@ async fn serve(
     greeting: Greeting,
 ) -> Result<(), String> {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
-    let redis_data_dir = redis_files.is_some().then(|| config.node.data_dir.clone());
+    let service = redis_files.clone().map(|files| (config.node.data_dir.clone(), files));
     let handle = |kind| {
         signal(kind).map_err(|error| format!("cannot install signal handlers: {error}{}", advice::RESOURCES))
     };
@@ -268,6 +268,7 @@ async fn serve(
         _ = terminate.recv() => std::process::exit(143),
     };
     let mut node = started?;
+    service.iter().for_each(|(directory, files)| first_import::receipt::note_start(directory, files));
     greeting.print(&node, &id, unix_socket.as_deref());
     let reason = loop {
         tokio::select! {
@@ -278,7 +279,7 @@ async fn serve(
         }
     };
     let failure = node.failure();
-    redis_data_dir.iter().for_each(|directory| first_import::receipt::note_stop(directory));
+    service.iter().for_each(|(directory, _)| first_import::receipt::note_stop(directory));
     // The terminal may be gone, and `eprintln` would then panic before the data is saved.
     writeln!(stderr(), "stopping: {reason}; signal again to stop immediately").ok();
     tokio::select! {

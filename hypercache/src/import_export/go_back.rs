@@ -63,6 +63,12 @@ pub enum GoBackError {
          Nothing was changed"
     )]
     Empty(PathBuf),
+    /// Redis would not load the files that these arguments select.
+    #[error(
+        "the server last ran with `{0}`, but these arguments select other files. Use the service's own command, or \
+         first start the server with the new one. Nothing was changed"
+    )]
+    OtherFiles(String),
     /// Both servers have written data that the other lacks.
     #[error(
         "{0} was written after the node last ran, and would be replaced by older data. If you want that, move it \
@@ -144,14 +150,21 @@ pub fn go_back(
     }
     let (mut receipt, sources) = (Receipt::read(directory)?, files.existing());
     match receipt.newer(&sources) {
-        Some(_) if receipt.has_gone_back() => {
-            return unchanged("it has already taken over, and has newer data");
+        Some(file) if receipt.has_gone_back() => {
+            return unchanged(&format!(
+                "it has already taken over, and has written {}. If it lacks the node's data, stop it, move that file \
+                 away and repeat this command",
+                file.display()
+            ));
         }
         Some(file) => return Err(GoBackError::Diverged(file.to_owned())),
         None => {}
     }
+    if let Some(last) = receipt::other_directives(directory, files).filter(|_| !receipt.has_gone_back()) {
+        return Err(GoBackError::OtherFiles(last));
+    }
     let node = StoppedNode::load_locked(config, telemetry)?;
-    let format = request.format.unwrap_or_else(|| server::format(files, &node));
+    let format = request.format.unwrap_or_else(|| server::format(files, &receipt, &node));
     let has_json = LazyCell::new(|| request.has_json || server::has_json(&sources));
     let mut staged = Staged::begin(files, format)?;
     let (transfer, written, now) = write(&node, &staged, format, config.cache.databases, &|| *has_json)?;

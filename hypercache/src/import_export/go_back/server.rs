@@ -4,8 +4,10 @@ use std::fs::File;
 use std::path::Path;
 
 use crate::config::redis_conf::DataFiles;
+use crate::import_export::go_back::staged::previous;
 use crate::import_export::stopped::StoppedNode;
 use crate::node::first_import::receipt;
+use crate::node::first_import::receipt::Receipt;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::redis_files::Record;
 use crate::persistence::redis_files::RedisFiles;
@@ -18,9 +20,16 @@ use crate::rdb::version;
 use crate::value::limits::Limits;
 
 /// The format of the server that wrote the latest RDB file. Without one, the oldest format that suits the data.
-pub(super) fn format(files: &DataFiles, node: &StoppedNode) -> Format {
-    let bases =
-        files.existing().into_iter().filter_map(|source| receipt::data_files(source).into_iter().next());
+pub(super) fn format(files: &DataFiles, receipt: &Receipt, node: &StoppedNode) -> Format {
+    // An earlier attempt may have written the wrong format.
+    let base = |source: &Path| {
+        if receipt.is_export(source) {
+            Some(previous(source))
+        } else {
+            receipt::data_files(source).into_iter().next()
+        }
+    };
+    let bases = files.existing().into_iter().filter_map(base);
     let versions = bases.filter_map(|base| Some((receipt::modified(&base), rdb_version(&base)?)));
     // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have a manifest.
     let least = files.manifest.exists().then_some(version::REDIS_7_0);

@@ -20,6 +20,13 @@ use crate::rdb::Format;
 /// The suffix under which a replaced file of Redis is preserved.
 const PREVIOUS: &str = ".previous";
 
+/// Where a replaced file of Redis is preserved.
+pub(super) fn previous(path: &Path) -> PathBuf {
+    let mut previous = path.as_os_str().to_owned();
+    previous.push(PREVIOUS);
+    previous.into()
+}
+
 /// Dropping it removes the temporary files.
 pub(super) struct Staged<'a> {
     files: &'a DataFiles,
@@ -127,8 +134,7 @@ fn replace(destination: &Path, output: OutputFile, receipt: &Receipt) -> io::Res
         output.commit()?;
         return parts.iter().filter(|part| *part != destination).try_for_each(fs::remove_file);
     }
-    let mut previous = destination.as_os_str().to_owned();
-    previous.push(PREVIOUS);
+    let previous = previous(destination);
     // It is missing, unless this is a repetition.
     drop(fs::remove_file(&previous));
     let original = fs::canonicalize(destination)?;

@@ -13,6 +13,7 @@ use std::time::UNIX_EPOCH;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::config::redis_conf::DataFiles;
 use crate::persistence::backup::OutputFile;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::layout;
@@ -22,6 +23,8 @@ use crate::persistence::redis_files::RedisFiles;
 const RECEIPT: &str = "imported";
 /// An empty file. It exists from the end of going back until the node starts again.
 const GONE_BACK: &str = "gone-back";
+/// The directives with which the node last started, as far as they select Redis's files.
+const DIRECTIVES: &str = "redis-files";
 /// Precedes the content hash of a file that the node has written for Redis.
 const EXPORTED: &str = "exported ";
 
@@ -113,6 +116,37 @@ impl Receipt {
             _ => return Ok(()),
         }
         File::open(&self.directory)?.sync_all()
+    }
+}
+
+/// Records which files Redis would load in place of a node that has started.
+pub fn note_start(directory: &Path, files: &DataFiles) {
+    let write = || {
+        let output = OutputFile::create(&directory.join(DIRECTIVES))?;
+        output.file().write_all(directives(files).as_bytes())?;
+        output.commit()
+    };
+    if directory.join(layout::MANIFEST).exists() {
+        // Going back then skips its check.
+        drop(write().or_else(|_| fs::remove_file(directory.join(DIRECTIVES))));
+    }
+}
+
+/// The directives of the node's last start, if they select other files.
+pub fn other_directives(directory: &Path, files: &DataFiles) -> Option<String> {
+    fs::read_to_string(directory.join(DIRECTIVES)).ok().filter(|last| *last != directives(files))
+}
+
+fn directives(files: &DataFiles) -> String {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    if files.has_aof {
+        format!(
+            "--appendonly yes --appendfilename {} --appenddirname {}",
+            files.aof_name,
+            name(&files.aof_directory)
+        )
+    } else {
+        format!("--appendonly no --dbfilename {}", name(&files.rdb))
     }
 }
 

@@ -212,6 +212,7 @@ fn going_back_leaves_the_file_of_a_service_without_persistence() {
     let service = Service::new("--save|");
     service.write("dump.rdb", &old_rdb('1'), -10);
     assert_eq!(service.query("GETSET k 2"), "1");
+    assert!(service.query("SAVE").contains("persistence is disabled"));
     service.assert_stays("yes", 0, "this service persists no data");
 }
 
@@ -232,6 +233,37 @@ fn going_back_writes_the_format_of_the_previous_server() {
         assert_exit(&service.go_back("redis-7.0"), 0, "dump.rdb has 1 keys");
         assert!(fs::read(service.path("dump.rdb")).unwrap().starts_with(b"REDIS0010"));
         assert_eq!(fs::read(service.path("dump.rdb.previous")).unwrap(), rdb(found, b"", '1'));
+        assert_exit(&service.go_back("yes"), 0, "dump.rdb has 1 keys");
+        assert!(fs::read(service.path("dump.rdb")).unwrap().starts_with(written.as_bytes()), "{found} again");
+    }
+}
+
+#[test]
+fn going_back_needs_the_arguments_of_the_last_start() {
+    for (arguments, last) in
+        [("--appendonly|yes", "--appendonly yes"), ("--dbfilename|app.rdb", "--dbfilename app.rdb")]
+    {
+        let mut service = Service::new(arguments);
+        service.query("SET k 1");
+        service.arguments.clear();
+        service.assert_stays("yes", 1, last);
+        assert_eq!(service.query("GET k"), "1");
+        assert_exit(&service.go_back("yes"), 0, "dump.rdb has 1 keys");
+    }
+}
+
+#[test]
+fn a_stop_saves_changes_to_a_database_that_was_not_selected() {
+    let service = Service::new("");
+    service.query("MSET a 1 b 2; SELECT 3; SET other 3");
+    for (change, check, expected) in [
+        ("MOVE a 3", "SELECT 3; GET a", "1"),
+        ("COPY b c DB 3", "SELECT 3; GET c", "2"),
+        ("EVAL return(redis.call('MOVE','b',3)) 0", "SELECT 3; GET b", "2"),
+        ("FLUSHALL", "SELECT 3; DBSIZE", "0"),
+    ] {
+        service.query(change);
+        assert_eq!(service.query(check), expected, "{change}");
     }
 }
 
