@@ -36,6 +36,9 @@ const TOLERANCE_DIVISOR: u64 = 64;
 /// Recovery may take the process to this share of its limit. It is above the share at which writes are refused, so that
 /// acknowledged data fits beside the buffers of the load.
 const RECOVERY_PERCENT: u64 = 99;
+/// Blocks of a snapshot are admitted after they are loaded. A small limit leaves room for them, down to this share.
+const RECOVERY_BLOCKS_BYTES: u64 = 3 << 20;
+const RECOVERY_PERCENT_MIN: u64 = 96;
 
 thread_local! {
     /// The data size at this thread's last call, and the sum of the changes since its last check.
@@ -100,7 +103,9 @@ impl Registry {
 
     /// Returns false if the process has no room to load more, whatever it compresses and reclaims.
     pub fn reclaim_for_recovery(&self) -> bool {
-        let goal = self.pressure().limit().bytes / 100 * RECOVERY_PERCENT;
+        let limit = self.pressure().limit().bytes;
+        let (least, most) = (limit / 100 * RECOVERY_PERCENT_MIN, limit / 100 * RECOVERY_PERCENT);
+        let goal = limit.saturating_sub(RECOVERY_BLOCKS_BYTES).clamp(least, most);
         self.reclaim(goal, Urgency::Full, Duration::MAX) == Relief::Enough
     }
 
