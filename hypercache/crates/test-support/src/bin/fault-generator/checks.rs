@@ -224,7 +224,9 @@ pub fn monitor(run: &Run<'_>) {
     // Leaders evict to make room for a partition that moves to a full node.
     let makes_room = scenario.has(Trait::Moves) && shape.is_sharded();
     let may_shrink = makes_room
-        || [Trait::Erases, Trait::Expands, Trait::ChangesColdKeys].into_iter().any(|it| scenario.has(it));
+        || [Trait::Erases, Trait::Rewinds, Trait::Expands, Trait::ChangesColdKeys]
+            .into_iter()
+            .any(|it| scenario.has(it));
     let counts = shape.evicts() && scenario.guarantees_data() && !may_shrink;
     let mut full = None;
     for round in (0..).take_while(|_| !run.load.is_stopped()) {

@@ -75,6 +75,8 @@ pub enum Trait {
     Searches,
     /// Changes the cold keys, which the fill then includes. At most one per schedule.
     ChangesColdKeys,
+    /// Removes keys, and then recovers them.
+    Rewinds,
     /// Must be the only step of its schedule.
     RunsAlone,
 }
@@ -363,11 +365,11 @@ pub const OPERATIONS: &[Operation] = &[
     )
     // Another operation could take snapshots on the other nodes.
     .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only")
-    .with(&[RunsAlone])
+    .with(&[Rewinds, RunsAlone])
     .mistake(1),
     Operation::new("undo-drop", "SWAPDB, STORE DROP, and --recover-to", Outage, drills::undo_drop)
         .when(|it| it.shape.factor >= 3 && it.shape.persistence == "aof_only")
-        .with(&[RunsAlone])
+        .with(&[Rewinds, RunsAlone])
         .weight(0),
     Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
         .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
