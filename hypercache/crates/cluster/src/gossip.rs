@@ -212,7 +212,7 @@ impl Gossip {
         &self.seeds
     }
 
-    /// The IDs of the lineages that the live seeds belong to.
+    /// The IDs of the lineages that the live seeds at their recorded addresses belong to.
     pub fn seeded_lineages(&self) -> BTreeSet<u64> {
         self.seeded_lineages.lock().clone()
     }
@@ -363,7 +363,9 @@ impl Gossip {
         let parsed = live.iter().filter_map(|(id, state)| Some((id.gossip_advertise_addr, parse(state)?)));
         let (processes, seeds): (Vec<_>, _) = (parsed.collect(), self.seeds.addresses());
         let at_seeds = processes.iter().filter(|(address, _)| seeds.contains(address));
-        let seeded: BTreeSet<u64> = at_seeds.filter_map(|(_, it)| Some(it.claim().lineage?.id())).collect();
+        // A copy claims the original's lineage until it has forked, and its last claim outlives its process.
+        let settled = at_seeds.map(|(_, process)| process.claim()).filter(|claim| !claim.is_moved);
+        let seeded: BTreeSet<u64> = settled.filter_map(|claim| Some(claim.lineage?.id())).collect();
         let (claim, mut nodes, mut foreign) = (own.claim(), LiveNodes::new(), BTreeSet::new());
         // The processes of one node are sorted by generation, so at one address the latest wins.
         for (_, process) in processes.into_iter().filter(|(_, process)| process.id != own.id) {
