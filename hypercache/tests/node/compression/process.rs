@@ -239,9 +239,11 @@ fn writes_resume_when_the_keys_that_filled_the_process_are_gone() {
     let (mut client, limit) = (node.client(), *IDLE_BYTES + ROOM);
     let mut set =
         |number: u64| text(&client.command(&[&b"SET"[..], number.to_string().as_bytes(), &noise(number)]));
-    let count = (0..).find(|number| set(*number) != "OK").unwrap();
+    let mut count = 0;
     wait_until("the level is critical", || {
-        set(count) != "OK" && node.query("INFO memory").contains("memory_pressure:critical")
+        // A refusal can end when a dictionary's training releases its memory.
+        count = (count..).find(|number| set(*number) != "OK").unwrap();
+        node.query("INFO memory").contains("memory_pressure:critical")
     });
     // The process returns to 92 % of its limit, where the level is still high. Code that runs for the first time takes
     // memory too.
