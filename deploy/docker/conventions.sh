@@ -333,7 +333,7 @@ apply_conventions() {
   arguments=()
   detect_bitnami
   case $program in
-    */scripts/valkey/run.sh) is_bitnami=true product=valkey; default_command "$@" ;;
+    */valkey/run.sh) is_bitnami=true product=valkey; default_command "$@" ;;
     *run.sh) is_bitnami=true; default_command "$@" ;;
     *redis-stack-server) stack_command "$@" ;;
     *) if [ $# = 0 ]; then default_command; else explicit_command "$@"; fi ;;

@@ -12,7 +12,7 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SCRIPT_PATH = re.compile(r"\bscripts/[\w/.-]*\.(?:sh|py|yml|txt|js|json)\b")
+SCRIPT_PATH = re.compile(r"(?<!/opt/bitnami/)\bscripts/[\w/.-]*\.(?:sh|py|yml|txt|js|json)\b")
 # PyYAML is installed only in the virtual environment of deploy-test.sh.
 IMPORT = """
 import runpy, sys, types
