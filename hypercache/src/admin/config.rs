@@ -204,10 +204,11 @@ fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         let own = own(node).into_iter().filter(|(name, _)| wanted(name));
         found.extend(own.map(|(name, value)| Known::Own(name, value)));
     }
+    let viewer = node.viewer(cx.session);
     reply.map(found.len());
     for known in found {
         reply.bulk(known.name().as_bytes());
-        reply.bulk(known.value(node));
+        reply.bulk(prefixes::visible(known.name(), known.value(node), &viewer));
     }
     Ok(Flow::Continue)
 }

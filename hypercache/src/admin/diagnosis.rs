@@ -17,7 +17,6 @@ use crate::command::spec::Spec;
 use crate::command::spec::StoreAccess;
 use crate::command::spec::store_options;
 use crate::diagnosis::Report;
-use crate::diagnosis::Viewer;
 use crate::diagnosis::clients;
 use crate::diagnosis::findings;
 use crate::diagnosis::prefixes;
@@ -162,7 +161,7 @@ fn run<R: Report>(
     node: Option<String>,
     reply: &mut ReplyWriter,
 ) -> Outcome {
-    let viewer = Viewer::new(&cx.node.authenticator, cx.session.user.as_ref(), &cx.node.registry);
+    let viewer = cx.node.viewer(cx.session);
     survey::run_parked(
         cx,
         (request.clone(), &cx.node.diagnosis),

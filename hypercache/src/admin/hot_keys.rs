@@ -93,14 +93,14 @@ const NO_SLOTS: ReplyError = ReplyError::err("SLOTS parameter cannot be used in 
 
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (2, node) = survey::node_option(args) else { return Err(ReplyError::arity("hotkeys|get")) };
-    let query = (Read, &cx.node.profiler);
-    survey::run(cx, query, node.as_deref(), reply, |Survey { replies, mut missing }, reply| {
+    let (query, viewer) = ((Read, &cx.node.profiler), cx.node.viewer(cx.session));
+    survey::run(cx, query, node.as_deref(), reply, move |Survey { replies, mut missing }, reply| {
         // These have restarted or joined since tracking started.
         let idle = replies.iter().filter(|(_, results)| results.is_none());
         missing
             .extend(idle.map(|(node, _)| Missing { node: node.clone(), reason: "not tracking".to_owned() }));
         match replies.into_iter().filter_map(|(_, results)| results).reduce(Results::merge) {
-            Some(results) => write(&results, &missing, reply),
+            Some(results) => write(&results.visible_to(&viewer), &missing, reply),
             None => reply.null(),
         }
         Ok(())

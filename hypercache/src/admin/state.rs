@@ -26,6 +26,7 @@ use crate::cluster::Cluster;
 use crate::command::Names;
 use crate::config::Config;
 use crate::diagnosis::Diagnoser;
+use crate::diagnosis::Viewer;
 use crate::durability::Durability;
 use crate::engine::Disposal;
 use crate::engine::blocking::Waiters;
@@ -106,6 +107,11 @@ pub struct NodeState {
 }
 
 impl NodeState {
+    /// What a session's user may see of key names.
+    pub(super) fn viewer(&self, session: &Session) -> Viewer {
+        Viewer::new(&self.authenticator, session.user.as_ref(), &self.registry)
+    }
+
     /// An evictor that notifies this node's clients.
     pub fn evictor(&self) -> Evictor {
         Evictor::new(Arc::clone(&self.registry), Arc::<Notifier>::clone(&self.notifier))

@@ -1,25 +1,33 @@
-//! `HOTKEYS TOP` in a cluster. Its table entry is a data command, because in a transaction it must use the locks of `EXEC`.
+//! `HOTKEYS TOP` in a cluster, or for a restricted user. Its table entry is a data command, because in a transaction
+//! it must use the locks of `EXEC`.
 
 use crate::admin::Context;
 use crate::admin::NodeState;
 use crate::admin::survey;
 use crate::client::Session;
+use crate::command;
 use crate::command::Call;
 use crate::command::Execution;
 use crate::command::ReplyError;
+use crate::command::context::Locks;
 use crate::command::error;
+use crate::command::families::top_keys::NO_NODE_FILTER;
 use crate::command::families::top_keys::TopKeys;
 use crate::command::spec::Flags;
 use crate::diagnosis::top_keys;
 use crate::resp::ReplyWriter;
+use crate::survey::Survey;
 
-/// Whether `run` replaces the handler of this data command.
+/// Whether `run` or `run_locked` replaces the handler of this data command.
 #[inline]
 pub fn applies(call: &Call<'_>, session: &Session, node: &NodeState) -> bool {
-    call.command.spec.flags.has(Flags::ADMIN)
-        && node.cluster.is_some()
-        && call.command.name == "HOTKEYS|TOP"
-        && survey::can_wait(session)
+    call.command.spec.flags.has(Flags::ADMIN) && needs_node(call, session, node)
+}
+
+#[cold]
+fn needs_node(call: &Call<'_>, session: &Session, node: &NodeState) -> bool {
+    call.command.name == "HOTKEYS|TOP"
+        && (node.cluster.is_some() && survey::can_wait(session) || !node.viewer(session).sees_all_keys())
 }
 
 /// Runs the command on the nodes that it covers.
@@ -33,16 +41,45 @@ pub fn run(
     session.client.note_command(call.command.id);
     let selected = node.registry.selected(session.selected()).ok_or(error::NO_STORE)?;
     let (query, _) = TopKeys::parse(call.args, &node.registry, selected)?;
+    let viewer = node.viewer(session);
     let (mut cx, filter) = (Context { call, session, node }, query.node.clone());
     let flow = survey::run(
         &mut cx,
-        (query.clone(), &node.registry),
+        (top_keys::candidates(&query, &viewer), &node.registry),
         filter.as_deref(),
         reply,
-        move |found, reply| {
-            top_keys::write(&query, &found, reply);
+        move |mut found, reply| {
+            top_keys::write(&query, &mut found, &viewer, reply);
             Ok(())
         },
     )?;
     Ok(Execution { flow, ..Execution::default() })
+}
+
+/// Runs the command on this node, under the locks of a transaction.
+#[cold]
+pub fn run_locked<'a>(
+    call: &Call<'_>,
+    session: &mut Session,
+    node: &'a NodeState,
+    locks: &mut Locks<'a>,
+    reply: &mut ReplyWriter,
+) -> Result<Execution, ReplyError> {
+    let (registry, viewer) = (&*node.registry, node.viewer(session));
+    let selected = registry.selected(session.selected()).ok_or(error::NO_STORE)?;
+    let (query, store) = TopKeys::parse(call.args, registry, selected)?;
+    if query.node.is_some() {
+        return Err(NO_NODE_FILTER);
+    }
+    let context = command::Context::with_locks(session.stamp(), registry, selected, std::mem::take(locks));
+    let ranking =
+        top_keys::candidates(&query, &viewer)
+            .rank(registry, store, context.now(), |shard, read| context.with_shard_of(store, shard, read));
+    *locks = context.into_locks();
+    let mut found = Survey { replies: vec![(node.config.node.id.clone(), ranking?)], missing: Vec::new() };
+    let mark = reply.len();
+    reply.guard(true);
+    top_keys::write(&query, &mut found, &viewer, reply);
+    reply.end_guard(mark)?;
+    Ok(Execution::default())
 }

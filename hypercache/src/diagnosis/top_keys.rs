@@ -8,6 +8,7 @@ use crate::command::families::top_keys::KEYS_MAX;
 use crate::command::families::top_keys::RankedKey;
 use crate::command::families::top_keys::Ranking;
 use crate::command::families::top_keys::TopKeys;
+use crate::diagnosis::Viewer;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::survey::Query;
@@ -32,8 +33,16 @@ impl Query for TopKeys {
     }
 }
 
-/// Writes the reply to `HOTKEYS TOP`.
-pub fn write(query: &TopKeys, survey: &Survey<Ranking>, reply: &mut ReplyWriter) {
+/// The query to ask the nodes, so that hidden keys do not use up the `COUNT`.
+pub fn candidates(query: &TopKeys, viewer: &Viewer) -> TopKeys {
+    TopKeys { count: if viewer.sees_all_keys() { query.count } else { KEYS_MAX }, ..query.clone() }
+}
+
+/// Writes the reply to `HOTKEYS TOP`, with the keys that `viewer` may see.
+pub fn write(query: &TopKeys, survey: &mut Survey<Ranking>, viewer: &Viewer, reply: &mut ReplyWriter) {
+    for (_, ranking) in &mut survey.replies {
+        ranking.keys.retain(|it| viewer.sees_key(&query.store, &it.key));
+    }
     let merged = merge(query, survey.replies.iter().map(|(_, ranking)| ranking));
     query.write(&merged, usize::from(!survey.missing.is_empty()), reply);
     write_missing(&survey.missing, reply);

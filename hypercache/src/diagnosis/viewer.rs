@@ -1,4 +1,8 @@
-//! What the user of a request may see of a report.
+//! The check for every output that can name keys which the request did not name.
+//!
+//! `tests/node/key_privacy.rs` tries all commands and routes, and lists those that show every key, as in Redis.
+
+mod telemetry;
 
 use std::sync::Arc;
 
@@ -30,6 +34,21 @@ impl Viewer {
         self.user.account.is_unrestricted()
     }
 
+    /// Whether the user may read every key of every store.
+    pub fn sees_all_keys(&self) -> bool {
+        self.sees_pattern_everywhere("*")
+    }
+
+    /// As `sees_key`, for a key whose store is not known.
+    pub fn sees_key_everywhere(&self, key: &[u8]) -> bool {
+        self.everywhere(|selector| selector.reads_key(key))
+    }
+
+    /// As `sees_pattern`, for a pattern that applies to all stores.
+    pub fn sees_pattern_everywhere(&self, pattern: &str) -> bool {
+        self.everywhere(|selector| selector.reads_pattern(pattern))
+    }
+
     pub(super) fn sees_store(&self, store: &str) -> bool {
         self.any(store, |_| true)
     }
@@ -47,6 +66,10 @@ impl Viewer {
     /// Whether the user may read every key of a pattern.
     pub(super) fn sees_pattern(&self, store: &str, pattern: &str) -> bool {
         self.any(store, |selector| selector.reads_pattern(if pattern == OTHER { "*" } else { pattern }))
+    }
+
+    fn everywhere(&self, allows: impl Fn(&Selector) -> bool) -> bool {
+        self.user.account.selectors().iter().any(|it| it.allows_all_stores() && allows(it))
     }
 
     fn any(&self, store: &str, allows: impl Fn(&Selector) -> bool) -> bool {

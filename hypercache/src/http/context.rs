@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 
+use crate::diagnosis::Viewer;
 use crate::http::HttpState;
 use crate::http::problem::Problem;
 use crate::http::run::Caller;
@@ -180,6 +181,11 @@ impl RequestContext {
 
     pub fn caller(&self) -> &Caller {
         &self.caller
+    }
+
+    /// What the caller may see of key names.
+    pub fn viewer(&self) -> Viewer {
+        Viewer::new(&self.state.authenticator, self.caller.user.as_ref(), &self.state.registry)
     }
 
     /// Checks that the caller may run `command`, for a route that does the same work without running it.

@@ -8,7 +8,6 @@ use serde_json::Value;
 use utoipa::IntoParams;
 
 use crate::diagnosis::Report;
-use crate::diagnosis::Viewer;
 use crate::diagnosis::clients;
 use crate::diagnosis::findings;
 use crate::diagnosis::prefixes;
@@ -105,7 +104,7 @@ async fn report<R: Report>(
     node: Option<String>,
 ) -> Result<Value, Problem> {
     let state = &context.state;
-    let viewer = Viewer::new(&state.authenticator, context.caller().user.as_ref(), &state.registry);
+    let viewer = context.viewer();
     let parts = survey::ask(state, (request.clone(), &state.diagnosis), node.as_deref()).await?;
     let mut response = request.document(&parts, &viewer).json();
     if state.cluster.is_some() {

@@ -34,14 +34,19 @@ pub struct Events {
 /// Returns recent log events. Only unrestricted users also get audit events.
 #[utoipa::path(get, path = "/api/events")]
 pub async fn recent(context: Context<EventsQuery>) -> Result<Json<Events>, Problem> {
-    let query = context.query()?;
+    let (query, viewer) = (context.query()?, context.viewer());
     context.permit("INFO")?;
     let unrestricted = context.caller().user.as_ref().is_some_and(|user| user.is_unrestricted());
     let events = RecentEvents { after: query.after, audit: unrestricted };
-    match query.node {
-        Some(node) => survey::ask_one(&context.state, events, &node).await.map(Json),
-        None => events.answer(&context.state).map(Json).map_err(Problem::internal),
-    }
+    let Events { events, last } = match query.node {
+        Some(node) => survey::ask_one(&context.state, events, &node).await?,
+        None => events.answer(&context.state).map_err(Problem::internal)?,
+    };
+    let events: Result<_, _> = events.into_iter().map(|line| viewer.log_line(line)).collect();
+    Ok(Json(Events {
+        events: events.map_err(|_| Problem::internal("a log line is not a JSON object"))?,
+        last,
+    }))
 }
 
 /// Reads a node's latest log lines.

@@ -4,7 +4,6 @@ use axum::Json;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use crate::diagnosis::Viewer;
 use crate::diagnosis::recording::charts;
 use crate::http::context::Context;
 use crate::http::openapi::untyped::History;
@@ -48,7 +47,7 @@ pub async fn series(context: Context<HistoryQuery>) -> Result<Json<History>, Pro
     let request =
         charts::Request::new(since.as_deref().unwrap_or("1h"), until.as_deref(), points.unwrap_or(300));
     let (request, state) = (request.map_err(Problem::bad_request)?, &context.state);
-    let viewer = Viewer::new(&state.authenticator, context.caller().user.as_ref(), &state.registry);
+    let viewer = context.viewer();
     let tables = survey::ask(state, (request, &state.diagnosis), node.as_deref()).await?;
     let mut response = request.json(&tables, &viewer);
     if state.cluster.is_some() {

@@ -64,13 +64,14 @@ pub(super) async fn top(
     selected: &Store,
     args: &OwnedArgs,
 ) -> Result<(Value, Survey<Ranking>), Problem> {
-    let state = &context.state;
+    let (state, viewer) = (&context.state, context.viewer());
     let (query, store) = TopKeys::parse(args.view(), &state.registry, selected)?;
     // The local command checks the permissions for this store and counts the request.
     context.runner(store).run(["HOTKEYS", "TOP", "COUNT", "1"]).await?;
-    let rankings = survey::ask(state, (query.clone(), &state.registry), query.node.as_deref()).await?;
+    let candidates = top_keys::candidates(&query, &viewer);
+    let mut rankings = survey::ask(state, (candidates, &state.registry), query.node.as_deref()).await?;
     let mut reply = ReplyWriter::new(Protocol::Resp3);
-    top_keys::write(&query, &rankings, &mut reply);
+    top_keys::write(&query, &mut rankings, &viewer, &mut reply);
     match decode(reply.bytes(), &FrameLimits::default()) {
         Ok(Some((frame, _))) => Ok((command::typed(frame), rankings)),
         _ => Err(Problem::internal("cannot decode a command's reply")),

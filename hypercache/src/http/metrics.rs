@@ -20,10 +20,12 @@ const TEXT: &str = "text/plain";
     responses((status = 200, description = "The metrics.", content(("text/plain"))))
 )]
 pub async fn page(context: RequestContext, headers: HeaderMap) -> Result<Response, Problem> {
+    let viewer = context.viewer();
     context.permit("INFO")?;
     let (telemetry, format) = (context.state.telemetry.clone(), preferred_format(&headers));
     // Rendering takes a few milliseconds of CPU time, too long for a thread that serves requests.
-    let rendering = tokio::task::spawn_blocking(move || telemetry.render_as(format));
+    let rendering =
+        tokio::task::spawn_blocking(move || viewer.metrics(telemetry.render_as(format), &telemetry));
     let page = rendering.await.map_err(|_| Problem::internal("cannot render the metrics"))?;
     let kind = HeaderValue::from_static(match format {
         Format::Text => "text/plain; version=0.0.4; charset=utf-8",

@@ -8,7 +8,6 @@ use serde::Serialize;
 use utoipa::IntoParams;
 use utoipa::ToSchema;
 
-use crate::diagnosis::Viewer;
 use crate::diagnosis::queues::Queue;
 use crate::diagnosis::queues::Request;
 use crate::http::context::Context;
@@ -60,7 +59,7 @@ pub async fn list(context: Context<QueuesQuery>) -> Result<Json<Queues>, Problem
         request.store = Some(name);
     }
     let state = &context.state;
-    let viewer = Viewer::new(&state.authenticator, context.caller().user.as_ref(), &state.registry);
+    let viewer = context.viewer();
     let parts = survey::ask(state, (request.clone(), &state.diagnosis), node.as_deref()).await?;
     let missing =
         parts.missing.iter().map(|it| MissingNode { node: it.node.clone(), reason: it.reason.clone() });

@@ -431,6 +431,8 @@ impl Dispatch {
                 self.engine.run_locked(call, session, locks, reply)
             };
             admin::index_permit::run(call, session, &self.node, reply, run)
+        } else if admin::top_keys::applies(call, session, &self.node) {
+            admin::top_keys::run_locked(call, session, &self.node, locks, reply)
         } else {
             self.engine.run_locked(call, session, locks, reply)
         };

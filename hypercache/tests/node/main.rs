@@ -37,6 +37,7 @@ mod http_transactions;
 mod huge_pages;
 mod import;
 mod inputs;
+mod key_privacy;
 mod lifecycle;
 mod limits;
 mod memory;

@@ -7,6 +7,7 @@ use crate::admin::config::values::Apply;
 use crate::admin::config::values::integer;
 use crate::config::key_patterns;
 use crate::config::pattern_roles;
+use crate::diagnosis::Viewer;
 
 pub const PARAMETERS: &[Parameter] = &[
     settable(
@@ -31,6 +32,17 @@ pub const PARAMETERS: &[Parameter] = &[
         },
     ),
 ];
+
+/// A parameter's value without the key patterns that `viewer` may not see.
+pub(super) fn visible(name: &str, value: String, viewer: &Viewer) -> String {
+    let pattern: fn(&str) -> &str = match name {
+        _ if viewer.sees_all_keys() => return value,
+        "prefix-patterns" => |entry| entry,
+        "prefix-roles" => |entry| entry.rsplit_once('=').map_or(entry, |(pattern, _)| pattern),
+        _ => return value,
+    };
+    Vec::from_iter(value.split(' ').filter(|entry| viewer.sees_pattern_everywhere(pattern(entry)))).join(" ")
+}
 
 fn roles(node: &NodeState) -> String {
     let roles = node.registry.prefix_settings().roles();

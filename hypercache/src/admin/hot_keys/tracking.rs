@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::clock::unix_millis;
+use crate::diagnosis::Viewer;
 use crate::profiler::Profiler;
 use crate::profiler::hot_keys::Counted;
 use crate::profiler::hot_keys::CpuTime;
@@ -66,6 +67,14 @@ impl Query for Read {
 }
 
 impl Results {
+    /// Removes the keys that `viewer` may not see. Tracking does not record their stores.
+    pub(super) fn visible_to(mut self, viewer: &Viewer) -> Self {
+        for list in [&mut self.report.by_cpu_us, &mut self.report.by_net_bytes].into_iter().flatten() {
+            list.retain(|(key, _)| viewer.sees_key_everywhere(key));
+        }
+        self
+    }
+
     /// Adds another node's results. The lists can grow beyond `Report::keys`.
     pub(super) fn merge(mut self, Self { report: other, cpu }: Self) -> Self {
         let report = &mut self.report;

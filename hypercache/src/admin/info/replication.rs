@@ -6,6 +6,7 @@ use crate::admin::role;
 use crate::admin::role::ShownReplica;
 use crate::admin::source_sentinel;
 use crate::clock::unix_millis;
+use crate::diagnosis::Viewer;
 use crate::redis_replication::follower::Phase;
 use crate::redis_replication::follower::Report;
 use crate::redis_replication::primary::Refused;
@@ -22,7 +23,7 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
     let (report, stream) = (source_sentinel::report(facts.session, node), feed.position());
     page.line("role", if report.is_some() { "slave" } else { "master" });
     if let Some(report) = &report {
-        link(report, page);
+        link(report, &node.viewer(facts.session), page);
     }
     page.line("connected_slaves", role::connected(node, facts.session.store, replicas.len()));
     for (number, ShownReplica { host, port, state, offset, lag_seconds }) in replicas.iter().enumerate() {
@@ -60,7 +61,11 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
     page.line("repl_backlog_histlen", length);
 }
 
-fn link(Report { primary, status, owner, priority, is_announced, .. }: &Report, page: &mut Page) {
+fn link(
+    Report { primary, status, owner, priority, is_announced, .. }: &Report,
+    viewer: &Viewer,
+    page: &mut Page,
+) {
     let seconds_since =
         |time: Option<u64>| time.map_or(-1, |time| (unix_millis().saturating_sub(time) / 1000).cast_signed());
     let is_up = status.phase == Phase::Connected;
@@ -90,7 +95,9 @@ fn link(Report { primary, status, owner, priority, is_announced, .. }: &Report, 
     page.line("master_link_state", status.phase.word());
     page.line("master_link_owner", owner.as_deref().unwrap_or_default());
     if let Some(error) = &status.error {
-        page.line("master_link_error", error);
+        // The details after the summary can name a key.
+        let parts = error.split_once(": ").filter(|_| !viewer.sees_all_keys());
+        page.line("master_link_error", parts.map_or(error.as_str(), |(summary, _)| summary));
     }
     let warnings = status.warning_line();
     if !warnings.is_empty() {

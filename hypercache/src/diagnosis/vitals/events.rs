@@ -26,7 +26,7 @@ pub(in crate::diagnosis) struct Rule {
     /// The event that ends it early.
     ended_by: Option<&'static str>,
     /// Whether `error.message` never has key text.
-    shows_message: bool,
+    pub shows_message: bool,
     pub action: &'static str,
 }
 

@@ -5,9 +5,11 @@ use crate::indexing::Definition;
 use crate::command::Command;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
+use crate::command::spec::Keys;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
+use crate::command::table::table;
 use crate::resp::Args;
 use crate::security::acl::Account;
 use crate::security::acl::Scope;
@@ -165,6 +167,12 @@ impl Selector {
         self.all_keys || self.keys.iter().any(|it| it.write && covers(&it.pattern, pattern))
     }
 
+    /// Whether the selector has no key rule, and allows no command that takes a key.
+    pub fn is_keyless(&self) -> bool {
+        let takes_keys = |command: &Command| command.spec.keys != Keys::None && self.allows(command.id, None);
+        !self.all_keys && self.keys.is_empty() && !table().all().iter().any(takes_keys)
+    }
+
     fn reads_all_keys(&self) -> bool {
         self.all_keys || self.keys.iter().any(|known| known.read && &*known.pattern == b"*")
     }
@@ -197,7 +205,6 @@ pub fn channel_is_among(patterns: &[impl AsRef<[u8]>], channel: &[u8], pattern: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::table::table;
     use crate::resp::OwnedArgs;
 
     const NOWHERE: Scope<'_> = Scope { registry: None, selected: 0 };

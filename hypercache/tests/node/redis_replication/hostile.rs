@@ -134,6 +134,18 @@ fn what_cannot_be_applied_stops_the_link() {
 }
 
 #[test]
+fn the_key_that_stops_the_link_is_hidden_from_a_restricted_user() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    let mock = Mock::followed_by(&mut client);
+    let (mut link, _) = mock.accept();
+    link.write_all(&[full_sync(), commands(&["FT.SUGADD words a 1"])].concat()).unwrap();
+    assert!(stopped(&mut client).contains("words"));
+    run_all(&mut client, &["ACL SETUSER alice on nopass ~alice:* +info", "AUTH alice x"]);
+    assert_eq!(info(&mut client, "master_link_error"), "cannot apply FT.SUGADD");
+}
+
+#[test]
 fn every_kind_of_failure_backs_off() {
     let node = TestNode::start();
     let mut client = node.client();
