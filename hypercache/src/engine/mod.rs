@@ -333,6 +333,16 @@ impl Engine {
         session.pinned.clear();
     }
 
+    /// As `finish`, for a refusal that reveals no data. Unless there were writes, its reply waits for no replica.
+    pub fn finish_refused<'a>(&'a self, locks: Locks<'a>, session: &mut Session) {
+        if locks.writes.is_nothing() {
+            drop(locks);
+            session.pinned.clear();
+        } else {
+            self.finish(locks, session);
+        }
+    }
+
     /// Records and returns the time spent waiting for these locks, in nanoseconds.
     #[inline]
     pub fn note_lock_wait(&self, locks: &Locks<'_>) -> u64 {

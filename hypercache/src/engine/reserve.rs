@@ -61,6 +61,19 @@ impl Engine {
         self.evictor.make_room((bytes + BUDGET.reserved_bytes()) as u64, unix_millis(), freed);
     }
 
+    /// Checks that a script's arguments fit. They are copied for the script thread, for `FUNCTION STATS`, and into the
+    /// Lua state. The caller holds no lock.
+    #[inline]
+    pub fn admit_script_arguments(&self, args: Args<'_>) -> Result<(), ReplyError> {
+        let bytes = 3 * args.extent() + ELEMENT_BYTES * args.len();
+        if bytes >= BYTES_MIN && self.registry.all().any(Store::evicts) {
+            let mut freed = Freed::default();
+            self.make_room(bytes, &mut freed);
+            self.note_freed(freed);
+        }
+        Ok(BUDGET.check(Purpose::Script, bytes)?)
+    }
+
     /// Reserves memory for a single command, until it commits.
     #[inline(always)]
     pub(super) fn reserve_request(

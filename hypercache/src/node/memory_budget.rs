@@ -8,6 +8,7 @@ use crate::budget::BUDGET;
 use crate::budget::Process;
 use crate::budget::Purpose;
 use crate::clock::unix_millis;
+use crate::store::eviction::Evictor;
 use crate::store::eviction::Freed;
 use crate::telemetry::Event;
 use crate::telemetry::catalogue;
@@ -42,9 +43,10 @@ impl Process for ThisProcess {
         }
     }
 
-    fn make_room(&self, bytes: usize) {
+    fn make_room(&self, bytes: usize, holds_locks: bool) {
         if let Some(node) = self.node.upgrade().filter(|node| !node.durability.loading.is_active()) {
-            node.evictor().make_room(bytes as u64, unix_millis(), &mut Freed::default());
+            let make_room = if holds_locks { Evictor::make_room_under_locks } else { Evictor::make_room };
+            make_room(&node.evictor(), bytes as u64, unix_millis(), &mut Freed::default());
         }
     }
 

@@ -14,8 +14,6 @@ use parking_lot::MutexGuard;
 
 use crate::admin::indexes;
 use crate::admin::shared_state;
-use crate::budget::BUDGET;
-use crate::budget::Purpose;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::failures::Class;
@@ -34,7 +32,6 @@ use crate::command::context::Effects;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
-use crate::command::context::memory::ELEMENT_BYTES;
 use crate::command::error;
 use crate::command::families::database::unused_databases;
 use crate::command::names::with_own_name;
@@ -102,8 +99,7 @@ impl Dispatch {
         if call.command.spec.flags.has(Flags::DENYOOM) {
             self.engine.evict_for(call, session)?;
         }
-        // The arguments are copied for the script thread, for `FUNCTION STATS`, and into the Lua state.
-        BUDGET.check(Purpose::Script, 3 * call.args.extent() + ELEMENT_BYTES * call.args.len())?;
+        self.engine.admit_script_arguments(call.args)?;
         let thread = self.scripts.as_ref().filter(|_| session.may_wait());
         if let Some(thread) = thread {
             if let Some(outcome) = self.try_script(command, call, session, reply) {
@@ -197,10 +193,8 @@ impl Dispatch {
             Locks::none(self.engine.registry()),
             reply,
         );
-        if outcome.as_ref().is_err_and(|error| *error == error::NOT_LED) && locks.writes.is_nothing() {
-            // The refusal reveals nothing, so it waits for no replica.
-            drop(locks);
-            session.pinned.clear();
+        if outcome.as_ref().is_err_and(|error| *error == error::NOT_LED) {
+            self.engine.finish_refused(locks, session);
         } else {
             self.engine.finish(locks, session);
         }
@@ -304,7 +298,7 @@ struct ScriptHost<'a, 's, 'c> {
     /// The memory limit that was reached when the script began.
     full: Option<LimitReached>,
     effects: Effects,
-    /// The places of the keys that it may have changed.
+    /// The places of the keys that it may have changed, some of them repeated.
     written: Places,
     /// Its writes since the last check of the memory budget.
     unchecked: WriteSize,
@@ -513,13 +507,20 @@ impl<'a> ScriptHost<'a, '_, '_> {
         let outcome = reserved.and_then(|()| self.dispatch.run_locked(call, self.session, &mut locks, reply));
         self.locks = Some(locks);
         if let (Reach::Keys(places), true) = (reach, call.command.spec.flags.has(Flags::WRITE)) {
-            for place in places {
-                if !self.written.contains(&place) {
-                    self.written.push(place);
-                }
-            }
+            places.into_iter().for_each(|place| self.note_written(place));
         }
         outcome
+    }
+
+    /// Removes duplicates only when the list is full, so that a write never searches it.
+    fn note_written(&mut self, place: Place) {
+        let written = &mut self.written;
+        if written.len() == written.capacity() {
+            written.sort_unstable();
+            written.dedup();
+            written.reserve(written.len());
+        }
+        written.push(place);
     }
 }
 

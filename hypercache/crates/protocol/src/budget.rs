@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering::SeqCst;
 pub const BYTES_MIN: usize = 256 << 10;
 /// The most that a `Growth` reserves ahead of its use.
 const STEP_BYTES_MAX: usize = 4 << 20;
-/// Keys are evicted for a request that needs up to this fraction of the limit. It may yet be refused, or be no write.
-const EVICTING_REQUEST_DIVISOR: usize = 4;
+/// Keys are evicted for a reservation of up to this fraction of the limit. Its command may yet be refused, or be no write.
+const EVICTING_DIVISOR: usize = 4;
 
 thread_local! {
     /// What this thread has charged since its last successful check.
@@ -66,7 +66,7 @@ pub trait Process: Send + Sync {
     fn reclaim(&self, missing_bytes: usize);
 
     /// Compresses values and evicts keys until this many bytes are free, if it can.
-    fn make_room(&self, bytes: usize);
+    fn make_room(&self, bytes: usize, holds_locks: bool);
 
     /// Reports a refused reservation.
     fn refused(&self, purpose: Purpose, wanted_bytes: usize);
@@ -135,7 +135,7 @@ impl Budget {
     /// Reserves memory that is about to be allocated.
     #[inline]
     pub fn reserve(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
-        if bytes < BYTES_MIN { Ok(Reservation::default()) } else { self.reserve_large(purpose, bytes) }
+        if bytes < BYTES_MIN { Ok(Reservation::default()) } else { self.reserve_large(purpose, bytes, false) }
     }
 
     /// Checks that memory is free, without holding it. For a caller that allocates in small steps and checks
@@ -145,16 +145,18 @@ impl Budget {
         if bytes < BYTES_MIN || bytes <= self.free_bytes(purpose) {
             return Ok(());
         }
-        self.reserve_large(purpose, bytes).map(drop)
+        self.reserve_large(purpose, bytes, false).map(drop)
     }
 
     /// Like `reserve`, for memory that outlives the request. Small amounts add up per thread until they are
-    /// worth a check.
+    /// worth a check. It may evict keys from shards that are not locked.
     pub fn charge(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
         let unchecked = UNCHECKED.get().saturating_add(bytes);
-        let reservation = self.reserve(purpose, unchecked)?;
-        UNCHECKED.set(if unchecked < BYTES_MIN { unchecked } else { 0 });
-        Ok(reservation)
+        if unchecked < BYTES_MIN {
+            UNCHECKED.set(unchecked);
+            return Ok(Reservation::default());
+        }
+        self.reserve_large(purpose, unchecked, true).inspect(|_| UNCHECKED.set(0))
     }
 
     /// Reports a refusal that the caller has derived from the free memory of this node or another one.
@@ -175,15 +177,21 @@ impl Budget {
     }
 
     #[cold]
-    fn reserve_large(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
+    fn reserve_large(
+        &self,
+        purpose: Purpose,
+        bytes: usize,
+        is_data: bool,
+    ) -> Result<Reservation<'_>, Refused> {
         let Some((limit, process)) = self.limit.get() else { return Ok(Reservation::default()) };
         let after_reclaiming = |free| {
             process.reclaim(bytes - free);
-            if purpose == Purpose::Request
-                && bytes <= limit / EVICTING_REQUEST_DIVISOR
+            let is_request = purpose == Purpose::Request;
+            if (is_request || is_data)
+                && bytes <= limit / EVICTING_DIVISOR
                 && bytes > self.free_bytes(purpose)
             {
-                process.make_room(bytes + self.reserved_bytes());
+                process.make_room(bytes + self.reserved_bytes(), !is_request);
             }
             self.take(purpose, bytes)
         };

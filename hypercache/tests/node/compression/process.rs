@@ -273,3 +273,23 @@ fn a_cache_refuses_no_write_at_the_limit_of_its_process() {
     assert!(info(&node, "evicted_keys") > 0);
     assert_peak_within(&node, ROOM);
 }
+
+#[test]
+fn a_cache_evicts_for_a_short_command_that_needs_much_memory() {
+    let (node, limit) = (configured(&yaml("lru", ROOM)), *IDLE_BYTES + ROOM);
+    // More than a full cache has free, and less than the quarter for which it evicts.
+    let bytes = limit / 5;
+    let commands = [
+        format!("SETRANGE large {bytes} x"),
+        format!("SETBIT large {} 1", 8 * bytes),
+        format!("EVAL return(redis.call('SETRANGE',KEYS[1],{bytes},'x')) 1 large"),
+        format!("EVAL return(redis.call('SET',KEYS[1],#ARGV[1])) 1 large {}", "x".repeat(bytes as usize / 4)),
+    ];
+    for command in commands {
+        let set = |it: u64| wire(&[&b"SET"[..], it.to_string().as_bytes(), &noise(it)]);
+        all_succeed(&node, (0..ROOM / 10_000).map(set));
+        let words: Vec<_> = command.split(' ').collect();
+        all_succeed(&node, [wire(&words), wire(&["DEL", "large"])].into_iter());
+    }
+    assert_peak_within(&node, ROOM);
+}

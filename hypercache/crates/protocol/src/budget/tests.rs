@@ -23,7 +23,7 @@ impl Process for Arc<Memory> {
         self.unused.store(0, SeqCst);
     }
 
-    fn make_room(&self, _: usize) {
+    fn make_room(&self, _: usize, _: bool) {
         self.used.fetch_sub(self.evictable.swap(0, SeqCst), SeqCst);
     }
 
@@ -39,14 +39,18 @@ fn limited() -> (Budget, Arc<Memory>) {
 }
 
 #[test]
-fn keys_are_evicted_only_for_a_request_of_a_moderate_size() {
+fn keys_are_evicted_only_for_a_request_or_data_of_a_moderate_size() {
     let (budget, memory) = limited();
     memory.used.store(90 * MB, SeqCst);
     memory.evictable.store(60 * MB, SeqCst);
     assert!(budget.check(Purpose::Reply, 10 * MB).is_err());
     assert!(budget.check(Purpose::Request, 26 * MB).is_err());
+    assert!(budget.charge(Purpose::Write, 26 * MB).is_err());
     assert_eq!(memory.used.load(SeqCst), 90 * MB);
     assert!(budget.check(Purpose::Request, 25 * MB).is_ok());
+    memory.used.store(90 * MB, SeqCst);
+    memory.evictable.store(60 * MB, SeqCst);
+    assert!(budget.charge(Purpose::Write, 25 * MB).is_ok());
 }
 
 #[test]

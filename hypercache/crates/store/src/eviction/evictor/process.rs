@@ -3,6 +3,7 @@
 use std::time::Duration;
 use std::time::Instant;
 
+use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::process;
 
@@ -37,7 +38,7 @@ impl Evictor {
             registry.admit(Arrival::Write);
         }
         if pressure.refuses(|| registry.used_bytes()).is_some() {
-            self.shrink_process(0, now, freed);
+            self.shrink_process(0, Urgency::Full, now, freed);
         }
         registry.pressure_limit()
     }
@@ -46,13 +47,26 @@ impl Evictor {
     pub fn make_room(&self, bytes: u64, now: UnixMillis, freed: &mut Freed) {
         if !self.fits_in_process(bytes) {
             let began = Instant::now();
-            self.shrink_process(bytes + CREDIT_BYTES, now, freed);
+            self.shrink_process(bytes + CREDIT_BYTES, Urgency::Full, now, freed);
             freed.took += began.elapsed();
         }
     }
 
+    /// As `make_room`, for a command that learns its size only under its locks. It evicts from the other shards, and
+    /// only if those are the majority. Other commands may be waiting, so it skips the slow steps of compression.
+    pub fn make_room_under_locks(&self, bytes: u64, now: UnixMillis, freed: &mut Freed) {
+        let is_mostly_unlocked = |keyspace: &Keyspace| {
+            let is_unlocked = |shard: &usize| keyspace.try_lock_for(*shard, Duration::ZERO).is_some();
+            2 * (0..keyspace.shards()).filter(is_unlocked).count() > keyspace.shards()
+        };
+        if !self.shares().is_empty() && self.registry.all().all(|store| is_mostly_unlocked(store.keyspace()))
+        {
+            self.shrink_process(bytes + CREDIT_BYTES, Urgency::Early, now, freed);
+        }
+    }
+
     /// Reclaims pages, compresses values and evicts keys, in this order, until `peak` bytes are free.
-    fn shrink_process(&self, peak: u64, now: UnixMillis, freed: &mut Freed) {
+    fn shrink_process(&self, peak: u64, urgency: Urgency, now: UnixMillis, freed: &mut Freed) {
         let (registry, pressure) = (&*self.registry, self.registry.pressure());
         let (limit, resident) = (pressure.limit().bytes, || process::footprint_bytes().unwrap_or(0));
         let room = Level::Critical.mark(limit).saturating_sub(peak);
@@ -64,7 +78,7 @@ impl Evictor {
         let goal = room.saturating_sub(limit / 256);
         let (mut quota, mut credit) = (limit / EVICTION_DIVISOR, 0);
         for slices in 1.. {
-            let relief = registry.reclaim(goal, Urgency::Full, SLICE);
+            let relief = registry.reclaim(goal, urgency, SLICE);
             match relief {
                 Relief::Enough => break,
                 Relief::Later if peak == 0 && resident() < limit / 100 * PROCEED_PERCENT => {

@@ -161,20 +161,8 @@ impl Evictor {
             return Step::Nothing;
         }
         let mut stripe = store.evictions().stripe();
-        let (keyspace, mut busy) = (store.keyspace(), false);
-        let start = stripe.random() as usize;
-        for offset in 0..keyspace.shards() {
-            let at = start.wrapping_add(offset) % keyspace.shards();
-            if keyspace.census_of(at).keys == 0 {
-                continue;
-            }
-            let Some(mut shard) = keyspace.try_lock_for(at, Duration::ZERO) else {
-                busy = true;
-                continue;
-            };
-            if !self.may_evict_from((store, among), at) {
-                continue;
-            }
+        let (start, mut busy) = (stripe.random() as usize, false);
+        for (at, mut shard) in self.evictable_shards((store, among), start, false, &mut busy) {
             let (mut removed, index_bytes) = (Vec::new(), shard.index_bytes());
             let mut take = |entry: Entry, why: Departure| removed.push((entry, why == Departure::Expired));
             let Some(session) = shard.evict_session(now, &mut || stripe.random(), &mut take) else {
@@ -194,6 +182,27 @@ impl Evictor {
         if busy { Step::Busy } else { Step::Nothing }
     }
 
+    /// Locks each shard that has evictable keys in turn. Skips a contended one, and sets `busy`.
+    fn evictable_shards<'a>(
+        &self,
+        (store, among): (&'a Store, Among<'_>),
+        start: usize,
+        expiring_only: bool,
+        busy: &mut bool,
+    ) -> impl Iterator<Item = (usize, LockedShard<'a>)> {
+        let keyspace = store.keyspace();
+        (0..keyspace.shards()).filter_map(move |offset| {
+            let at = start.wrapping_add(offset) % keyspace.shards();
+            let census = keyspace.census_of(at);
+            if census.keys == 0 || expiring_only && census.expiring == 0 {
+                return None;
+            }
+            let shard = keyspace.try_lock_for(at, Duration::ZERO);
+            *busy |= shard.is_none();
+            Some((at, shard.filter(|_| self.may_evict_from((store, among), at))?))
+        })
+    }
+
     /// Fills the pool from uncontended shards. Returns the last one, still locked, and whether any shard was contended.
     fn sample<'a>(
         &self,
@@ -202,22 +211,10 @@ impl Evictor {
         stripe: &mut Stripe,
         now: UnixMillis,
     ) -> (Option<(usize, LockedShard<'a>)>, bool) {
-        let (keyspace, wanted) = (store.keyspace(), self.registry.eviction().samples());
+        let wanted = self.registry.eviction().samples();
         let (mut held, mut busy, mut seen, mut shards_sampled) = (None, false, 0, 0);
         let start = stripe.random() as usize;
-        for offset in 0..keyspace.shards() {
-            let at = start.wrapping_add(offset) % keyspace.shards();
-            let census = keyspace.census_of(at);
-            if census.keys == 0 || policy.expiring_only && census.expiring == 0 {
-                continue;
-            }
-            let Some(mut shard) = keyspace.try_lock_for(at, Duration::ZERO) else {
-                busy = true;
-                continue;
-            };
-            if !self.may_evict_from((store, among), at) {
-                continue;
-            }
+        for (at, mut shard) in self.evictable_shards((store, among), start, policy.expiring_only, &mut busy) {
             let random = stripe.random();
             seen += shard.candidates(policy, now, random, wanted - seen, |hash, rank| {
                 stripe.pool.offer(Candidate { rank, shard: at, hash });
