@@ -262,6 +262,26 @@ fn creating_altering_and_dropping_stores_is_persisted() {
 }
 
 #[test]
+fn a_key_that_moves_between_stores_without_a_wal_stays_in_a_snapshot() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, NodePersistence::default()).unwrap();
+    world.fill(&["STORE CREATE target PERSISTENCE snapshot_only", "SELECT pages", "SET key 1"]);
+    let storage = Arc::clone(world.storage());
+    let [.., source, target] = storage.persistent_stores()[..] else { unreachable!() };
+    storage.take_snapshots(&[source], Reason::Command).unwrap();
+    std::thread::sleep(std::time::Duration::from_millis(2));
+    storage.take_snapshots(&[target], Reason::Command).unwrap();
+    world.fill(&[&format!("MOVE key {target}")]);
+
+    // Only the source's interval has passed.
+    let interval = config::Persistence::default().snapshot_interval.as_millis() as u64;
+    storage.take_due_snapshots(storage.snapshot_statuses()[&source].taken_at + interval).unwrap();
+    let mut again = World::start(&world.end(Tear::All), NodePersistence::default()).unwrap();
+    again.fill(&["SELECT target"]);
+    assert_eq!(again.run("GET key"), "$1\r\n1\r\n");
+}
+
+#[test]
 fn a_swap_survives_a_restart() {
     let disk = FaultyDisk::default();
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();

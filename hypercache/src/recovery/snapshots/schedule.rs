@@ -3,11 +3,14 @@
 use std::time::Duration;
 use std::time::Instant;
 
+use hashbrown::HashMap;
+
 use crate::keyspace::entry::UnixMillis;
 use crate::persistence::log::LogState;
 use crate::recovery::Storage;
 use crate::recovery::snapshots::Reason;
 use crate::recovery::snapshots::SnapshotError;
+use crate::recovery::snapshots::SnapshotStatus;
 use crate::store::Store;
 
 /// The delay after a failed snapshot, as in Redis.
@@ -75,15 +78,7 @@ impl Storage {
             return Some((incomplete, Reason::Incomplete));
         }
         let snapshot_statuses = self.snapshot_statuses();
-        let is_due = |store: &&Store| {
-            let rules = store.rules();
-            let interval = u64::try_from(rules.persistence.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
-            rules.persistence.mode.snapshots()
-                && snapshot_statuses.get(&store.index()).is_some_and(|status| {
-                    status.changes > 0 && now.saturating_sub(status.taken_at) >= interval
-                })
-        };
-        let due: Vec<usize> = self.registry.all().filter(is_due).map(Store::index).collect();
+        let due = self.due_by_interval(&snapshot_statuses, now);
         if !due.is_empty() {
             return Some((due, Reason::Interval));
         }
@@ -95,6 +90,25 @@ impl Storage {
         let is_long =
             settings.rewrite_percentage > 0 && self.log.size_bytes() > settings.rewrite_min_size.max(grown);
         (is_long && !logged.is_empty()).then_some((logged, Reason::Rewrite))
+    }
+
+    /// The changed stores whose interval has passed. A store without a WAL joins any that has the same interval, because
+    /// a key that has moved between them would otherwise be in neither snapshot.
+    fn due_by_interval(&self, statuses: &HashMap<usize, SnapshotStatus>, now: UnixMillis) -> Vec<usize> {
+        let changed = self.registry.all().filter_map(|store| {
+            let (rules, status) = (store.rules(), statuses.get(&store.index())?);
+            let interval = rules.persistence.snapshot_interval;
+            let has_passed = Duration::from_millis(now.saturating_sub(status.taken_at)) >= interval;
+            (rules.persistence.mode.snapshots() && status.changes > 0)
+                .then_some((store, interval, has_passed))
+        });
+        let (due, mut early): (Vec<_>, Vec<_>) = changed.partition(|(.., has_passed)| *has_passed);
+        early.retain(|(store, own, _)| {
+            store.wal_policy().is_none() && due.iter().any(|(_, interval, _)| interval == own)
+        });
+        let mut indexes: Vec<_> = due.iter().chain(&early).map(|(store, ..)| store.index()).collect();
+        indexes.sort_unstable();
+        indexes
     }
 
     /// Restarts a broken WAL, and takes snapshots of all stores that use it.
