@@ -36,7 +36,10 @@ struct SharedMetadata {
 
 impl SharedMetadata {
     fn apply(&self, change: Change) -> Outcome {
-        let mut metadata = self.metadata.lock();
+        self.apply_to(&mut self.metadata.lock(), change)
+    }
+
+    fn apply_to(&self, metadata: &mut ClusterMetadata, change: Change) -> Outcome {
         let outcome = metadata.apply(&Proposal { token: rand::random(), change });
         let isolated = self.isolated.lock();
         let there = self.views.iter().filter(|view| view.me().is_some_and(|me| !isolated.contains(&me)));
@@ -180,12 +183,21 @@ impl Group {
         Ok(keys)
     }
 
-    /// Isolates a node and marks it down.
-    fn isolate(&self, node: u32) {
-        self.cluster.network.faults.lock().insert(NodeId(node), Fault::Unreachable);
-        self.table.isolated.lock().insert(NodeId(node));
-        self.cluster.views[node as usize].end_lease();
-        self.table.apply(Change::Down { nodes: vec![NodeId(node)], term: 0 }).unwrap();
+    /// Isolates a node and marks it down, at a moment when all replicas are in sync. On a busy machine, a leader may
+    /// have dropped the replica that has to take over.
+    async fn isolate(&self, node: u32) {
+        let factor = usize::from(self.factor);
+        loop {
+            self.until_in_sync(factor).await;
+            let metadata = &mut self.table.metadata.lock();
+            if metadata.map.partitions().all(|(_, partition)| partition.in_sync.len() == factor) {
+                self.cluster.network.faults.lock().insert(NodeId(node), Fault::Unreachable);
+                self.table.isolated.lock().insert(NodeId(node));
+                self.cluster.views[node as usize].end_lease();
+                self.table.apply_to(metadata, Change::Down { nodes: vec![NodeId(node)], term: 0 }).unwrap();
+                return;
+            }
+        }
     }
 
     /// Reconnects an isolated node and marks it up.
@@ -282,7 +294,7 @@ async fn acknowledged_writes_survive_the_loss_of_their_leader() {
     for _ in &sets {
         assert_eq!(client.read().await, "+OK");
     }
-    group.isolate(1);
+    group.isolate(1).await;
     let gets: Vec<String> = (0..500).map(|number| format!("GET a{number}")).collect();
     client.send(&gets).await;
     for number in 0..500 {

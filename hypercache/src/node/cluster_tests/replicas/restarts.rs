@@ -21,7 +21,7 @@ impl Group {
         meanwhile: impl AsyncFnOnce(&Self),
     ) -> Vec<(PartitionId, Position)> {
         let (at, id) = (number as usize, NodeId(number));
-        self.isolate(number);
+        self.isolate(number).await;
         let positions = self.positions_of(id);
         let node = self.cluster.nodes.remove(at);
         node.stop("test").await;
