@@ -66,15 +66,15 @@ read_settings() {
       if [ -n "${!file:-}" ]; then
         [[ -r ${!file} && ! -d ${!file} ]] || refuse "$file: cannot read ${!file}"
         value=$(<"${!file}") name=$file
-        [[ $setting != PASSWORD || -n $value ]] || is_yes "${ALLOW_EMPTY_PASSWORD:-}" ||
-          refuse "$file: ${!file} is empty"
       else
         value=${!name:-}
       fi
       [ "$setting" = EXTRA_FLAGS ] || value=${value//[[:cntrl:]]/}
       unquote
+      [[ $setting != PASSWORD || $name != "$file" || -n $value ]] || is_yes "${ALLOW_EMPTY_PASSWORD:-}" ||
+        refuse "$file: ${!file} is empty"
       # Kubernetes sets REDIS_REPLICA_PORT to such a URL for a Service named redis-replica.
-      [[ -n $value && $value != tcp://* ]] || continue
+      [[ -n $value && ($setting != *PORT* || $value != tcp://*) ]] || continue
       given[$setting]=$value origin[$setting]=$name
       break
     done
@@ -92,15 +92,12 @@ directive() { # setting, name, values
 }
 copy_setting() { [ ! -v "given[$1]" ] || directive "$1" "$2" "${given[$1]}"; }
 
-# Appends the words of a variable to "arguments". Redis reads the word "" after --save as an empty list.
+# Appends the words of a variable to "arguments".
 append_words() {
-  local value=$1 words word previous=
+  local value=$1 words
   unquote
   read -r -d '' -a words <<<"$value"
-  for word in "${words[@]}"; do
-    [[ $previous != --save || ! $word =~ ^(\"\"|\'\')$ ]] || word=
-    arguments+=("$word") previous=$word
-  done
+  arguments+=("${words[@]}")
 }
 
 # Changes to the directory that has the service's data. Without any data, that is the first of the arguments that is on

@@ -31,7 +31,8 @@ if [[ $EUID == 0 && -z ${SKIP_DROP_PRIVS:-} ]]; then
   if "${as_redis[@]}" true 2>/dev/null; then
     drops_root=true
   else
-    warn "the server runs as root, because the container cannot change users; set its user to $user"
+    warn "the server runs as root, because the container cannot change users;" \
+      "run chown -R $user on its data directory, and then set its user to $user"
   fi
 fi
 

@@ -184,9 +184,12 @@ fn an_unwritable_directory_stops_only_a_node_that_has_data_to_persist() {
     assert!(log.contains("\"node-ready\"") && !log.contains("telemetry-degraded"), "{log}");
     assert!(errors.contains("logging to standard output only"), "{errors}");
 
-    for flags in [["--persistence", "aof_only"], ["--node-id", "old"]] {
+    for (flags, advice) in [
+        (["--persistence", "aof_only"], "choose a writable data directory"),
+        (["--node-id", "old"], "chown -R"),
+    ] {
         let error = failure(unprivileged(directory.path()).args(flags));
-        assert!(error.contains("choose a writable data directory"), "{error}");
+        assert!(error.contains(advice), "{error}");
     }
     Outcome::of(Command::new("chmod").args(["-R", "u+w"]).arg(directory.path())).success();
 }

@@ -4,8 +4,10 @@ use std::fs;
 use std::fs::File;
 use std::io;
 use std::io::Write;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use rustix::fs::FlockOperation;
 use thiserror::Error;
@@ -26,8 +28,24 @@ pub enum DataDirError {
     #[error("{path}: another node uses this data directory; give each node its own with --data-dir")]
     Taken { path: PathBuf },
     /// It cannot be created or written.
-    #[error("{path}: {error}; choose a writable data directory with --data-dir")]
+    #[error("{path}: {error}; {}", advice(path, error))]
     Unusable { path: PathBuf, error: io::Error },
+}
+
+/// Another directory would lack the data of an existing one.
+fn advice(path: &Path, error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::PermissionDenied && path.exists() {
+        "run the node as the owner of this directory, or give its user the directory and its files (chown -R)"
+    } else {
+        "choose a writable data directory with --data-dir"
+    }
+}
+
+/// A directory's inode number and creation time. A move within its file system keeps them; a copy of its files does not.
+pub type Origin = (u64, Option<SystemTime>);
+
+pub fn origin(directory: &Path) -> io::Result<Origin> {
+    directory.metadata().map(|metadata| (metadata.ino(), metadata.created().ok()))
 }
 
 impl DataDir {

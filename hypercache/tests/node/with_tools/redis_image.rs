@@ -143,7 +143,7 @@ fn every_way_to_give_a_password_protects_the_data() {
 
 #[test]
 fn a_password_may_contain_any_punctuation() {
-    let (container, password) = (Container::with_mounts(&[]), r#"a "b" \n '$c' #&*"#);
+    let (container, password) = (Container::with_mounts(&[]), r#"tcp://a "b" \n '$c' #&*"#);
     let node = container.try_start("redis-server", &[&format!("REDIS_PASSWORD={password}")]).unwrap();
     assert_eq!(hypercache_test_support::text(&node.client().command(&["AUTH", password])), "OK");
 }
@@ -203,6 +203,9 @@ fn a_setting_that_cannot_be_honoured_stops_the_start_by_name() {
         ("run.sh", &["REDIS_PASSWORD="], "REDIS_PASSWORD is empty"),
         ("redis-server", &["REDIS_PASSWORD_FILE=@/missing"], "REDIS_PASSWORD_FILE"),
         ("redis-server", &["REDIS_PASSWORD_FILE=/dev/null"], "REDIS_PASSWORD_FILE"),
+        ("redis-server", &["REDIS_PASSWORD_FILE=@/blank"], "blank is empty"),
+        ("redis-server", &["REDIS_ARGS=--requirepass 'a b'"], "in a configuration file"),
+        ("redis-server", &["REDIS_ARGS=--save '60 1'"], "in a configuration file"),
         ("redis-server", &["REDIS_ACLFILE=@/missing"], "missing"),
         ("redis-server", &["REDIS_OVERRIDES_FILE=@/missing"], "REDIS_OVERRIDES_FILE"),
         ("redis-server", &["REDIS_AOF_ENABLED=maybe"], "REDIS_AOF_ENABLED"),
@@ -219,6 +222,7 @@ fn a_setting_that_cannot_be_honoured_stops_the_start_by_name() {
         ("redis-server --save 60 1", &["REDIS_ARGS=--aclfile a"], "REDIS_ARGS has --aclfile"),
     ] {
         let container = Container::with_mounts(&[]);
+        container.write("blank", "\r\n");
         let error = container.try_start(line, variables).err().unwrap_or_else(|| panic!("{variables:?}"));
         assert!(error.contains(name), "{variables:?}: {error}");
         assert_eq!(fs::read_dir(container.path("data")).unwrap().count(), 0, "{variables:?}");

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::notice::Place;
 use crate::redis_conf::Translation;
+use crate::redis_conf::translation::check_quotes;
 use crate::redis_conf::translation::default_place;
 use crate::redis_conf::translation::list;
 use crate::redis_conf::translation::single;
@@ -56,7 +57,10 @@ pub fn dir(translation: &mut Translation, place: &Place, values: &[String]) -> R
 /// `save SECONDS CHANGES...`. Rules accumulate, and `save ""` removes them. A node takes a snapshot after any
 /// change, so the shortest interval satisfies every rule.
 pub fn save(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
-    let words = list(values);
+    check_quotes(values)?;
+    let mut words = list(values);
+    // Redis parses a single value again, so `--save ""` also works without a shell.
+    words.retain(|word| !matches!(*word, "\"\"" | "''"));
     let (rules, []) = words.as_chunks::<2>() else {
         return Err("expected pairs of seconds and changes, or \"\"".to_owned());
     };

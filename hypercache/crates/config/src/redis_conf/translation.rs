@@ -235,7 +235,21 @@ pub(super) fn single(values: &[String]) -> Result<&str, String> {
         [_, next, ..] if next.starts_with('#') => {
             Err("takes one value; a comment needs its own line".to_owned())
         }
-        _ => Err(format!("takes one value, but has {}; quote a value that contains spaces", values.len())),
+        _ => {
+            check_quotes(values)?;
+            Err(format!("takes one value, but has {}; quote a value that contains spaces", values.len()))
+        }
+    }
+}
+
+/// Fails for a quoted value that no shell has interpreted, such as one in `REDIS_ARGS`.
+pub(super) fn check_quotes(values: &[String]) -> Result<(), &'static str> {
+    match values {
+        [first, _, ..] if first.starts_with(['"', '\'']) => Err(
+            "was split at the spaces between its quotes, which no shell has removed; put this directive in a \
+             configuration file",
+        ),
+        _ => Ok(()),
     }
 }
 
