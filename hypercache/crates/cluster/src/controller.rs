@@ -8,6 +8,7 @@ mod join;
 mod voters;
 
 pub use join::JoinHandler;
+pub use voters::keeps_draining_voter;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

@@ -8,6 +8,7 @@ pub mod disk;
 pub mod layout;
 pub mod log;
 pub mod manifest;
+pub mod numbered;
 pub mod position;
 pub mod read_only;
 pub mod record;

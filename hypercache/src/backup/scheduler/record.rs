@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -13,15 +12,14 @@ use crate::backup::scheduler::series::Series;
 use crate::config::Config;
 use crate::config::backup::Location;
 use crate::os;
+use crate::persistence::data_dir::Origin;
+use crate::persistence::data_dir::origin;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::manifest;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 
 const FILE: &str = "scheduled-backups.json";
-
-/// A directory's inode number and creation time. A move within its file system keeps them; a copy of its files does not.
-type Origin = (u64, Option<SystemTime>);
 
 /// How long, in seconds, the archives of a process that may still be running elsewhere are exempt from retention.
 const INHERITED_AGE_MAX: u64 = 30 * 24 * 3600;
@@ -89,7 +87,7 @@ impl Record {
     /// `has_keys` is whether the node has loaded any.
     pub fn load(config: &Config, location: &Location, has_keys: bool, now: u64) -> Self {
         let (directory, place) = (&config.node.data_dir, Place::present(config));
-        let origin = directory.metadata().ok().map(|metadata| (metadata.ino(), metadata.created().ok()));
+        let origin = origin(directory).ok();
         let stored: Option<Self> =
             std::fs::read(directory.join(FILE)).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let mut record = match stored {

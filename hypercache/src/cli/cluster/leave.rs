@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::cluster::controller::keeps_draining_voter;
 use crate::cluster::features;
 
 fn nodes(status: &Value) -> impl Iterator<Item = &Value> {
@@ -19,8 +20,8 @@ pub(super) fn needs_vote(status: &Value, name: &str) -> bool {
     let has_role = |node: &Value| {
         node["name"] == name && node["standing"] != "down" && (node["votes"] == true || node["leads"] == true)
     };
-    // Beside two nodes, a third voter does no harm. A Raft leader of an earlier release takes no vote away.
-    let loses_role = nodes(status).filter(stays).count() != 2
+    // A Raft leader of an earlier release takes no vote away.
+    let loses_role = !keeps_draining_voter(nodes(status).filter(stays).count())
         && status["feature_level"].as_u64() >= Some(features::SAFEGUARDS.into());
     !has_quorum || loses_role && nodes(status).any(has_role)
 }

@@ -20,6 +20,7 @@ use crate::persistence::disk::Disk;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::layout;
 use crate::persistence::manifest;
+use crate::persistence::numbered;
 
 /// The number of states that are retained.
 const STATES_MAX: usize = 256;
@@ -54,14 +55,11 @@ impl Catalogs {
 
     /// The number, the time and the path of each state, oldest first.
     fn list(&self) -> io::Result<Vec<(u64, u64, PathBuf)>> {
-        let parse = |path: PathBuf| {
-            let (number, time) = path.file_name()?.to_str()?.strip_suffix(".json")?.split_once('-')?;
-            Some((number.parse::<u64>().ok()?, time.parse::<u64>().ok()?, path.clone()))
+        let parse = |(number, path): (u64, PathBuf)| {
+            let (_, time) = path.file_name()?.to_str()?.strip_suffix(".json")?.split_once('-')?;
+            Some((number, time.parse::<u64>().ok()?, path))
         };
-        match RealDisk.list(&self.directory) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            listed => Ok(listed?.into_iter().filter_map(parse).collect()),
-        }
+        Ok(numbered::list(&RealDisk, &self.directory)?.into_iter().filter_map(parse).collect())
     }
 
     /// Records the state in `metadata`, unless it is the last one.
@@ -85,7 +83,9 @@ impl Catalogs {
             (State { version: metadata.version, catalog, libraries, members }, self.list()?);
         let name =
             format!("{:020}-{}.json", states.last().map_or(0, |(number, ..)| number + 1), unix_millis());
-        RealDisk.create_dir(&self.directory)?;
+        if states.is_empty() {
+            numbered::create(&RealDisk, &self.directory)?;
+        }
         manifest::replace(&RealDisk, &self.directory, &name, &serde_json::to_vec(&state)?)?;
         self.last = Some(state);
         states.iter().rev().skip(STATES_MAX).try_for_each(|(.., path)| RealDisk.remove(path))

@@ -4,15 +4,15 @@
 //! second case is the group missing from this record, and the node has then acknowledged no persistent write.
 
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use serde::Deserialize;
 use serde::Serialize;
 
 use crate::config::PlacementGroup;
+use crate::persistence::data_dir::Origin;
+use crate::persistence::data_dir::origin;
 use crate::persistence::disk::Disk;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::layout;
@@ -25,8 +25,8 @@ const FILE: &str = "persistent-groups.json";
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Content {
     groups: Vec<PlacementGroup>,
-    /// The inode number and the creation time of the directory. A copy may be of any age, so it proves nothing.
-    origin: (u64, Option<SystemTime>),
+    /// A copy of the directory may be of any age, so it proves nothing.
+    origin: Origin,
 }
 
 pub struct PersistentGroups {
@@ -60,8 +60,4 @@ impl PersistentGroups {
         }
         Ok(())
     }
-}
-
-fn origin(directory: &Path) -> io::Result<(u64, Option<SystemTime>)> {
-    directory.metadata().map(|metadata| (metadata.ino(), metadata.created().ok()))
 }

@@ -37,6 +37,12 @@ impl Controller {
     }
 }
 
+/// Whether a draining node keeps its vote beside this many nodes that stay. Two are a quorum without the third voter,
+/// which meanwhile lets either of them fail.
+pub fn keeps_draining_voter(staying: usize) -> bool {
+    staying == 2
+}
+
 /// Chooses the voters. Their number is odd, because one more would enlarge the quorum without tolerating another
 /// failure. A voter stays unless it is down and can be replaced, or is draining. A node that is down never becomes a
 /// voter, which could cost the quorum.
@@ -52,8 +58,7 @@ pub(super) fn choose(
     let wanted = match staying {
         _ if draining.is_empty() => VOTERS_MAX,
         0 => VOTERS_MAX,
-        // The two are a quorum without the third voter, which meanwhile lets either of them fail.
-        2 => 3,
+        staying if keeps_draining_voter(staying) => staying + 1,
         staying => staying.min(VOTERS_MAX),
     };
     let count = order.len().min(wanted);

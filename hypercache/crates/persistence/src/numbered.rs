@@ -1,0 +1,25 @@
+//! A directory of files whose names begin with a sequence number, below `layout::DEFINITIONS`.
+
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+
+use crate::disk::Disk;
+
+/// Creates the directory and its parent durably.
+pub fn create(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+    disk.create_dir(directory)?;
+    directory.ancestors().skip(1).take(2).try_for_each(|parent| disk.sync_dir(parent))
+}
+
+/// The files with their numbers, in ascending order. A missing directory has none.
+pub fn list(disk: &dyn Disk, directory: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+    let paths = match disk.list(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        listed => listed?,
+    };
+    let number_of = |path: &Path| path.file_name()?.to_str()?.split(['-', '.']).next()?.parse::<u64>().ok();
+    let mut files = Vec::from_iter(paths.into_iter().filter_map(|path| Some((number_of(&path)?, path))));
+    files.sort_unstable();
+    Ok(files)
+}
