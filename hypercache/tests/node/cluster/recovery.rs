@@ -47,10 +47,10 @@ fn count(cluster: &Cluster, value: &str) -> usize {
     cluster.wait_until_healthy();
     let mut client = cluster.any().client();
     let mut has_value = |key: &usize| {
-        let reply = client.text(&format!("GET key:{key}"));
+        let reply = client.text_when_served(&format!("GET key:{key}"));
         assert!(!reply.contains(' '), "key:{key}: {reply}");
         reply == format!("{value}-{key}")
-            && client.text(&format!("TTL key:{key}")).parse::<i64>().unwrap() > 99_000
+            && client.text_when_served(&format!("TTL key:{key}")).parse::<i64>().unwrap() > 99_000
     };
     (0..KEYS).filter(|key| has_value(key)).count()
 }
@@ -348,8 +348,8 @@ fn flush_and_stop(cluster: &mut Cluster, forgetful: &[usize]) -> String {
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let before = now();
     wait_until("the clock has moved on", || now() > before + 1);
-    assert_eq!(cluster.any().query("FLUSHALL"), "OK");
-    assert_eq!(cluster.any().query("SET later 1"), "OK");
+    assert_eq!(cluster.any().client().text_when_served("FLUSHALL"), "OK");
+    assert_eq!(cluster.any().client().text_when_served("SET later 1"), "OK");
     for index in forgetful.iter().chain(forgetful) {
         assert_eq!(cluster[*index].query("SAVE"), "OK");
     }
@@ -376,7 +376,7 @@ fn a_node_that_cannot_go_back_gets_the_recovered_data_even_after_an_interruption
     assert_eq!(count(&cluster, "first"), KEYS);
     cluster.wait_until_settled();
     cluster.wait_for_event("recovery-target-unreachable");
-    assert_eq!(cluster.any().query("EXISTS later"), "0");
+    assert_eq!(cluster.any().client().text_when_served("EXISTS later"), "0");
 
     // The flag is still there at the next restart of a node.
     write(&cluster, "second");
@@ -397,7 +397,7 @@ fn a_target_that_no_node_reaches_changes_nothing() {
     });
     cluster.kill_all();
     cluster.start_all();
-    assert_eq!((count(&cluster, "first"), &*cluster.any().query("GET later")), (0, "1"));
+    assert_eq!((count(&cluster, "first"), &*cluster.any().client().text_when_served("GET later")), (0, "1"));
 }
 
 #[test]

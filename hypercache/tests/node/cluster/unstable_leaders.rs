@@ -102,3 +102,15 @@ fn a_read_of_a_write_that_cannot_be_confirmed_fails_instead_of_waiting() {
         assert!(reply.starts_with("CLUSTERDOWN") || reply == expected, "{replies:?} {value}");
     }
 }
+
+#[test]
+fn a_leader_hands_over_before_it_stops() {
+    let mut cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
+    let leader = cluster.leader_of("default", 0);
+    assert_eq!(cluster[leader].client().text_when_served("SET key 1"), "OK");
+    cluster.wait_until_settled();
+    let log = cluster[leader].stop().stdout;
+    let (_, stopping) = log.split_once("node-stopping").unwrap();
+    assert!(stopping.contains("replication-handed-over"), "{stopping}");
+    assert_eq!(cluster.any().client().text_when_served("GET key"), "1");
+}

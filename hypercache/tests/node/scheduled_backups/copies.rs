@@ -121,6 +121,7 @@ fn a_clone_that_looks_like_a_reboot_deletes_only_its_own_archives() {
     assert!(!before.is_empty());
     // The second start is that of the clone's own process.
     for _ in 0..2 {
+        fs::remove_dir_all(home.path().join("logs")).unwrap();
         let mut node = start(&home, place.path(), "1s", "");
         wait_until("retention has deleted an archive", || {
             logged(&node, "finished").iter().any(|line| line["hypercache.backup.deleted"].as_u64() > Some(0))

@@ -46,7 +46,7 @@ fn a_cluster_keeps_its_series_through_restarts_and_a_copy_of_it_starts_another()
     let builder = builder.env("HYPERCACHE_BACKUP_DESTINATION", place.path().to_str().unwrap());
     let mut cluster =
         builder.env("HYPERCACHE_BACKUP_SCHEDULE", "1s").env("HYPERCACHE_BACKUP_KEEP", "1").start();
-    assert_eq!(cluster.any().query("SET a 1"), "OK");
+    assert_eq!(cluster.any().client().text_when_served("SET a 1"), "OK");
     let series = || -> Vec<String> {
         let mut names: Vec<_> =
             files(place.path()).iter().map(|name| name.rsplit_once('-').unwrap().0.to_owned()).collect();
