@@ -22,7 +22,7 @@ send() { # signal, PID
 env --default-signal=INT,QUIT -- "$@" <&0 &
 command=$!
 trap "send TERM \$command" TERM
-# A terminal sends SIGINT to every process, and a second signal stops the server without saving.
+# A terminal sends SIGINT to every process, and a second one stops the server without saving.
 trap "[ -t 0 ] || send TERM \$command" INT
 trap "for pid in \$(servers); do send HUP \$pid; done" HUP
 # A signal interrupts the wait, which then leaves the variable unset.

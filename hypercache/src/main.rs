@@ -180,6 +180,7 @@ fn report(done: &Transfer) {
 fn run(loaded: Loaded) -> ExitCode {
     let Loaded { mut config, mut warnings, source, redis_files } = loaded;
     os::prepare_process(config.node.disable_thp);
+    config.persistence.retains_files = redis_files.is_some();
     warnings.extend(fall_back_to_stdout(&mut config));
     let (terminal, console) = match is_for_people(&config.telemetry.log).then(Terminal::open).transpose() {
         Ok(opened) => opened.unzip(),
@@ -280,12 +281,14 @@ async fn serve(
     };
     let failure = node.failure();
     service.iter().for_each(|(directory, _)| first_import::receipt::note_stop(directory));
+    // Redis ignores a repeated SIGTERM, which a start script and the container's supervisor may both send.
+    let again = if service.is_some() { "send SIGINT" } else { "signal again" };
     // The terminal may be gone, and `eprintln` would then panic before the data is saved.
-    writeln!(stderr(), "stopping: {reason}; signal again to stop immediately").ok();
+    writeln!(stderr(), "stopping: {reason}; {again} to stop immediately").ok();
     tokio::select! {
         () = node.stop(reason) => failure.map_or(Ok(()), Err),
         _ = interrupt.recv() => std::process::exit(130),
-        _ = terminate.recv() => std::process::exit(143),
+        _ = terminate.recv(), if service.is_none() => std::process::exit(143),
     }
 }
 

@@ -142,13 +142,14 @@ pub fn go_back(
         |reason: &str| Ok(GoneBack { transfer: None, summary: format!("{reason}. Nothing was changed") });
     let _lock = directory.is_dir().then(|| lock(directory)).transpose()?;
     let manifest = persistence::find(config, directory).map_err(|error| TransferError::Node(error.into()))?;
-    if manifest.is_none_or(|manifest| manifest.stores.is_empty()) {
-        if first_import::is_persistent(config) {
+    let (mut receipt, sources) = (Receipt::read(directory)?, files.existing());
+    let is_persistent = first_import::is_persistent(config);
+    if manifest.is_none_or(|it| it.stores.is_empty()) || !is_persistent && receipt.is_data_unchanged() {
+        if is_persistent {
             return Err(GoBackError::Empty(directory.clone()));
         }
         return unchanged("this service persists no data");
     }
-    let (mut receipt, sources) = (Receipt::read(directory)?, files.existing());
     match receipt.newer(&sources) {
         Some(file) if receipt.has_gone_back() => {
             return unchanged(&format!(

@@ -129,11 +129,11 @@ async fn import_once(config: &Config, redis: Option<&DataFiles>) -> Result<(), F
     if config.persistence.import_from.is_none() && redis.is_none() {
         return Ok(());
     }
-    let Plan { import, receipt, warnings } = plan::decide(config, redis)?;
+    let Plan { import, is_obsolete, receipt, warnings } = plan::decide(config, redis)?;
     for message in &warnings {
         ConfigWarned { name: "persistence.import_from", message }.emit();
     }
-    if import.is_none() && !receipt.has_gone_back() {
+    if import.is_none() && !is_obsolete && !receipt.has_gone_back() {
         return Ok(());
     }
     let (had_directory, had_lock) = (directory.exists(), directory.join(LOCK_FILE).exists());
@@ -153,7 +153,7 @@ async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(),
     let directory = &config.node.data_dir;
     let failed = |error| FirstImportError::Io(directory.clone(), error);
     // Another process may have used the directory before it was locked.
-    let Plan { import, receipt, .. } = plan::decide(config, redis)?;
+    let Plan { import, is_obsolete, receipt, .. } = plan::decide(config, redis)?;
     if let Some(from) = import {
         let (began, staging) = (Instant::now(), directory.join(STAGING));
         let sources = redis.map_or_else(|| vec![from], DataFiles::existing);
@@ -162,6 +162,8 @@ async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(),
         drop(fs::remove_dir_all(&staging));
         imported?;
         RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
+    } else if is_obsolete {
+        set_aside(directory, &receipt).and_then(|()| Receipt::new(directory).write()).map_err(failed)?;
     }
     receipt.set_gone_back(false).map_err(failed)
 }
@@ -192,7 +194,12 @@ async fn import_through(
         config.replicaof.address.iter().try_for_each(record).map_err(failed)?;
     }
     let mut receipt = Receipt::new(&data);
-    sources.iter().for_each(|source| receipt.add(source));
+    if is_persistent(config) {
+        sources.iter().for_each(|source| receipt.add(source));
+    } else {
+        receipt.add(from);
+        receipt.add_manifest();
+    }
     if before != receipt::stamp(from) {
         return Err(FirstImportError::Changing(from.to_owned()));
     }

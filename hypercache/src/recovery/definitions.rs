@@ -21,9 +21,9 @@ use crate::persistence::disk::Disk;
 use crate::persistence::layout::definitions_directory;
 use crate::persistence::manifest;
 use crate::persistence::manifest::StoreEntry;
+use crate::persistence::numbered;
 use crate::recovery::FUNCTIONS_BYTES_MAX;
 use crate::recovery::RecoveryError;
-use crate::recovery::startup::none_if_missing;
 use crate::store::recorder::Sequence;
 
 /// The number of changes that can be undone.
@@ -86,12 +86,13 @@ pub(super) struct Definitions {
 impl Definitions {
     pub fn read(disk: &Arc<dyn Disk>, data_dir: &Path, log_id: u64) -> Result<Self, RecoveryError> {
         let directory = definitions_directory(data_dir, log_id);
-        let paths = disk.list(&directory).or_else(none_if_missing);
+        let paths = numbered::list(&**disk, &directory);
         let paths = paths.map_err(|error| RecoveryError::Disk { path: directory.clone(), error })?;
         let (mut changes, mut unreadable) = (BTreeMap::new(), BTreeMap::new());
-        for path in paths.iter().filter(|path| path.extension().is_some_and(|it| it == CHANGE)) {
-            let Some(number) = number_of(path) else { continue };
-            match disk.read(path, BYTES_MAX).and_then(|json| Ok(serde_json::from_slice::<Change>(&json)?)) {
+        for (number, path) in
+            paths.into_iter().filter(|(_, path)| path.extension().is_some_and(|it| it == CHANGE))
+        {
+            match disk.read(&path, BYTES_MAX).and_then(|json| Ok(serde_json::from_slice::<Change>(&json)?)) {
                 Ok(change) => drop(changes.insert(number, change)),
                 Err(error) => drop(unreadable.insert(number, format!("{} ({error})", path.display()))),
             }
@@ -133,8 +134,7 @@ impl Definitions {
     fn add(&mut self, change: Change, functions: &[u8]) -> io::Result<()> {
         let last = self.changes.keys().next_back().max(self.unreadable.keys().next_back()).copied();
         if last.is_none() {
-            self.disk.create_dir(&self.directory)?;
-            self.directory.ancestors().skip(1).take(2).try_for_each(|parent| self.disk.sync_dir(parent))?;
+            numbered::create(&*self.disk, &self.directory)?;
         }
         let number = last.unwrap_or(0) + 1;
         if change.has_functions {
@@ -175,8 +175,9 @@ impl Definitions {
         self.changes.retain(|number, _| *number >= last);
         self.unreadable.retain(|number, _| *number > last);
         let marker = self.directory.join(format!("{last}.{CHANGE}"));
-        let is_expired = |path: &&PathBuf| **path != marker && number_of(path).is_some_and(|it| it <= last);
-        self.disk.list(&self.directory)?.iter().filter(is_expired).try_for_each(|path| self.disk.remove(path))
+        let files = numbered::list(&*self.disk, &self.directory)?;
+        let mut expired = files.iter().filter(|(number, path)| *number <= last && *path != marker);
+        expired.try_for_each(|(_, path)| self.disk.remove(path))
     }
 
     /// The last state of each store that `manifest` no longer has.
@@ -184,6 +185,13 @@ impl Definitions {
         let earlier = self.changes.values().flat_map(|change| change.stores.iter().flatten());
         let dropped = earlier.filter(|store| manifest.store_entry(store.number).is_none());
         dropped.map(|store| (store.number, store)).collect()
+    }
+
+    /// Whether a store may have been dropped after `target` without a record. Stores are numbered consecutively.
+    pub fn may_lack_drop(&self, manifest: &Manifest, target: RecoverTo) -> bool {
+        let known = (manifest.stores.len() + self.dropped(manifest).len()) as u64;
+        known < manifest.last_number
+            && self.changes.values().next().is_none_or(|first| first.is_after(target))
     }
 
     fn after(&self, target: RecoverTo) -> impl Iterator<Item = (&u64, &Change)> {
@@ -229,8 +237,4 @@ impl Definitions {
             .map(Some)
             .map_err(|error| RecoveryError::Disk { path, error })
     }
-}
-
-fn number_of(path: &Path) -> Option<u64> {
-    path.file_stem()?.to_str()?.parse().ok()
 }

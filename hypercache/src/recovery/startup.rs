@@ -184,18 +184,15 @@ impl OpenParams<'_> {
     ) -> Result<Arc<Storage>, RecoveryError> {
         let is_new = manifest.is_none();
         let manifest = manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
-        let rewound = match self.settings.recover_to {
-            Some(target) => Self::manifest_at(&self.disk, self.directory, &manifest, target),
-            None => Ok(manifest.clone()),
-        };
-        self.make_stores(rewound.as_ref().unwrap_or(&manifest))?;
+        let rewound = self.rewind(&manifest);
+        self.make_stores(rewound.as_ref().map_or(&manifest, |(rewound, _)| rewound))?;
         let is_replicated =
             positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
         if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
             return Err(RecoveryError::RecordInCluster);
         }
         let error = match rewound {
-            Ok(rewound) => return self.load((rewound, &manifest), is_new, positions),
+            Ok(rewound) => return self.load(rewound, &manifest, is_new, positions),
             Err(error) => error,
         };
         // The other replicas may reach the target, and they wait for this node.
@@ -206,13 +203,14 @@ impl OpenParams<'_> {
         positions.note_past_target();
         let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
         let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
-        present.load((manifest.clone(), &manifest), is_new, Some(positions))
+        present.load((manifest.clone(), None), &manifest, is_new, Some(positions))
     }
 
     /// Loads the stores of `manifest`. It differs from the one `on_disk` only in a point-in-time recovery.
     fn load(
         &self,
-        (mut manifest, on_disk): (Manifest, &Manifest),
+        (mut manifest, functions): (Manifest, Option<Vec<u8>>),
+        on_disk: &Manifest,
         is_new: bool,
         positions: Option<Arc<Positions>>,
     ) -> Result<Arc<Storage>, RecoveryError> {
@@ -259,25 +257,25 @@ impl OpenParams<'_> {
             previous: places::read(&*self.disk, self.directory, manifest.log_id, next - 1),
             present: Run::present(self.directory, manifest.log_id),
         };
+        let needs_snapshots = damages > 0 || is_rewinding || has_evicted;
         let loss = match () {
             () if is_new => None,
             () if is_rewinding => Some("point-in-time recovery"),
             () if damages > harmless => Some("repair"),
             () if has_evicted => Some("memory limit"),
-            () => self.unpersists_keys(&manifest).then_some("persistence disabled"),
+            () => self.unpersists_keys(&manifest, needs_snapshots).then_some("persistence disabled"),
         };
         if let Some(reason) = loss {
             self.set_aside(on_disk, reason)?;
         }
         let places = self.load_positions(evidence, positions.as_deref(), manifest.log_id)?;
         if is_rewinding {
-            self.rewind_functions(on_disk.log_id)?;
+            self.rewind_functions(functions)?;
             manifest.log_id = rand::random();
             if positions.is_some() && !is_new {
                 self.record_rewind(manifest.log_id)?;
             }
         }
-        let needs_snapshots = damages > 0 || is_rewinding || has_evicted;
         let storage = self.begin(manifest, next, needs_snapshots, (places, positions))?;
         if is_rewinding {
             self.remove_log(&directory)?;
@@ -447,7 +445,9 @@ impl OpenParams<'_> {
             log.set_policy(store.index() as u16, &rules.persistence);
             let mode = rules.persistence.mode;
             if mode == PersistenceMode::Disabled {
-                manifest.stores.retain(|persisted| persisted.number != store.disk_id());
+                manifest
+                    .stores
+                    .retain(|it| it.number != store.disk_id() || self.retains(it, needs_snapshots));
                 store.set_disk_id(0);
                 continue;
             }

@@ -4,6 +4,8 @@ use std::io;
 
 use crate::config;
 use crate::config::PersistenceMode;
+use crate::config::database;
+use crate::recovery::Reason;
 use crate::recovery::Storage;
 use crate::recovery::rules_of;
 use crate::store::Store;
@@ -20,6 +22,10 @@ impl Storage {
             self.checkpoint(&[]);
         }
         if mode == PersistenceMode::Disabled {
+            if self.retains_files_of(store, rules) {
+                store.set_disk_id(0);
+                return Ok(());
+            }
             return self.forget_store(store);
         }
         let (number, since) = (store.disk_id(), self.log.appended());
@@ -29,7 +35,11 @@ impl Storage {
             drop(self.log.sync());
         }
         let is_empty = !store.is_live() || store.census().keys == 0;
+        let replaces_retained = number == 0 && self.settings().retains_files;
         let number = self.change_manifest(|manifest| {
+            if replaces_retained {
+                manifest.stores.retain(|retained| retained.name != rules.name);
+            }
             let number = if manifest.store_entry(number).is_some() {
                 number
             } else {
@@ -47,11 +57,26 @@ impl Storage {
         })?;
         store.set_disk_id(number);
         self.log.set_policy(store.index() as u16, &rules.persistence);
+        if replaces_retained && !is_empty {
+            // A stop also takes a scheduled snapshot.
+            self.schedule(Reason::Incomplete);
+        }
         Ok(())
+    }
+
+    /// Whether a store whose persistence is turned off stays in the manifest. A numbered database does so only together
+    /// with the default store, whose settings it gets at the next start.
+    fn retains_files_of(&self, store: &Store, rules: &config::Store) -> bool {
+        let follows_default = database::is_numbered(store.index(), &rules.name)
+            && self.registry.get(0).is_some_and(|default| default.disk_id() == 0);
+        self.settings().retains_files && (store.index() == 0 || follows_default)
     }
 
     /// Records a store's search indexes, before they take effect.
     pub(super) fn record_indexes(&self, store: &Store, indexes: &[StoredIndex]) -> io::Result<()> {
+        if store.disk_id() == 0 {
+            return Ok(());
+        }
         // Unlike its number, a store's name does not change in a concurrent `SWAPDB`.
         let name = store.name();
         self.change_manifest(|manifest| {

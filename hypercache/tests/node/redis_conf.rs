@@ -301,9 +301,9 @@ mod against_redis {
             assert!(node.stop().stdout.contains("Redis data imported"));
 
             let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
-            let expected = if is_persistent { ["b", "y"] } else { ["", ""] };
+            let expected = if is_persistent { ["1", "0", "y"] } else { ["2", "1", "x\ny"] };
             assert_eq!(
-                [node.query("KEYS *"), node.query("SELECT 5; LRANGE list 0 -1")],
+                ["DBSIZE", "EXISTS a", "SELECT 5; LRANGE list 0 -1"].map(|line| node.query(line)),
                 expected,
                 "{arguments}"
             );

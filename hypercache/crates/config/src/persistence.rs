@@ -172,6 +172,9 @@ pub struct NodePersistence {
     pub recover_to: Option<RecoverTo>,
     /// Redis data to import at the first start.
     pub import_from: Option<PathBuf>,
+    /// As in Redis, a database whose persistence is turned off retains its files, and each start loads them. This is
+    /// not a setting: it applies to a node that is started like `redis-server`.
+    pub retains_files: bool,
 }
 
 impl Default for NodePersistence {
@@ -185,6 +188,7 @@ impl Default for NodePersistence {
             rewrite_min_size: 64 << 20,
             recover_to: None,
             import_from: None,
+            retains_files: false,
         }
     }
 }

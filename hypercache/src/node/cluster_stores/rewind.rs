@@ -32,6 +32,7 @@ use crate::persistence::manifest;
 use crate::recovery::OpenParams;
 use crate::recovery::RecoveryError;
 use crate::telemetry::Event;
+use crate::telemetry::events::config::ConfigWarned;
 use crate::telemetry::events::persistence::RecoveryAwaitsNodes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -108,6 +109,11 @@ pub async fn take_part(state: &NodeState, cluster: &Arc<Cluster>, is_member: boo
     };
     let may_wait = is_member && finished != Some(token);
     let earlier = Catalogs::of(data_dir).at(target).ok().flatten().filter(|_| may_wait);
+    if may_wait && earlier.is_none() {
+        let message = "this node has no record of the cluster's stores at the target. Unless another member has one, \
+            the recovery lacks the stores that were dropped since; restore those from a backup";
+        ConfigWarned { name: "persistence.recover_to", message }.emit();
+    }
     let voter = Voter { cluster: Arc::clone(cluster), directory, target, token, is_recovered, earlier };
     if voter.earlier.is_some() {
         voter.run().await;

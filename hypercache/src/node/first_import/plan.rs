@@ -15,6 +15,8 @@ use crate::node::persistence;
 pub struct Plan<'a> {
     /// The data to import. It replaces any data of the node.
     pub import: Option<&'a Path>,
+    /// The node's data only repeats a file that has been removed, so Redis would start empty.
+    pub is_obsolete: bool,
     pub receipt: Receipt,
     pub warnings: Vec<String>,
 }
@@ -29,17 +31,20 @@ pub fn decide<'a>(config: &'a Config, redis: Option<&'a DataFiles>) -> Result<Pl
     if receipt.is_empty() && manifest.is_none() {
         misplaced.map_or(Ok(()), Err)?;
         persistent_redis.map_or(Ok(()), |files| check_newest(configured, files))?;
-        return Ok(Plan { import: configured, receipt, warnings: Vec::new() });
+        return Ok(Plan { import: configured, is_obsolete: false, receipt, warnings: Vec::new() });
     }
     let mut warnings = Vec::from_iter(misplaced.map(|error| error.to_string()));
     let has_data = manifest.is_some_and(|manifest| !manifest.stores.is_empty());
+    let is_unchanged = redis.is_some() && receipt.is_data_unchanged();
     let newer = redis.and_then(|files| receipt.newer(&files.existing()));
     let import = match newer {
         Some(_) if receipt.has_gone_back() => newer,
-        Some(file) if has_data => {
+        _ if is_unchanged => configured.filter(|from| !receipt.lists(from)),
+        _ if !has_data => redis.and(configured),
+        Some(file) => {
             return Err(FirstImportError::Diverged { file: file.to_owned(), directory: directory.clone() });
         }
-        _ => newer.filter(|_| newer == configured),
+        None => None,
     };
     if let Some(from) = configured.filter(|from| import.is_none() && from.exists() && !receipt.lists(from)) {
         warnings.push(format!(
@@ -49,7 +54,14 @@ pub fn decide<'a>(config: &'a Config, redis: Option<&'a DataFiles>) -> Result<Pl
             directory.display()
         ));
     }
-    Ok(Plan { import, receipt, warnings })
+    let is_volatile = redis.is_some() && !is_persistent(config);
+    if is_volatile && has_data && !is_unchanged && import.is_none() {
+        let directory = directory.display();
+        warnings
+            .push(format!("persistence is off, but each start loads the data that was saved in {directory}"));
+    }
+    let is_obsolete = is_volatile && is_unchanged && import.or(configured).is_none();
+    Ok(Plan { import, is_obsolete, receipt, warnings })
 }
 
 /// Whether the configuration persists any store.

@@ -1,5 +1,8 @@
 //! Records which of Redis's files a data directory accounts for, and finds out whether Redis has run since.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs;
 use std::fs::File;
 use std::io;
@@ -32,12 +35,14 @@ const EXPORTED: &str = "exported ";
 pub struct Receipt {
     directory: PathBuf,
     lines: Vec<String>,
+    /// The content hashes that have been computed, by path and stamp.
+    hashes: RefCell<BTreeMap<(PathBuf, String), String>>,
 }
 
 impl Receipt {
     /// A receipt for this data directory that lists nothing.
     pub fn new(directory: &Path) -> Self {
-        Self { directory: directory.to_owned(), lines: Vec::new() }
+        Self { directory: directory.to_owned(), lines: Vec::new(), hashes: RefCell::default() }
     }
 
     /// The receipt of a data directory. It is empty if nothing has been imported or exported.
@@ -65,7 +70,25 @@ impl Receipt {
     pub fn add(&mut self, source: &Path) {
         self.lines.push(stamp(source));
         // The server may lack access to a file that Redis would not load.
-        self.lines.extend(content_hash(source).ok());
+        self.lines.extend(self.hash(source).ok());
+    }
+
+    /// Lists the manifest of an import without a WAL. Any write that the node persists later changes that file.
+    pub fn add_manifest(&mut self) {
+        self.lines.extend(content_hash(&self.directory.join(layout::MANIFEST)).ok());
+    }
+
+    /// Whether the node's files have only what a start without persistence has imported.
+    pub fn is_data_unchanged(&self) -> bool {
+        content_hash(&self.directory.join(layout::MANIFEST)).is_ok_and(|hash| self.lines.contains(&hash))
+    }
+
+    /// As `content_hash`, but reads each version of a file only once.
+    fn hash(&self, source: &Path) -> io::Result<String> {
+        Ok(match self.hashes.borrow_mut().entry((source.to_owned(), stamp(source))) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(unknown) => unknown.insert(content_hash(source)?).clone(),
+        })
     }
 
     /// Lists a file that is about to replace one of Redis's.
@@ -75,7 +98,7 @@ impl Receipt {
 
     /// Whether `source` has the content that going back has written.
     pub fn is_export(&self, source: &Path) -> bool {
-        content_hash(source).is_ok_and(|hash| self.lines.contains(&format!("{EXPORTED}{hash}")))
+        self.hash(source).is_ok_and(|hash| self.lines.contains(&format!("{EXPORTED}{hash}")))
     }
 
     /// Whether the present version of `source` is listed.
@@ -84,7 +107,7 @@ impl Receipt {
         !self.is_empty()
             && (has(stamp(source))
                 || released_stamp(source).is_ok_and(has)
-                || content_hash(source).is_ok_and(has))
+                || self.hash(source).is_ok_and(has))
     }
 
     /// The first of `sources` that Redis has written since the node last ran. They start with the one that Redis loads.

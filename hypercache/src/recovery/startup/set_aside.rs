@@ -12,6 +12,7 @@ use crate::persistence::disk::read_up_to;
 use crate::persistence::layout::definitions_directory;
 use crate::persistence::layout::functions_file;
 use crate::persistence::layout::set_aside_directory;
+use crate::persistence::manifest::StoreEntry;
 use crate::recovery::backup::unique_name;
 use crate::recovery::snapshot_directory;
 use crate::recovery::startup::OpenParams;
@@ -24,11 +25,19 @@ use crate::telemetry::events::persistence::FilesSetAside;
 const COPY_BUFFER_BYTES: usize = 1 << 20;
 
 impl OpenParams<'_> {
-    /// Whether a store has keys on disk, but is no longer persistent.
-    pub(super) fn unpersists_keys(&self, manifest: &Manifest) -> bool {
+    /// Whether the files of a store that is no longer persistent stay in the manifest. They cannot if this start
+    /// replaces all files, or if they would prevent the compaction of a growing WAL.
+    pub(super) fn retains(&self, persisted: &StoreEntry, replaces_files: bool) -> bool {
+        let is_wal_growing = self.registry.all().any(|store| store.persistence_mode().logs());
+        let pins_wal = is_wal_growing && persisted.logged_since.is_some();
+        self.settings.retains_files && !replaces_files && !pins_wal
+    }
+
+    /// Whether a store loses its keys on disk, because it is no longer persistent.
+    pub(super) fn unpersists_keys(&self, manifest: &Manifest, replaces_files: bool) -> bool {
         self.registry.all().any(|store| {
             store.persistence_mode() == PersistenceMode::Disabled
-                && manifest.store_entry(store.disk_id()).is_some()
+                && manifest.store_entry(store.disk_id()).is_some_and(|it| !self.retains(it, replaces_files))
                 && store.census().keys > 0
         })
     }

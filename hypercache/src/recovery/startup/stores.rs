@@ -72,6 +72,7 @@ impl OpenParams<'_> {
     /// store's configuration.
     fn rules_for(&self, manifest: &Manifest, persisted: &StoreEntry) -> Result<config::Store, String> {
         let mut words = persisted.rules.clone();
+        let mut rules = config::Store::named(persisted.name.clone());
         if database_number(persisted).is_some()
             && let Some(default) = self.registry.get(0).map(|store| store.rules())
             && let Some(before) = manifest.stores.iter().find(|other| other.name == default.name)
@@ -79,8 +80,9 @@ impl OpenParams<'_> {
             let inherited = |(key, _): &(String, String)| persisted.rules.get(key) == before.rules.get(key);
             let configured = default.all_rules().into_iter().map(|(key, word)| (key.to_owned(), word));
             words.extend(configured.filter(inherited));
+            // The rule `disabled` omits the other persistence settings, which apply once it is enabled.
+            rules.persistence = default.persistence.clone();
         }
-        let mut rules = config::Store::named(persisted.name.clone());
         for (key, word) in &words {
             StoreChange::from_rule(key, word)?.apply(&mut rules);
         }

@@ -19,9 +19,14 @@ use crate::recovery::Storage;
 use crate::recovery::definitions::Definitions;
 use crate::recovery::startup::OpenParams;
 use crate::recovery::startup::RecoveryError;
+use crate::telemetry::Event;
+use crate::telemetry::events::config::ConfigWarned;
 
 const FILE: &str = "recovered-to.json";
 const BYTES_MAX: u64 = 1024;
+
+/// The stores at the target, and the function libraries if they have changed since.
+type Rewound = (Manifest, Option<Vec<u8>>);
 
 /// The last point-in-time recovery of a cluster node, in Unix milliseconds. Its files lack the writes between the two
 /// times.
@@ -68,21 +73,42 @@ impl OpenParams<'_> {
         manifest: &Manifest,
         moment: RecoverTo,
     ) -> Result<Manifest, RecoveryError> {
-        let rewound = Definitions::read(disk, directory, manifest.log_id)?.manifest_at(manifest, moment)?;
+        Self::reachable(&Definitions::read(disk, directory, manifest.log_id)?, manifest, moment)
+            .map(|(rewound, _)| rewound)
+    }
+
+    /// What this start loads.
+    pub(super) fn rewind(&self, manifest: &Manifest) -> Result<Rewound, RecoveryError> {
+        let Some(target) = self.settings.recover_to else { return Ok((manifest.clone(), None)) };
+        let definitions = Definitions::read(&self.disk, self.directory, manifest.log_id)?;
+        let rewound = Self::reachable(&definitions, manifest, target)?;
+        if definitions.may_lack_drop(manifest, target) {
+            let message = "a store was dropped or migrated at a time that this data directory has no record of. If \
+                that was after the target, the recovery lacks the store; restore it from a backup";
+            ConfigWarned { name: "persistence.recover_to", message }.emit();
+        }
+        Ok(rewound)
+    }
+
+    fn reachable(
+        definitions: &Definitions,
+        manifest: &Manifest,
+        moment: RecoverTo,
+    ) -> Result<Rewound, RecoveryError> {
+        let rewound = definitions.manifest_at(manifest, moment)?;
         let is_too_recent = |store: &&StoreEntry| {
             store.bases().next().is_some() && !store.bases().any(|base| is_in_time(&base, moment))
         };
         if let Some(store) = rewound.stores.iter().find(is_too_recent) {
             return Err(RecoveryError::TooEarly { store: store.name.clone(), moment });
         }
-        Ok(rewound)
+        Ok((rewound, definitions.functions_at(moment)?))
     }
 
     /// Puts back the function libraries that the node had at the recovery target.
-    pub(super) fn rewind_functions(&self, log_id: u64) -> Result<(), RecoveryError> {
-        let Some(target) = self.settings.recover_to else { return Ok(()) };
+    pub(super) fn rewind_functions(&self, payload: Option<Vec<u8>>) -> Result<(), RecoveryError> {
         let path = layout::functions_file(self.directory);
-        let replaced = match Definitions::read(&self.disk, self.directory, log_id)?.functions_at(target)? {
+        let replaced = match payload {
             None => Ok(()),
             Some(payload) if payload.is_empty() => match self.disk.remove(&path) {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

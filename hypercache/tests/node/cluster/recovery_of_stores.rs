@@ -173,6 +173,15 @@ fn a_target_before_the_removal_of_the_only_replica_is_refused() {
     assert_filled(&cluster, "0", "first");
 }
 
+#[test]
+fn a_member_without_a_record_of_the_stores_says_so() {
+    let mut cluster = Cluster::builder().size(1).factor(1).persistence("aof_only").start();
+    cluster.stop(0);
+    fs::remove_dir_all(cluster.data_dir(0).join("definitions")).unwrap();
+    start_at(&mut cluster, &[0], &target());
+    await_event(&cluster, 0, "config-warned", ("error.message", "no record of the cluster's stores"));
+}
+
 /// Checks that the directory which an event names has all keys of a store.
 fn assert_set_aside(cluster: &Cluster, index: usize, action: &str, (store, value): (&str, &str)) {
     let line =
@@ -222,7 +231,7 @@ fn keys_without_a_position_are_set_aside_before_a_full_sync() {
 fn a_crash_during_store_create_blocks_no_partition() {
     // In the second cluster, the new store is the first that needs the data directory.
     for mode in ["aof_only", "disabled"] {
-        let mut cluster = Cluster::builder().factor(3).persistence(mode).start();
+        let mut cluster = Cluster::builder().factor(3).persistence(mode).yaml(STABLE_LEADERS).start();
         cluster.wait_until_settled();
         let obstacles: Vec<_> =
             (0..3).map(|index| cluster.data_dir(index).join("manifest.json.new")).collect();

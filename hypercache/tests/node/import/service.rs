@@ -190,6 +190,80 @@ fn a_data_directory_on_temporary_storage_stops_the_start() {
 }
 
 #[test]
+fn each_start_without_persistence_has_the_data_of_the_rdb_file() {
+    let service = Service::new("--save|\"\"");
+    for (value, seconds) in [('1', -10), ('2', 100), ('3', -20)] {
+        service.write("dump.rdb", &old_rdb(value), seconds);
+        for _ in 0..2 {
+            assert_eq!(service.query("FT.CREATE index SCHEMA title TEXT; GETSET k 0"), value.to_string());
+        }
+    }
+    assert_eq!(fs::read_dir(service.path("hypercache-data/set-aside")).unwrap().count(), 2);
+    fs::remove_file(service.path("dump.rdb")).unwrap();
+    assert_eq!(service.query("DBSIZE"), "0");
+}
+
+#[test]
+fn an_aof_is_imported_after_a_start_without_persistence() {
+    let mut service = Service::new("--save|");
+    service.write("dump.rdb", &old_rdb('1'), -20);
+    service.write("appendonly.aof", &aof(&["SET k 2"]), -10);
+    assert_eq!(service.query("GET k"), "1");
+    service.arguments = vec!["--appendonly", "yes"];
+    assert_eq!(service.query("GET k"), "2");
+}
+
+#[test]
+fn the_rdb_file_is_imported_again_if_the_node_has_no_saved_store() {
+    let service = Service::new("--save|");
+    service.write("dump.rdb", &old_rdb('1'), -10);
+    service.query("PING");
+    // This leaves the same files as an earlier release without persistence.
+    let flags = ["--persistence", "disabled", "--data-dir", "hypercache-data"];
+    TestNode::start_in(&service.volume, |command| _ = command.args(flags)).stop();
+    assert_eq!(service.query("GET k"), "1");
+}
+
+#[test]
+fn saved_data_outlasts_a_period_without_persistence() {
+    for (arguments, [name, on, off]) in
+        [("", ["save", "60 1", ""]), ("--appendonly|yes|--save|", ["appendonly", "yes", "no"])]
+    {
+        let service = Service::new(arguments);
+        let volatile = Service { volume: Arc::clone(&service.volume), ..Service::new("--save|") };
+        let increment = |service: &Service, setting: &str| {
+            let mut node = service.start();
+            let reply = node.client().command(&["CONFIG", "SET", name, setting]);
+            assert_eq!(hypercache_test_support::text(&reply), "OK");
+            let counts = [node.query("INCR k"), node.query("SELECT 5; INCR k")];
+            node.stop();
+            counts
+        };
+        assert_eq!(increment(&service, on), ["1", "1"]);
+        for service in [&volatile, &volatile, &service] {
+            assert_eq!(increment(service, off), ["2", "2"], "{name}");
+        }
+        assert_eq!(increment(&volatile, on), ["2", "2"], "{name}");
+        assert_eq!(increment(&service, on), ["3", "3"], "{name}");
+        volatile.query("FLUSHALL");
+        assert_exit(&volatile.go_back("yes"), 0, "dump.rdb has 2 keys");
+    }
+}
+
+#[test]
+fn a_repeated_sigterm_does_not_interrupt_the_last_snapshot() {
+    let service = Service::new("");
+    let mut node = service.start();
+    assert_eq!(node.query("SET k 1"), "OK");
+    hypercache_test_support::wait_for("the node has exited", || {
+        rustix::process::kill_process(node.pid(), rustix::process::Signal::TERM).unwrap();
+        node.exit_status()
+    });
+    assert!(node.wait_for_exit().success());
+    assert_eq!(service.query("GET k"), "1");
+}
+
+#[test]
 fn going_back_needs_a_stopped_server_with_data() {
     let service = Service::new("");
     service.assert_stays("yes", 1, "has no data");

@@ -124,3 +124,21 @@ fn a_store_whose_files_are_gone_is_refused_by_name() {
     assert!(files(&data_dir) == before);
     assert_eq!(start(&home, None).query("GET kept"), "1");
 }
+
+/// An archive has no definitions, and neither has the directory of an earlier release.
+#[test]
+fn a_drop_without_a_record_is_reported() {
+    for has_record in [true, false] {
+        let home = temp_dir();
+        let mut node = start(&home, None);
+        run(&node, "STORE CREATE pages PERSISTENCE aof_only");
+        let target = target();
+        run(&node, "STORE DROP pages");
+        node.stop();
+        if !has_record {
+            fs::remove_dir_all(home.path().join("data/definitions")).unwrap();
+        }
+        let log = start(&home, Some(&target)).stop().stdout;
+        assert_eq!(log.contains("the recovery lacks the store"), !has_record, "{log}");
+    }
+}
