@@ -109,7 +109,7 @@ RUN groupadd --gid 10001 hypercache \
  && install -d -o hypercache -g hypercache -m 0750 /var/lib/hypercache /data \
  && install -d -o hypercache -g hypercache -m 0755 /var/log/hypercache
 COPY --from=build /out/ /usr/local/bin/
-# For charts and scripts that run the server by one of these names; see docs/redis-conf.md.
+# For charts and scripts that run the server by one of these names; see docs/reference/redis-conf.md.
 RUN ln -s hypercache /usr/local/bin/redis-server && ln -s hypercache /usr/local/bin/valkey-server
 # CA certificates for exporting traces over HTTPS. For a private CA, set
 # telemetry.tracing.ca_cert_file.

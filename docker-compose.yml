@@ -5,7 +5,7 @@
 #   docker compose --profile '*' down                   remove all containers, and keep the data
 # To move a port or set a password, copy .env.example to .env. Every port is published on localhost only.
 # scripts/start-system.sh checks the host, starts all or some of the services, and waits until they are
-# healthy. docs/sizing.md lists the limits on disk space.
+# healthy. docs/reference/resources.md lists the limits on disk space.
 #
 # The option z lets containers read a bind mount under SELinux. Compose ignores it in a mount that has
 # create_host_path: false.

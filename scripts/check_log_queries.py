@@ -43,9 +43,9 @@ def faults_of_examples(node, lines):
         here = command.replace("localhost:9200", node.url)
         answer = json.loads(subprocess.run(["bash", "-c", here], capture_output=True, text=True, check=True).stdout)
         if "error" in answer:
-            yield f"docs/logs.md: {answer['error']['reason']}: {command}"
+            yield f"docs/reference/logs.md: {answer['error']['reason']}: {command}"
         elif not answer["hits"]["total"]["value"]:
-            yield f"docs/logs.md: no results: {command}"
+            yield f"docs/reference/logs.md: no results: {command}"
 
 
 def search(target, variables):

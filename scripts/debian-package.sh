@@ -44,7 +44,7 @@ install -D -m 0755 "$binary" "$root/usr/bin/hypercache"
 strip --strip-debug "$root/usr/bin/hypercache" 2>/dev/null || true
 install -D -m 0644 deploy/systemd/hypercache.service "$root/usr/lib/systemd/system/hypercache.service"
 install -D -m 0644 deploy/debian/config.yaml "$root/etc/hypercache/config.yaml"
-install -D -m 0644 docs/configuration.md "$root/usr/share/doc/hypercache/configuration.md"
+install -D -m 0644 docs/reference/configuration.md "$root/usr/share/doc/hypercache/configuration.md"
 install -D -m 0644 LICENSE "$root/usr/share/doc/hypercache/copyright"
 mkdir -p "$root/usr/share/bash-completion/completions"
 "$binary" completions bash >"$root/usr/share/bash-completion/completions/hypercache"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the test suite of the Redis project against a node, and holds docs/compatibility.md to what it finds.
+# Runs the test suite of the Redis project against a node, and holds docs/dev/redis-suite.md to what it finds.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -11,12 +11,12 @@ Runs files of the Redis project's test suite, such as unit/type/hash, in externa
 against a new node. The default is every file that applies to a single node.
 
 Results go to target/redis-suite/report.json and the suite's output to target/redis-suite/logs. They
-are compared with docs/compatibility.md. The script fails if a test fails that the page does not
+are compared with docs/dev/redis-suite.md. The script fails if a test fails that the page does not
 list, or if a listed test passes.
 
 Options:
   --cluster       run each file against a new cluster of three nodes with unsharded databases, through
-                  a node that is not their leader. docs/cluster-clients.md lists the further failures.
+                  a node that is not their leader. docs/dev/redis-suite-cluster.md lists the further failures.
                   The default is the files that the page names.
   --compressed    make the nodes compress every value as soon as it is written
 
@@ -27,7 +27,7 @@ Environment:
   TEST_SEED       seed of the suite's random numbers (default: 1)
   FILE_TIMEOUT    timeout per file, in seconds (default: 600)
   TEST_TIMEOUT    timeout per test, in seconds (default: 240)
-  UPDATE_DOCS=1   update the counts in docs/compatibility.md (but not the reasons)
+  UPDATE_DOCS=1   update the counts in docs/dev/redis-suite.md (but not the reasons)
 
 Requires cargo, tclsh, python3, timeout, redis-cli and redis-benchmark; git or curl to fetch the suite.
 HELP
@@ -65,13 +65,13 @@ source "$root/scripts/lib/await-node.sh"
 home=$target/redis-suite${compressed:+-compressed}
 logs=$home/logs
 report=$root/scripts/ci/redis_suite_report.py
-page=$root/docs/compatibility.md
+page=$root/docs/dev/redis-suite.md
 folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-redis-suite.XXXXXX")
 process='' suite='' members=()
 if [ -n "$cluster" ]; then
   [ "${UPDATE_DOCS:-}" != 1 ] || { echo "redis-suite.sh: UPDATE_DOCS applies only without --cluster" >&2; rmdir "$folder"; exit 2; }
-  page=$folder/compatibility.md+cluster-clients.md
-  cat "$root"/docs/{compatibility,cluster-clients}.md >"$page"
+  page=$folder/redis-suite.md+redis-suite-cluster.md
+  cat "$root"/docs/dev/{redis-suite,redis-suite-cluster}.md >"$page"
 fi
 
 stop() { # process

@@ -1,4 +1,4 @@
-# Builds and publishes the binaries and the image for a version tag. See docs/releasing.md.
+# Builds and publishes the binaries and the image for a version tag. See docs/dev/releasing.md.
 name: Release
 
 on:

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by redis-server.sh. Translates the conventions of the Redis Stack and Bitnami images into the arguments of
-# redis-server; see docs/redis-image.md.
+# redis-server; see docs/reference/redis-image.md.
 #
 # The command does not always show which image a service was written for, so mounts, files and variables decide.
 

@@ -144,7 +144,7 @@ BOARD = board(
         ),
         durations(
             "Background operation duration (p99)",
-            "By operation; docs/telemetry.md describes each one.",
+            "By operation; docs/reference/telemetry.md describes each one.",
             {"{{operation}}": quantile(0.99, "hypercache_operation_duration_seconds", "operation")},
             links=[to("persistence")],
         ),

@@ -1,4 +1,4 @@
-//! HyperCache, a Redis-compatible distributed cache. `docs/architecture.md` describes the modules.
+//! HyperCache, a Redis-compatible distributed cache. `docs/dev/architecture.md` describes the modules.
 
 pub mod accounting;
 pub mod admin;

@@ -108,7 +108,8 @@ fn main() -> ExitCode {
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
             Ok(loaded) => run(loaded),
             Err(errors) if stderr().is_terminal() => failed(&format!(
-                "{errors}\nCorrect this and start again; --help and docs/configuration.md list the settings."
+                "{errors}\nCorrect this and start again; --help and \
+                 docs/reference/configuration.md list the settings."
             )),
             Err(errors) => failed(&errors.to_string()),
         },

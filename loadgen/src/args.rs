@@ -341,7 +341,7 @@ mod tests {
 
     #[test]
     fn every_flag_and_scenario_is_documented() {
-        let page = include_str!("../../docs/loadgen.md");
+        let page = include_str!("../../docs/reference/loadgen.md");
         let command = Args::command();
         let of_replay = command.find_subcommand("replay").unwrap().get_arguments();
         let of_compare = command.find_subcommand("compare").unwrap().get_arguments();

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures value compression on public data: memory against Valkey, speed against compression off, and misses.
 
-docs/performance.md describes the method. Each part prints its table when it ends.
+docs/dev/benchmarks.md describes the method. Each part prints its table when it ends.
 """
 
 import argparse

@@ -2,7 +2,7 @@
 """Prepares the value sets of the compression benchmark from public data. Requires pip, apt-get and dpkg-deb.
 
 Each set is a file, NAME.bin, in which every value follows its length (4 bytes, little-endian). The values of a set
-are distinct and shuffled, and a set ends at 64 MB. docs/performance.md describes the sets and credits their sources.
+are distinct and shuffled, and a set ends at 64 MB. docs/dev/benchmarks.md describes the sets and credits their sources.
 """
 
 import argparse

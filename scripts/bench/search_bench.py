@@ -2,7 +2,7 @@
 """Measures vector search for the ten nearest of real embeddings: HNSW against Redis's VSIM at equal recall, FLAT
 against FAISS, and recall after every key has been replaced. Any error reply fails the run.
 
-Timed requests are encoded in advance and their replies are not parsed. docs/performance.md describes the method.
+Timed requests are encoded in advance and their replies are not parsed. docs/dev/benchmarks.md describes the method.
 """
 
 import argparse

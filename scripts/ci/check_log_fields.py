@@ -15,7 +15,7 @@ from check_dashboards import panels_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TEMPLATE = ROOT / "elasticsearch/component-templates/hypercache@mappings.json"
-PAGE = ROOT / "docs/logs.md"
+PAGE = ROOT / "docs/reference/logs.md"
 # What JSON has for each type of the template.
 TYPES = {"long": int, "double": (int, float), "boolean": bool, "date_nanos": str, "keyword": str, "match_only_text": str}
 # What is quoted, and Grafana's variables, which become that.
@@ -93,7 +93,7 @@ def fields_of_dashboard(board):
 def unknown_fields():
     """What queries ask for and the template does not have."""
     known = set(template())
-    asked = [("docs/logs.md: " + example, fields) for example, fields in fields_of_page(PAGE.read_text(encoding="utf-8"))]
+    asked = [("docs/reference/logs.md: " + example, fields) for example, fields in fields_of_page(PAGE.read_text(encoding="utf-8"))]
     for path in sorted((ROOT / "grafana/dashboards").glob("*.json")):
         board = json.loads(path.read_text(encoding="utf-8"))
         asked += [(f"{path.name}: {where}", fields) for where, fields in fields_of_dashboard(board)]

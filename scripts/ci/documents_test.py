@@ -35,7 +35,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from local_cluster import apart
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in sorted((ROOT / "docs").glob("*.md")) if "```sh" in page.read_text())]
+PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in sorted((ROOT / "docs").glob("**/*.md")) if "```sh" in page.read_text())]
 MARK = re.compile(r"<!-- test: (.*) -->")
 INLINE = re.compile(r"`(redis-cli (?:-\w \d+ )*[A-Z]+\b[^`]*)`")
 LIMIT = 120

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Parses the output of the Redis project's test suite and compares it with docs/compatibility.md.
+"""Parses the output of the Redis project's test suite and compares it with docs/dev/redis-suite.md.
 
 `compare` exits with status 1 if the page and the run differ.
 """

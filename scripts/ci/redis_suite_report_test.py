@@ -8,7 +8,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import redis_suite_report as suite
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "dev" / "redis-suite.md"
 
 LOG = """Starting test server at port 21079
 [ready]: 4711

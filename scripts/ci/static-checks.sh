@@ -16,6 +16,7 @@ if have python3 "paths of the scripts"; then
   python3 scripts/ci/layout_test.py
   python3 scripts/ci/hosts_test.py
   python3 scripts/ci/advice_test.py
+  python3 scripts/build_manual.py --check
 fi
 
 step "dependencies: licences, bans and sources"

@@ -39,7 +39,7 @@ def setting(file, name):
 
 
 def limits(services):
-    """Each part's limit in MB, by its name in docs/sizing.md."""
+    """Each part's limit in MB, by its name in docs/reference/resources.md."""
     nodes = [service["environment"] for name, service in services.items() if name.startswith("node-")]
     file_sizes = [megabytes(node["HYPERCACHE_LOG_MAX_FILE_SIZE"]) for node in nodes]
     files = LOG_STREAMS * int(setting("configs/node1-config.yaml", "max_files"))
@@ -73,7 +73,8 @@ class Budget(unittest.TestCase):
         self.assertLessEqual(sum(limits(self.services).values()) / 1024, BUDGET_GB * 1.05)
 
     def test_the_documented_limits_are_the_configured_ones(self):
-        section = (ROOT / "docs/sizing.md").read_text().split("### The Compose stack\n")[1].split("\n## ")[0]
+        page = (ROOT / "docs/reference/resources.md").read_text()
+        section = page.split("### The Compose stack\n")[1].split("\n## ")[0]
         rows = re.findall(r"^\| ([^|]+) \| ([\d,]+) \|", section, re.M)
         configured = limits(self.services)
         documented = {name: int(size.replace(",", "")) for name, size in rows}

@@ -154,7 +154,7 @@ metrics:
       grafana_dashboard: "1"
     annotations: {}
 
-# More settings for the configuration file; see docs/configuration.md. A change restarts the pods.
+# More settings for the configuration file; see docs/reference/configuration.md. A change restarts the pods.
 # For example: { cache: { eviction_policy: lru }, stores: [{ name: sessions }] }
 config: {}
 

@@ -143,7 +143,7 @@ const EXAMPLES: &str = "Examples:
                                                       accept remote clients, with a password
   hypercache --persistence aof+snapshot               persist data in ./data/node-1
   hypercache redis.conf --port 6380                   take the file and flags of redis-server
-                                                      (see docs/redis-conf.md)
+                                                      (see docs/reference/redis-conf.md)
   hypercache check-config configs/node1-config.yaml   validate a configuration file
   hypercache healthcheck                              check that a running node is ready
   hypercache log verify --data-dir data/node-1        verify the WAL and snapshots
@@ -160,7 +160,7 @@ What to do next:
 
 Precedence, highest first: flags, environment variables, the configuration file, defaults.
 Each option has an environment variable: --resp-addr is HYPERCACHE_RESP_ADDR. The standard OTEL_*
-variables are also supported. docs/configuration.md describes every setting.";
+variables are also supported. docs/reference/configuration.md describes every setting.";
 
 #[derive(Debug, Parser)]
 #[command(name = "hypercache", version = version_and_commit(), about = ABOUT, long_about = LONG_ABOUT, after_help = EXAMPLES)]

@@ -1,4 +1,4 @@
-//! Writes `docs/commands.md` from the table.
+//! Writes `docs/reference/commands.md` from the table.
 
 use std::fmt::Write;
 
@@ -12,7 +12,9 @@ const HEAD: &str = "\
 This page is generated from the command table, and a test checks that it is current. To regenerate
 it, run `UPDATE_DOCS=1 cargo test -p hypercache --test documents`.
 
-*Since* is the Redis version that introduced the command. *Arity* is the number of arguments,
+*Since* is the Redis version that introduced the command, or the module's version for a command of a
+Redis module. A command that Redis lacks, such as `BULK` or `MRC`, has a nominal version.
+*Arity* is the number of arguments,
 including the command and subcommand names; -N means at least N. *Flags* lists the flags that
 `COMMAND INFO` returns, followed by the ACL categories, which start with `@`.
 ";

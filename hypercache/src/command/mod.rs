@@ -1,8 +1,8 @@
 //! The command table and the data commands.
 //!
 //! Every command has one table entry next to its handler, in `families` or in `admin`: name, arity, flags,
-//! keys and documentation. Validation, ACLs, routing, metrics, `COMMAND` and `docs/commands.md` all read that
-//! entry.
+//! keys and documentation. Validation, ACLs, routing, metrics, `COMMAND` and `docs/reference/commands.md` all
+//! read that entry.
 //!
 //! Data handlers are synchronous and deterministic: they get the time and random numbers from their context.
 //! A client, WAL replay and a replica run the same function.

@@ -1,4 +1,4 @@
-//! Turns the evidence of all nodes into findings. The thresholds are listed in `docs/diagnose.md`.
+//! Turns the evidence of all nodes into findings. The thresholds are listed in `docs/reference/findings.md`.
 
 pub(super) mod causes;
 mod clients;

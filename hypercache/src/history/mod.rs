@@ -1,7 +1,8 @@
 //! What a node remembers of the last days: findings, administrative changes and time series.
 //!
 //! Everything is in memory, within `MEMORY_BYTES_MAX`, and `file` mirrors it to disk. Nothing here reads a clock or
-//! talks to other nodes; `diagnosis::recording` does both. `docs/history.md` describes the behavior and the format.
+//! talks to other nodes; `diagnosis::recording` does both. `docs/reference/history.md` describes the behavior
+//! and the format.
 
 pub mod entry;
 pub mod file;

@@ -1,4 +1,4 @@
-//! The structural rules that the compiler does not enforce. `docs/architecture.md` explains them.
+//! The structural rules that the compiler does not enforce. `docs/dev/architecture.md` explains them.
 
 #[cfg(test)]
 mod imports;

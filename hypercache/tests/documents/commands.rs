@@ -1,6 +1,6 @@
-//! Checks `docs/commands.md` against the command table.
+//! Checks `docs/reference/commands.md` against the command table.
 
 #[test]
 fn the_commands_page_matches_the_command_table() {
-    crate::check_generated("docs/commands.md", &hypercache::command::docs::markdown());
+    crate::check_generated("docs/reference/commands.md", &hypercache::command::docs::markdown());
 }

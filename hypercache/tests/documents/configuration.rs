@@ -1,5 +1,5 @@
-//! Generates `docs/configuration.md` from the rendered default configuration, the comments of the reference file, the
-//! environment variables and `--help`.
+//! Generates `docs/reference/configuration.md` from the rendered default configuration, the comments of the
+//! reference file, the environment variables and `--help`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -133,7 +133,7 @@ fn standard_variables(page: &mut String) {
     page.push_str(
         "\n## OpenTelemetry variables\n\n\
          The node also reads the standard variables below; `HYPERCACHE_*` variables take precedence.\n\
-         [Integrations](integrations.md#otlp) lists the variables for headers, compression and client\n\
+         [OpenTelemetry](opentelemetry.md#otlp) lists the variables for headers, compression and client\n\
          certificates, which have no key.\n\n| Variable | Key |\n| --- | --- |\n",
     );
     let source = include_str!("../../crates/config/src/environment.rs");
@@ -208,5 +208,5 @@ fn page() -> String {
 
 #[test]
 fn the_configuration_page_matches_the_code() {
-    crate::check_generated("docs/configuration.md", &page());
+    crate::check_generated("docs/reference/configuration.md", &page());
 }

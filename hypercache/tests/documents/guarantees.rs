@@ -1,4 +1,4 @@
-//! Checks that every guarantee in `docs/reliability.md` names a test that runs.
+//! Checks that every guarantee in `docs/dev/reliability.md` names a test that runs.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use crate::repository;
 
 /// The names in the last column of each table that has a `Guarantee` column.
 fn named_tests() -> Vec<String> {
-    let page = fs::read_to_string(repository().join("docs/reliability.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/dev/reliability.md")).unwrap();
     let tables = page
         .split("\n\n")
         .filter(|block| block.lines().next().is_some_and(|head| head.contains("| Guarantee |")));
@@ -65,7 +65,7 @@ fn every_guarantee_names_a_test_that_exists() {
         }
     };
     let missing: Vec<_> = named_tests().into_iter().filter(|name| !exists(name)).collect();
-    assert!(missing.is_empty(), "docs/reliability.md names tests that do not exist: {missing:?}");
+    assert!(missing.is_empty(), "docs/dev/reliability.md names tests that do not exist: {missing:?}");
 }
 
 #[test]

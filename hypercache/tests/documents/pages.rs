@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use crate::repository;
 
 fn pages() -> Vec<PathBuf> {
-    let directories = ["", "docs", "docs/design", "examples", "deploy"];
+    let directories = ["", "docs", "docs/design", "docs/dev", "docs/reference", "examples", "deploy"];
     let files = directories.iter().flat_map(|directory| fs::read_dir(repository().join(directory)).unwrap());
     let mut pages: Vec<PathBuf> = files
         .map(|entry| entry.unwrap().path())

@@ -117,11 +117,11 @@ fn the_index_template_has_each_field_with_its_type() {
 
 #[test]
 fn the_telemetry_page_matches_the_catalogue() {
-    let committed = fs::read_to_string(repository().join("docs/telemetry.md")).unwrap();
+    let committed = fs::read_to_string(repository().join("docs/reference/telemetry.md")).unwrap();
     let (before, rest) = committed.split_once(BEGIN).expect("the page marks where the generated part begins");
     let (_, after) = rest.split_once(END).expect("the page marks where the generated part ends");
     crate::check_generated(
-        "docs/telemetry.md",
+        "docs/reference/telemetry.md",
         &format!("{before}{BEGIN}\n{}\n{END}{after}", reference::markdown()),
     );
 }

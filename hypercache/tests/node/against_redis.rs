@@ -124,7 +124,7 @@ impl Pair {
         match &parts[0][..] {
             b"MULTI" if parts.len() == 1 => self.in_transaction = true,
             b"EXEC" | b"DISCARD" => self.in_transaction = false,
-            // A cluster refuses this, as docs/cluster-clients.md says, so neither server gets it.
+            // A cluster refuses this, as docs/reference/cluster-commands.md says, so neither server gets it.
             b"SWAPDB" if self.in_transaction && self.is_clustered => return [Frame::Null, Frame::Null],
             _ => {}
         }

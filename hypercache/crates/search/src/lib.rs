@@ -1,7 +1,7 @@
 //! Search indexes over hashes and JSON documents. The crate uses no clock, random source, file or socket.
 //!
 //! A [`Definition`] reads a [`Document`] from a key's value, an [`Index`] holds the documents, and a
-//! [`Request`] searches it and writes the reply. `docs/search-queries.md` describes the syntax.
+//! [`Request`] searches it and writes the reply. `docs/reference/search-queries.md` describes the syntax.
 
 mod arguments;
 mod definition;

@@ -1,7 +1,7 @@
 //! Declares every metric. No other module contains metric names.
 //!
 //! The list supplies the exporter's descriptions and buckets, the rendering of the hot-path meters, the table in
-//! `docs/telemetry.md`, and the tests of dashboards and alert rules.
+//! `docs/reference/telemetry.md`, and the tests of dashboards and alert rules.
 
 pub mod costs;
 mod listing;

@@ -27,7 +27,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 pub struct OperationDef {
     /// `subject.verb`: the span's name and the metric's label.
     pub name: &'static str,
-    /// The description in `docs/telemetry.md`.
+    /// The description in `docs/reference/telemetry.md`.
     pub help: &'static str,
     /// Shorter operations get no span unless they fail, which hides idle periodic work.
     pub span_above: Duration,

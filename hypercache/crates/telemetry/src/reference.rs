@@ -1,4 +1,4 @@
-//! Generates the reference part of `docs/telemetry.md`, so that it always matches the code.
+//! Generates the reference part of `docs/reference/telemetry.md`, so that it always matches the code.
 
 use crate::catalogue;
 use crate::events;

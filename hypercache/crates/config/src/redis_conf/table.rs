@@ -175,7 +175,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
             "a node cannot join a Redis Cluster; configure a cluster as in docs/cluster.md",
         ),
     ),
-    ("sentinel", Refused("a cluster serves Sentinel clients itself; see docs/sentinel.md")),
+    ("sentinel", Refused("a cluster serves Sentinel clients itself; see docs/cluster-clients.md")),
     ("aof-load-truncated", Only(&["yes"], "an incomplete last record is always discarded")),
     (
         "shutdown-on-sigint shutdown-on-sigterm",

@@ -19,7 +19,7 @@ pub(crate) fn describe(recorder: &dyn metrics::Recorder) {
     }
 }
 
-/// The table of metrics for `docs/telemetry.md`, as Markdown. Deprecated names are in `deprecated_markdown`.
+/// The table of metrics for `docs/reference/telemetry.md`, as Markdown. Deprecated names are in `deprecated_markdown`.
 pub fn markdown() -> String {
     let mut text = String::from("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n");
     let current = CATALOGUE.iter().filter(|metric| metric.replacement().is_none());
@@ -36,7 +36,7 @@ pub fn aliases() -> impl Iterator<Item = (&'static MetricInfo, &'static str)> {
     CATALOGUE.iter().filter_map(|metric| Some((metric, metric.replacement()?)))
 }
 
-/// The table of deprecated metric names for `docs/telemetry.md`, as Markdown.
+/// The table of deprecated metric names for `docs/reference/telemetry.md`, as Markdown.
 pub(crate) fn deprecated_markdown() -> String {
     let mut text = String::from("| Deprecated name | Replacement |\n| --- | --- |\n");
     for (alias, replacement) in aliases() {

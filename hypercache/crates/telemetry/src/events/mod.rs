@@ -55,7 +55,7 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
     .flatten()
 }
 
-/// The table of events for `docs/telemetry.md`, as Markdown.
+/// The table of events for `docs/reference/telemetry.md`, as Markdown.
 pub fn markdown() -> String {
     let mut text = String::from("| `event.action` | Level | Stream | Message | Fields |\n");
     text.push_str("| --- | --- | --- | --- | --- |\n");
