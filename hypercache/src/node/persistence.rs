@@ -108,7 +108,7 @@ impl SnapshotThread {
 
 /// Writes the final snapshots and closes the WAL.
 fn end(state: &NodeState, storage: &Storage, positions: Vec<Place>) {
-    let statuses = storage.snapshot_statuses();
+    let (statuses, incomplete) = (storage.snapshot_statuses(), storage.incomplete_stores());
     let is_unsaved = |index: &usize| {
         let store = state.registry.get(*index);
         store.is_some_and(|store| store.persistence_mode() == PersistenceMode::SnapshotOnly)
@@ -119,7 +119,7 @@ fn end(state: &NodeState, storage: &Storage, positions: Vec<Place>) {
         ShutdownSnapshots::All => {}
         // A client was promised this snapshot.
         ShutdownSnapshots::Unsaved if !storage.scheduled().is_empty() => {}
-        ShutdownSnapshots::Unsaved => stores.retain(is_unsaved),
+        ShutdownSnapshots::Unsaved => stores.retain(|index| is_unsaved(index) || incomplete.contains(index)),
         ShutdownSnapshots::Nothing => stores.clear(),
     }
     if !stores.is_empty() {

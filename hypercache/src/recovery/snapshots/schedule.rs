@@ -64,8 +64,8 @@ impl Storage {
         }
     }
 
-    /// The stores that need a snapshot now.
-    fn due(&self, now: UnixMillis) -> Option<(Vec<usize>, Reason)> {
+    /// The stores whose WAL was enabled when they had keys, and that have had no snapshot since.
+    pub fn incomplete_stores(&self) -> Vec<usize> {
         let manifest = self.manifest.upgradable_read().clone();
         let persisted = |store: &Store| manifest.store_entry(store.disk_id()).cloned();
         let incomplete = |store: &&Store| {
@@ -73,7 +73,12 @@ impl Storage {
                 && persisted(store)
                     .is_some_and(|persisted| persisted.bases().all(|base| base.covered.is_none()))
         };
-        let incomplete: Vec<usize> = self.registry.all().filter(incomplete).map(Store::index).collect();
+        self.registry.all().filter(incomplete).map(Store::index).collect()
+    }
+
+    /// The stores that need a snapshot now.
+    fn due(&self, now: UnixMillis) -> Option<(Vec<usize>, Reason)> {
+        let incomplete = self.incomplete_stores();
         if !incomplete.is_empty() {
             return Some((incomplete, Reason::Incomplete));
         }
