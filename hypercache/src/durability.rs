@@ -112,6 +112,11 @@ impl Durability {
         self.storage.get()
     }
 
+    /// As `storage`, but none if no store is persistent, so that a snapshot would save nothing.
+    pub fn storage_in_use(&self) -> Option<&Arc<Storage>> {
+        self.storage().filter(|storage| !storage.persistent_stores().is_empty())
+    }
+
     /// Opens the data directory with this manifest, unless it is already open.
     pub fn open(&self, opening: OpenParams<'_>, manifest: Option<Manifest>) -> Result<(), RecoveryError> {
         let _turn = self.opening.lock();

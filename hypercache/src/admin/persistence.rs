@@ -67,7 +67,7 @@ const REWRITING: ReplyError = ReplyError::err("Background append only file rewri
 
 /// The node's on-disk storage, or the error for a node without persistence.
 fn storage<'a>(node: &'a NodeState, args: Args<'_>) -> Result<&'a Arc<Storage>, ReplyError> {
-    node.durability.storage().filter(|storage| !storage.persistent_stores().is_empty()).ok_or_else(|| {
+    node.durability.storage_in_use().ok_or_else(|| {
         let name = String::from_utf8_lossy(&args[0]).to_ascii_uppercase();
         ReplyError::text(format!("{name} is not available: persistence is disabled on this node"))
     })

@@ -80,7 +80,7 @@ fn shutdown(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcom
     match (abort, save) {
         (true, _) if args.len() > 2 => Err(error::SYNTAX),
         (true, _) => Err(NO_SHUTDOWN),
-        (false, Some(true)) if cx.node.durability.storage().is_none() => Err(NOTHING_TO_SAVE_TO),
+        (false, Some(true)) if cx.node.durability.storage_in_use().is_none() => Err(NOTHING_TO_SAVE_TO),
         (false, save) => {
             if let Some(overdue) = cx.node.registry.script_gate().overdue().filter(|_| save.is_none()) {
                 return Err(ReplyError::busy(overdue));

@@ -91,7 +91,7 @@ pub enum FirstImportError {
     #[error(
         "{file} was written after this node last ran, but without the node's data in {directory}, so the node does \
          not start. Nothing was changed. To import that file, move {directory} away. To keep the node's data, move \
-         {file} away"
+         {file} away, and any other RDB file or AOF that Redis has written since"
     )]
     Diverged { file: PathBuf, directory: PathBuf },
     /// The arguments select older data than the volume has.

@@ -492,7 +492,7 @@ fn first_import(config: &Config, findings: &mut Findings) {
         findings.fault(KEY, "requires persistence.enabled");
     } else if config.stores.iter().any(|store| store.persistence.mode == PersistenceMode::Disabled) {
         let message = format!(
-            "{} is imported at the first start only, and a restart loses the keys that are not persisted",
+            "{} is imported, but a restart can lose the keys of a store that is not persistent",
             path.display()
         );
         findings.warn(KEY, message);

@@ -286,7 +286,9 @@ fn going_back_leaves_the_file_of_a_service_without_persistence() {
     let service = Service::new("--save|");
     service.write("dump.rdb", &old_rdb('1'), -10);
     assert_eq!(service.query("GETSET k 2"), "1");
-    assert!(service.query("SAVE").contains("persistence is disabled"));
+    for command in ["SAVE", "SHUTDOWN SAVE"] {
+        assert!(service.query(command).contains("persistence is disabled"), "{command}");
+    }
     service.assert_stays("yes", 0, "this service persists no data");
 }
 
