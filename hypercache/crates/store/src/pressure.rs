@@ -191,10 +191,12 @@ impl Pressure {
 
     /// The limit on all clients' memory at the current level, or `None` if only the configured limit applies.
     pub fn client_limit_bytes(&self) -> Option<u64> {
+        // The level outlasts a brief peak by two seconds.
+        let is_still_critical = self.reading().resident_bytes >= Level::Critical.mark(self.limit.bytes);
         match self.level() {
             Level::Normal | Level::Elevated => None,
-            Level::High => Some(self.limit.bytes / 10),
-            Level::Critical => Some(self.limit.bytes / 20),
+            Level::Critical if is_still_critical => Some(self.limit.bytes / 20),
+            Level::High | Level::Critical => Some(self.limit.bytes / 10),
         }
     }
 }
@@ -237,8 +239,8 @@ mod tests {
         assert_eq!(pressure.refuses(|| 52 * MB), Some((98 * MB, 100 * MB)));
         // Freed memory is usable before the level drops.
         assert_eq!(asked(Level::Critical, 96, 48), (false, Some(34), Some(5), 3));
-        assert_eq!(asked(Level::Critical, 60, 84), (false, Some(70), Some(5), 3));
-        assert_eq!(asked(Level::Critical, 60, 85), (true, Some(70), Some(5), 3));
+        assert_eq!(asked(Level::Critical, 60, 84), (false, Some(70), Some(10), 3));
+        assert_eq!(asked(Level::Critical, 60, 85), (true, Some(70), Some(10), 3));
         // The memory is used by something other than data.
         note(&pressure, 96, 96, 0, Level::Critical);
         assert!(pressure.refuses(|| 0).is_some());

@@ -289,7 +289,9 @@ fn a_cache_evicts_for_a_short_command_that_needs_much_memory() {
         let set = |it: u64| wire(&[&b"SET"[..], it.to_string().as_bytes(), &noise(it)]);
         all_succeed(&node, (0..ROOM / 10_000).map(set));
         let words: Vec<_> = command.split(' ').collect();
-        all_succeed(&node, [wire(&words), wire(&["DEL", "large"])].into_iter());
+        // The last request is as large as the limit on client buffers at the critical level.
+        let requests = [wire(&["CLIENT", "NO-EVICT", "on"]), wire(&words), wire(&["DEL", "large"])];
+        all_succeed(&node, requests.into_iter());
     }
     assert_peak_within(&node, ROOM);
 }
