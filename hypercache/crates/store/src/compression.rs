@@ -122,6 +122,8 @@ pub(crate) struct Compression {
     schedule: Mutex<training::Schedule>,
     /// Held while a thread that needs memory makes a dictionary. No background thread takes it.
     urgent_training: Mutex<()>,
+    /// Keeps two background threads from training at the same time. Neither waits for it.
+    background_training: Mutex<()>,
     estimate: Mutex<Option<training::Estimate>>,
     compressions: Work,
     trainings: Work,

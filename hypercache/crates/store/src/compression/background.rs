@@ -45,7 +45,7 @@ impl Compressor {
                 registry.limit_expansion(store);
             }
             if store.keyspace().compression().goal().compresses() {
-                store.train_if_due();
+                store.train_if_due(registry.pressure());
             } else {
                 store.estimate_if_due();
             }

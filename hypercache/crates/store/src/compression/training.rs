@@ -9,16 +9,24 @@ use std::time::Instant;
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::compression::Method;
 use hypercache_data::keyspace::compression::Trial;
+use hypercache_telemetry::process;
 
 use crate::Store;
 use crate::clock::stopwatch;
 use crate::compression::Change;
+use crate::pressure::Level;
+use crate::pressure::Pressure;
 use crate::slices::thread_time;
 
 /// The bytes that are sampled for a trained dictionary, for a quick one, and for an estimate.
 const TRAINING_BYTES: usize = 2 << 20;
 const QUICK_BYTES: usize = 256 << 10;
 const ESTIMATE_BYTES: usize = 512 << 10;
+/// A training takes twice the memory of its samples, and this much for zstd's tables.
+const TABLES_BYTES: u64 = 3 << 19;
+/// Under memory pressure, a background training samples at most this fraction of the process's limit. It then fits above
+/// the critical level, which writes can reach meanwhile.
+const PRESSED_DIVISOR: u64 = 192;
 /// A smaller store gets no estimate.
 const ESTIMATED_BYTES_MIN: u64 = 1 << 20;
 
@@ -91,6 +99,15 @@ impl Estimate {
     }
 }
 
+/// What a background training may sample in a process of this size, or `None` if it has to wait for memory.
+fn sample_bytes(resident: u64, limit: u64) -> Option<usize> {
+    if limit == 0 || resident < Level::Elevated.mark(limit) {
+        return Some(TRAINING_BYTES);
+    }
+    let bytes = (limit / PRESSED_DIVISOR).min(TRAINING_BYTES as u64);
+    (resident + 2 * bytes + TABLES_BYTES <= Level::Critical.mark(limit)).then_some(bytes as usize)
+}
+
 impl Store {
     fn schedule(&self) -> Schedule {
         *self.compression.schedule.lock()
@@ -109,17 +126,25 @@ impl Store {
     }
 
     /// Trains in the background if there is no dictionary, or if the data may have changed.
-    pub(super) fn train_if_due(&self) {
+    pub(super) fn train_if_due(&self, pressure: &Pressure) {
         let schedule = self.schedule();
         if self.lacks_dictionary() || schedule.has_paused() && schedule.is_outdated(self) {
-            self.train(Method::Trained, &mut HeldShards::default());
+            self.train_in_background(pressure);
         }
     }
 
     /// Replaces a quick dictionary. The store is short of memory, so this does not wait for the next background round.
-    pub(crate) fn train_if_provisional(&self) {
+    pub(crate) fn train_if_provisional(&self, pressure: &Pressure) {
         if self.keyspace().compression().goal().compresses() && self.schedule().is_provisional {
-            self.train(Method::Trained, &mut HeldShards::default());
+            self.train_in_background(pressure);
+        }
+    }
+
+    fn train_in_background(&self, pressure: &Pressure) {
+        if let Some(_training) = self.compression.background_training.try_lock()
+            && let Some(bytes) = sample_bytes(process::footprint_bytes().unwrap_or(0), pressure.limit().bytes)
+        {
+            self.train_on(bytes, Method::Trained, &mut HeldShards::default());
         }
     }
 
@@ -150,10 +175,13 @@ impl Store {
 
     /// Returns whether the new dictionary was adopted.
     fn train(&self, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
+        self.train_on(if method == Method::Quick { QUICK_BYTES } else { TRAINING_BYTES }, method, held)
+    }
+
+    fn train_on(&self, bytes: usize, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
         let (began, used, control) = (Instant::now(), thread_time(), self.keyspace().compression());
         let (written_bytes, plain_bytes) =
             (self.keyspace().compression_figures().written_bytes, self.plain_bytes());
-        let bytes = if method == Method::Quick { QUICK_BYTES } else { TRAINING_BYTES };
         let samples = self.keyspace().sample_values(bytes, stopwatch(), held);
         let (encoder, trial) = samples.train(method, stopwatch);
         let current = control.encoder().map(|current| samples.try_out(&current).compressed_bytes());
@@ -219,6 +247,21 @@ impl Store {
             let mut schedule = self.compression.schedule.lock();
             schedule.rejections = 0;
             schedule.end(began.elapsed());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_training_under_pressure_fits_beside_any_write() {
+        for limit in [64 << 20, 128 << 20, 1 << 30] {
+            assert_eq!(sample_bytes(limit / 2, limit), Some(TRAINING_BYTES));
+            let bytes = sample_bytes(Level::High.mark(limit), limit).unwrap() as u64;
+            assert!(Level::Critical.mark(limit) + 2 * bytes + TABLES_BYTES < limit);
+            assert_eq!(sample_bytes(Level::Critical.mark(limit), limit), None);
         }
     }
 }

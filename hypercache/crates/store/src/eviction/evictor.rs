@@ -185,7 +185,7 @@ impl Evictor {
 
     /// Evicts toward all limits for about `time`. Returns whether more remains.
     pub fn relieve(&self, now: UnixMillis, time: Duration) -> (Freed, bool) {
-        self.registry.all().for_each(Store::train_if_provisional);
+        self.registry.all().for_each(|store| store.train_if_provisional(self.registry.pressure()));
         let (mut freed, mut more) = (Freed::default(), self.registry.fit_tolerated());
         let until = Instant::now() + time;
         for store in self.registry.all() {
