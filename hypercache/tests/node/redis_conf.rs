@@ -312,7 +312,7 @@ mod against_redis {
                 !stdout.contains("Redis data imported") && !stdout.contains("is not imported"),
                 "{stdout}"
             );
-            assert_eq!(stderr.contains("a restart loses the keys"), !is_persistent, "{stderr}");
+            assert_eq!(stderr.contains("a restart can lose the keys"), !is_persistent, "{stderr}");
             assert_eq!(files(directory.path()), before);
         }
     }
