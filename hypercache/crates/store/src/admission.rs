@@ -151,6 +151,7 @@ impl Registry {
     /// what `admit` does.
     pub fn finish_loading(&self) -> bool {
         self.compress_loaded(Arrival::Recovered, Step::Existing, CHECK_BYTES);
+        self.all().for_each(Store::allow_dense_walk);
         // Compressing by the excess is not enough if it adds a dictionary.
         let mut before = u64::MAX;
         while self.fit(Arrival::Recovered, false, &mut HeldShards::default()) == Relief::Later
@@ -211,9 +212,12 @@ impl Registry {
     }
 
     /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
-    /// the limit before can need slightly more with this node's dictionary, even at the dense level.
+    /// the limit before can need slightly more with this node's dictionaries, even at the dense level. Their own size
+    /// differs too, which matters under a small limit.
     pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
-        if over > limit / TOLERANCE_DIVISOR {
+        let dictionary_bytes =
+            || self.all().map(|it| it.keyspace().compression_figures().dictionary_bytes).sum::<u64>();
+        if self.is_as_loaded.load(Relaxed) && over > limit / TOLERANCE_DIVISOR + dictionary_bytes() {
             self.end_tolerance();
         }
         self.is_as_loaded.load(Relaxed)

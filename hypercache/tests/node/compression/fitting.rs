@@ -6,8 +6,8 @@ use hypercache_test_support::temp_dir;
 use super::*;
 use crate::reservations;
 
-/// Restarts a node whose keys are among `written`. All of them must return. A new dictionary may take them beyond
-/// the limit by 1/64.
+/// Restarts a node whose keys are among `written`. All of them must return. They may exceed the limit by 1/64 and
+/// by the new dictionaries.
 #[track_caller]
 fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     wait_until("eviction has ended", || used(&cluster[0]) <= LIMIT + WRITE_BYTES_MAX);
@@ -23,7 +23,8 @@ fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     node.wait_until_ready();
     let found = written.iter().map(|(kind, numbers)| read(&mut node.client(), *kind, numbers.clone()));
     assert_eq!((found.sum::<u64>(), info(node, "evicted_keys")), (before, 0));
-    assert!(used(node) <= LIMIT + LIMIT / 64, "{}", node.query("INFO memory"));
+    let dictionaries = info(node, "value_compression_dictionary_bytes");
+    assert!(used(node) <= LIMIT + LIMIT / 64 + dictionaries, "{}", node.query("INFO memory"));
 }
 
 fn restart_when_full(mode: &str, policy: &str) {
@@ -54,8 +55,8 @@ fn a_full_cache_returns_from_the_wal() {
 
 #[test]
 fn a_full_store_whose_data_has_drifted_returns() {
-    for mode in ["snapshot_only", "aof_only"] {
-        let mut cluster = standalone(&limited("none", LIMIT)).persistence(mode).start();
+    for (mode, policy) in [("snapshot_only", "none"), ("aof_only", "none"), ("aof_only", "lru")] {
+        let mut cluster = standalone(&limited(policy, LIMIT)).persistence(mode).start();
         write(&cluster[0], order, 0..1000);
         let pages = fill(&cluster[0], page);
         restart(&mut cluster, mode, &[(order, 0..1000), (page, pages)]);

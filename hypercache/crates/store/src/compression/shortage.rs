@@ -14,6 +14,7 @@ use crate::Registry;
 use crate::Store;
 use crate::clock::Moment;
 use crate::clock::stopwatch;
+use crate::pressure::Pressure;
 
 /// The most batches for one caller, and two more for each shard. Each examines at most about 100 entries.
 const BATCHES_MAX: usize = 1024;
@@ -69,8 +70,8 @@ pub(crate) struct Demand<'h, 'a, 'k> {
     pub held: &'h mut HeldShards<'a, 'k>,
 }
 
-#[derive(Default)]
-struct Progress {
+struct Progress<'a> {
+    pressure: &'a Pressure,
     freed: u64,
     batches_left: usize,
     is_blocked: bool,
@@ -105,6 +106,11 @@ impl Store {
         state.exhausted.note();
     }
 
+    /// Lets the next dense walk begin without a pause after the last.
+    pub(crate) fn allow_dense_walk(&self) {
+        self.compression.shortage.dense.0.forget();
+    }
+
     fn restart_dense_if_due(&self) {
         let (began, seen) = &self.compression.shortage.dense;
         let changes = || {
@@ -118,7 +124,7 @@ impl Store {
     }
 
     /// Never waits for a shard.
-    fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress) {
+    fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress<'_>) {
         let (keyspace, next_shard) = (self.keyspace(), &self.compression.shortage.next_shard);
         let first = next_shard.load(Relaxed);
         for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
@@ -145,7 +151,7 @@ impl Store {
         }
     }
 
-    fn take(&self, step: Step, last: Step, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress) {
+    fn take(&self, step: Step, last: Step, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress<'_>) {
         match step {
             Step::Queued => self.run(Pass::Queued, demand, progress),
             Step::Existing => self.run(Pass::Existing, demand, progress),
@@ -154,7 +160,9 @@ impl Store {
                 // Training takes about 0.1 s. That is better than a refusal, but not than an eviction.
                 let may_train = last == Step::Dense || !self.evicts();
                 let method = if last == Step::Dense { Method::Trained } else { Method::Quick };
-                while progress.is_spent(demand) && self.improve_dictionary(method, may_train, demand.held) {
+                while progress.is_spent(demand)
+                    && self.improve_dictionary((method, may_train), progress.pressure, demand.held)
+                {
                     self.run(Pass::Existing, demand, progress);
                 }
             }
@@ -167,7 +175,7 @@ impl Store {
     }
 }
 
-impl Progress {
+impl Progress<'_> {
     fn is_over(&self, demand: &Demand<'_, '_, '_>) -> bool {
         self.freed >= demand.wanted || self.batches_left == 0
     }
@@ -188,7 +196,12 @@ impl Registry {
     ) -> (Relief, u64) {
         let with_last = |store: &'a Store| (store, demand.last.unwrap_or_else(|| store.last_step_of_write()));
         let stores: smallvec::SmallVec<[_; 16]> = stores.map(with_last).collect();
-        let mut progress = Progress { batches_left: BATCHES_MAX + 2 * self.shards, ..Progress::default() };
+        let mut progress = Progress {
+            pressure: self.pressure(),
+            freed: 0,
+            batches_left: BATCHES_MAX + 2 * self.shards,
+            is_blocked: false,
+        };
         for step in [Step::Queued, Step::Existing, Step::Hot, Step::Dictionary, Step::Dense] {
             for &(store, last) in stores.iter().filter(|(_, last)| step <= *last) {
                 if last == Step::Queued && !store.keyspace().has_queued_values() {
@@ -234,7 +247,7 @@ impl Registry {
             store.set_goal(Goal::Compress);
             self.limit_expansion(store);
         }
-        if store.ensure_dictionary(method, held) && method == Method::Quick {
+        if store.ensure_dictionary(method, self.pressure(), held) && method == Method::Quick {
             // That thread replaces it with a trained one.
             self.eviction().wake();
         }

@@ -14,6 +14,7 @@ use hypercache_telemetry::process;
 use crate::Store;
 use crate::clock::stopwatch;
 use crate::compression::Change;
+use crate::compression::or_unlimited;
 use crate::pressure::Level;
 use crate::pressure::Pressure;
 use crate::slices::thread_time;
@@ -108,6 +109,12 @@ fn sample_bytes(resident: u64, limit: u64) -> Option<usize> {
     (resident + 2 * bytes + TABLES_BYTES <= Level::Critical.mark(limit)).then_some(bytes as usize)
 }
 
+/// What a thread that needs memory may sample. It cannot wait, so it takes what fits below the limit.
+fn urgent_sample_bytes(resident: u64, limit: u64) -> usize {
+    let free = or_unlimited(limit).saturating_sub(resident + TABLES_BYTES);
+    (free / 3).clamp(QUICK_BYTES as u64, TRAINING_BYTES as u64) as usize
+}
+
 impl Store {
     fn schedule(&self) -> Schedule {
         *self.compression.schedule.lock()
@@ -118,10 +125,15 @@ impl Store {
     }
 
     /// Makes a dictionary if the store has none. Returns whether it did.
-    pub(super) fn ensure_dictionary(&self, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
+    pub(super) fn ensure_dictionary(
+        &self,
+        method: Method,
+        pressure: &Pressure,
+        held: &mut HeldShards<'_, '_>,
+    ) -> bool {
         self.lacks_dictionary() && {
             let _training = self.compression.urgent_training.lock();
-            self.lacks_dictionary() && self.train(method, held)
+            self.lacks_dictionary() && self.train_urgently(method, pressure, held)
         }
     }
 
@@ -144,7 +156,7 @@ impl Store {
         if let Some(_training) = self.compression.background_training.try_lock()
             && let Some(bytes) = sample_bytes(process::footprint_bytes().unwrap_or(0), pressure.limit().bytes)
         {
-            self.train_on(bytes, Method::Trained, &mut HeldShards::default());
+            self.train(bytes, Method::Trained, &mut HeldShards::default());
         }
     }
 
@@ -153,8 +165,8 @@ impl Store {
     /// there is a new one.
     pub(super) fn improve_dictionary(
         &self,
-        method: Method,
-        may_train: bool,
+        (method, may_train): (Method, bool),
+        pressure: &Pressure,
         held: &mut HeldShards<'_, '_>,
     ) -> bool {
         let current = || self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
@@ -167,18 +179,26 @@ impl Store {
         if current() != before {
             true
         } else if schedule.is_provisional && may_train {
-            self.train(Method::Trained, held) || current() != before
+            self.train_urgently(Method::Trained, pressure, held) || current() != before
         } else {
-            schedule.is_outdated(self) && (schedule.has_paused() || has_grown()) && self.train(method, held)
+            schedule.is_outdated(self)
+                && (schedule.has_paused() || has_grown())
+                && self.train_urgently(method, pressure, held)
         }
     }
 
-    /// Returns whether the new dictionary was adopted.
-    fn train(&self, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
-        self.train_on(if method == Method::Quick { QUICK_BYTES } else { TRAINING_BYTES }, method, held)
+    fn train_urgently(&self, method: Method, pressure: &Pressure, held: &mut HeldShards<'_, '_>) -> bool {
+        let bytes = match method {
+            Method::Quick => QUICK_BYTES,
+            Method::Trained => {
+                urgent_sample_bytes(process::footprint_bytes().unwrap_or(0), pressure.limit().bytes)
+            }
+        };
+        self.train(bytes, method, held)
     }
 
-    fn train_on(&self, bytes: usize, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
+    /// Returns whether the new dictionary was adopted.
+    fn train(&self, bytes: usize, method: Method, held: &mut HeldShards<'_, '_>) -> bool {
         let (began, used, control) = (Instant::now(), thread_time(), self.keyspace().compression());
         let (written_bytes, plain_bytes) =
             (self.keyspace().compression_figures().written_bytes, self.plain_bytes());
@@ -262,6 +282,8 @@ mod tests {
             let bytes = sample_bytes(Level::High.mark(limit), limit).unwrap() as u64;
             assert!(Level::Critical.mark(limit) + 2 * bytes + TABLES_BYTES < limit);
             assert_eq!(sample_bytes(Level::Critical.mark(limit), limit), None);
+            let bytes = urgent_sample_bytes(Level::Critical.mark(limit), limit) as u64;
+            assert!(Level::Critical.mark(limit) + 2 * bytes + TABLES_BYTES < limit);
         }
     }
 }

@@ -61,8 +61,10 @@ impl LockedShard<'_> {
         for job in batch.jobs {
             let Some((stored, plain, compressed)) = self.sizes_of(&job) else { continue };
             // A value may grow to leave an older dictionary, so that this can be freed.
-            let fits =
-                |bytes: usize| bytes <= stored || !batch.is_dense && keyspace.has_room(bytes - stored, false);
+            let share_left = if batch.is_dense { self.share_of_older(&job, &encoder.dictionary) } else { 0 };
+            let fits = |bytes: usize| {
+                bytes <= stored + share_left || !batch.is_dense && keyspace.has_room(bytes - stored, false)
+            };
             if goal == Goal::Force || saves_enough(plain, compressed) && fits(compressed) {
                 self.put_compressed(job, (&encoder.dictionary, share));
             } else if job.before.is_some() && !saves_enough(plain, compressed) && fits(plain) {

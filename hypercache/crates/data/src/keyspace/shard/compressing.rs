@@ -203,6 +203,16 @@ impl Shard {
         Some((entry.footprint(), entry.plain_footprint(), entry.footprint_with_text(encoded.len())))
     }
 
+    /// A job's part of the memory of its entry's dictionary, unless that is `current`.
+    pub(in crate::keyspace) fn share_of_older(&self, job: &Job, current: &Arc<Dictionary>) -> usize {
+        let used = || {
+            let index = self.table.find_by(job.hash, |_| true)?.summary()?.dictionary;
+            self.compressing.as_ref()?.dictionaries.get(usize::from(index))?.as_ref()
+        };
+        let older = used().filter(|used| !Arc::ptr_eq(&used.dictionary, current));
+        older.map_or(0, |used| used.bytes as usize / used.values.max(1))
+    }
+
     /// Stores the result of a job that `sizes_of` has accepted. `bytes` is the shard's share of the dictionary.
     pub(in crate::keyspace) fn put_compressed(
         &mut self,

@@ -275,7 +275,7 @@ impl Shard {
         let current = batch.encoder.as_ref().map(|encoder| &encoder.dictionary);
         let has_work = |entry: &Entry| match entry.summary() {
             None => !batch.is_dense && (entry.mark() != UNQUEUED || state.queues.is_candidate(entry)),
-            Some(summary) if batch.is_dense => !summary.is_dense,
+            Some(summary) if batch.is_dense && !summary.is_dense => true,
             Some(summary) => {
                 state.dictionary(summary.dictionary).zip(current).is_none_or(|(a, b)| !Arc::ptr_eq(a, b))
             }
