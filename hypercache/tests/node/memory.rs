@@ -202,7 +202,7 @@ fn defragmentation_allows_writes_after_scattered_deletes() {
 fn clients_with_large_buffers_are_evicted_first() {
     let node = limited(&small_limit().to_string());
     let mut hoarder = node.client();
-    // At high pressure, clients may use a tenth of the limit. This incomplete request holds more.
+    // At high pressure, clients may use an eighth of the limit. This incomplete request holds more.
     let held = small_limit() / 7;
     hoarder.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nh\r\n${}\r\n", held + 300_000));
     hoarder.send(vec![b'x'; held as usize]);

@@ -196,7 +196,8 @@ impl Pressure {
         match self.level() {
             Level::Normal | Level::Elevated => None,
             Level::Critical if is_still_critical => Some(self.limit.bytes / 20),
-            Level::High | Level::Critical => Some(self.limit.bytes / 10),
+            // Keys are evicted for a request of up to an eighth of the limit, whose client must then not be disconnected.
+            Level::High | Level::Critical => Some(self.limit.bytes / 8),
         }
     }
 }
@@ -233,14 +234,14 @@ mod tests {
         assert_eq!(asked(Level::Normal, 60, 90), (false, None, None, 1));
         assert_eq!(asked(Level::Elevated, 80, 64), (false, None, None, 2));
         assert_eq!(asked(Level::Elevated, 80, 65), (true, None, None, 2));
-        assert_eq!(asked(Level::High, 90, 54), (false, Some(40), Some(10), 3));
-        assert_eq!(asked(Level::High, 90, 55), (true, Some(40), Some(10), 3));
+        assert_eq!(asked(Level::High, 90, 54), (false, Some(40), Some(12), 3));
+        assert_eq!(asked(Level::High, 90, 55), (true, Some(40), Some(12), 3));
         assert_eq!(asked(Level::Critical, 96, 50), (true, Some(34), Some(5), 3));
         assert_eq!(pressure.refuses(|| 52 * MB), Some((98 * MB, 100 * MB)));
         // Freed memory is usable before the level drops.
         assert_eq!(asked(Level::Critical, 96, 48), (false, Some(34), Some(5), 3));
-        assert_eq!(asked(Level::Critical, 60, 84), (false, Some(70), Some(10), 3));
-        assert_eq!(asked(Level::Critical, 60, 85), (true, Some(70), Some(10), 3));
+        assert_eq!(asked(Level::Critical, 60, 84), (false, Some(70), Some(12), 3));
+        assert_eq!(asked(Level::Critical, 60, 85), (true, Some(70), Some(12), 3));
         // The memory is used by something other than data.
         note(&pressure, 96, 96, 0, Level::Critical);
         assert!(pressure.refuses(|| 0).is_some());
