@@ -56,6 +56,7 @@ mod renamed_commands;
 mod repair;
 #[cfg(target_os = "linux")]
 mod reservations;
+mod scans;
 mod scheduled_backups;
 mod scripts;
 mod search;

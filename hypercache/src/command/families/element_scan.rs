@@ -9,6 +9,8 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::glob;
 use crate::value::records::Position;
+use crate::value::records::cursor::cursor_at;
+use crate::value::records::cursor::position_of;
 
 /// The default `COUNT`.
 const COUNT: usize = 10;
@@ -31,7 +33,7 @@ pub struct ElementScan<'a> {
 impl<'a> ElementScan<'a> {
     /// Parses only the cursor.
     pub fn begin(args: Args<'a>) -> Result<Self, ReplyError> {
-        let from = Position::try_from(scan::position(&args[2])?).ok();
+        let from = position_of(scan::parse_cursor(&args[2])?);
         Ok(Self { from, count: COUNT, no_values: false, pattern: None })
     }
 
@@ -63,7 +65,7 @@ impl<'a> ElementScan<'a> {
 /// Writes the reply: the next cursor, and an array of the `parts` values in `found`.
 pub fn write(reply: &mut ReplyWriter, next: Option<Position>, parts: usize, found: &ReplyWriter) {
     reply.array(2);
-    reply.bulk_integer(next.unwrap_or(0).into());
+    reply.bulk_integer(next.map_or(0, cursor_at).cast_signed());
     reply.array(parts);
     reply.append(found);
 }

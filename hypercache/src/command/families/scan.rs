@@ -12,7 +12,6 @@ use crate::command::spec::Route;
 use crate::command::spec::Spec;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::table::POSITION_MAX;
-use crate::keyspace::table::Position;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::glob;
@@ -140,20 +139,20 @@ pub(super) fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
 }
 
 /// Parses a cursor. It may lie past all keys.
-pub(super) fn position(cursor: &[u8]) -> Result<Position, ReplyError> {
+pub(super) fn parse_cursor(cursor: &[u8]) -> Result<u64, ReplyError> {
     let digits = std::str::from_utf8(cursor).ok().filter(|text| !text.starts_with('+'));
     digits.and_then(|text| text.parse().ok()).ok_or(BAD_CURSOR)
 }
 
 fn scan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (now, from) = (cx.now(), position(&args[1])?);
+    let (now, cursor, keyspace) = (cx.now(), parse_cursor(&args[1])?, cx.store().keyspace());
     let options = ScanOptions::parse(args)?;
     let (mut found, mut count) = (reply.part(), 0);
     let mut over: Vec<Box<[u8]>> = Vec::new();
-    let next = if from > POSITION_MAX {
+    let next = if cursor > POSITION_MAX {
         None
     } else {
-        cx.scan(from, options.count, |entry| {
+        cx.scan(keyspace.position_of(cursor), options.count, |entry| {
             if entry.expired(now) {
                 if over.len() < EXPIRED_MAX {
                     over.push(entry.key().into());
@@ -168,7 +167,7 @@ fn scan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         cx.expire(&over)?;
     }
     reply.array(2);
-    reply.bulk(next.unwrap_or(0).to_string());
+    reply.bulk(next.map_or(0, |next| keyspace.cursor_at(next)).to_string());
     reply.array(count);
     reply.append(&found);
     Ok(())

@@ -6,6 +6,7 @@
 pub mod biggest;
 pub mod capture;
 pub mod compression;
+mod cursor;
 pub mod departure;
 pub mod digest;
 mod directory;

@@ -32,19 +32,20 @@ const JOINED_ENTRIES_MAX: usize = 36;
 const UNUSED_MIN: usize = 16;
 /// At this depth, collisions are assumed to be deliberate, and a segment grows instead of splitting.
 const DEPTH_MAX: u32 = 28;
-/// Low hash bits omitted from a scan position, so that it fits a signed 64-bit integer. Entries that share a
-/// position are returned together.
+/// Low hash bits omitted from a scan position, so that it is exact as a JavaScript number.
 const POSITION_SHIFT: u32 = 16;
+/// The low bits of a position, which are zero. A client's cursor has a tag there; see `cursor`.
+pub const TAG_MASK: Position = (1 << 20) - 1;
 
-/// The highest scan position.
+/// The highest scan cursor.
 pub const POSITION_MAX: Position = u64::MAX >> POSITION_SHIFT;
 
-/// A scan cursor, in hash order.
+/// A place in hash order. Entries that share one are returned together.
 pub type Position = u64;
 
 /// The position of a hash.
 pub fn position(hash: u64) -> Position {
-    hash >> POSITION_SHIFT
+    (hash >> POSITION_SHIFT) & !TAG_MASK
 }
 
 /// The table.
@@ -317,7 +318,7 @@ impl Table {
                 }
             }
             let next = self.segment_end(hash)?;
-            if seen >= count {
+            if seen >= count && position(next) << POSITION_SHIFT == next {
                 return Some(position(next));
             }
             hash = next;

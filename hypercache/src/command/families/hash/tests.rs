@@ -212,7 +212,7 @@ fn a_scan_finds_all_fields() {
     assert_eq!(scanned(&mut bench, "MATCH f1? NOVALUES").len(), 10);
     bench.table(&[
         ("HSCAN none 0 NONSENSE", "*2 $1 0 *0"),
-        ("HSCAN h 4294967296", "*2 $1 0 *0"),
+        ("HSCAN h 9007199254740992", "*2 $1 0 *0"),
         ("HSCAN h x", "-ERR invalid cursor"),
         ("HSCAN h 0 COUNT 0", "-ERR syntax error"),
         ("HSCAN h 0 NONSENSE", "-ERR syntax error"),

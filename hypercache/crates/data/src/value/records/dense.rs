@@ -1,7 +1,5 @@
 //! A dense table of separately allocated records, with a hash index on their keys.
 
-use std::hash::BuildHasher;
-use std::hash::RandomState;
 use std::marker::PhantomData;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -9,6 +7,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::value::records::Layout;
 use crate::value::records::Place;
 use crate::value::records::Position;
+use crate::value::records::cursor::SEED;
 use crate::value::records::index::Index;
 use crate::value::records::vector::Vector;
 use crate::value::shareable::Merge;
@@ -21,7 +20,7 @@ const INDEXED_MIN: usize = 8;
 /// The records.
 #[derive(Debug, Clone)]
 pub struct Dense<L> {
-    /// A secret hash seed, so that clients cannot choose colliding keys.
+    /// A copy of `SEED`.
     seed: u64,
     records: Vector,
     index: Option<Index>,
@@ -31,14 +30,7 @@ pub struct Dense<L> {
 
 impl<L: Layout> Dense<L> {
     pub(super) fn new() -> Self {
-        Self {
-            // Seeded like the standard library's hash maps. Lookup results do not depend on the seed.
-            seed: RandomState::new().hash_one(()),
-            records: Vector::default(),
-            index: None,
-            record_bytes: 0,
-            layout: PhantomData,
-        }
+        Self { seed: *SEED, records: Vector::default(), index: None, record_bytes: 0, layout: PhantomData }
     }
 
     pub(super) fn len(&self) -> usize {

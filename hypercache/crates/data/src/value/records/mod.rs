@@ -5,6 +5,7 @@
 //! same record on every replica.
 
 mod chunks;
+pub mod cursor;
 mod dense;
 mod index;
 mod packed;
@@ -32,7 +33,7 @@ impl Place {
     }
 }
 
-/// A scan cursor, in hash order.
+/// A place in hash order.
 pub type Position = u32;
 
 /// Records with distinct keys.

@@ -1,0 +1,139 @@
+//! A scan that completes returns every element, whatever happens between its pages.
+
+use std::collections::BTreeSet;
+
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+
+const COMMANDS: [&str; 4] = ["SCAN", "HSCAN hash", "SSCAN set", "ZSCAN zset"];
+const ELEMENTS: usize = 600;
+
+struct Scan {
+    command: &'static str,
+    /// None once it is complete.
+    cursor: Option<u64>,
+    seen: BTreeSet<String>,
+}
+
+impl Scan {
+    fn new(command: &'static str) -> Self {
+        Self { command, cursor: Some(0), seen: BTreeSet::new() }
+    }
+
+    /// Reads pages until the scan has seen this many elements, or is complete.
+    fn advance_to(&mut self, client: &mut Client, elements: usize) {
+        while let Some(cursor) = self.cursor.filter(|_| self.seen.len() < elements) {
+            let line = format!("{} {cursor} COUNT 7", self.command);
+            let reply = client.command_when_served(&Vec::from_iter(line.split(' ')));
+            let Frame::Array(parts) = &reply else { panic!("{line}: {}", text(&reply)) };
+            let Frame::Array(page) = &parts[1] else { panic!("{line}: {}", text(&reply)) };
+            self.seen.extend(page.iter().map(text).filter(|it| it.starts_with("e:")));
+            let next: u64 = text(&parts[0]).parse().unwrap();
+            assert!(next < 1 << 53, "JavaScript cannot hold {next}");
+            self.cursor = Some(next).filter(|next| *next != 0);
+        }
+    }
+
+    fn finish(mut self, client: &mut Client) -> BTreeSet<String> {
+        self.advance_to(client, usize::MAX);
+        self.seen
+    }
+}
+
+fn fill(client: &mut Client, elements: usize) {
+    let (long, pairs) =
+        ("v".repeat(70), |pair: &dyn Fn(usize) -> String| (0..elements).map(pair).collect::<String>());
+    client.text_when_served(&format!("MSET{}", pairs(&|at| format!(" e:{at} 1"))));
+    client.text_when_served(&format!("HSET hash{}", pairs(&|at| format!(" e:{at} {long}"))));
+    client.text_when_served(&format!("SADD set{}", pairs(&|at| format!(" e:{at}"))));
+    client.text_when_served(&format!("ZADD zset{}", pairs(&|at| format!(" {at} e:{at}"))));
+}
+
+/// Runs the four scans through the node `asked`, and calls each of `events` in their course.
+fn assert_complete(cluster: &mut Cluster, asked: usize, events: &[&dyn Fn(&mut Cluster)]) {
+    fill(&mut cluster[asked].client(), ELEMENTS);
+    let mut scans = COMMANDS.map(Scan::new);
+    for (number, event) in (1..).zip(events) {
+        let client = &mut cluster[asked].client();
+        scans.iter_mut().for_each(|scan| scan.advance_to(client, number * ELEMENTS / (events.len() + 1)));
+        event(cluster);
+    }
+    for scan in scans {
+        let command = scan.command;
+        assert_eq!(scan.finish(&mut cluster[asked].client()).len(), ELEMENTS, "{command}");
+    }
+}
+
+fn compressed_node() -> TestNode {
+    let node = TestNode::configured("security: {enable_debug_command: local}");
+    assert_eq!(node.query("DEBUG COMPRESSION FORCE"), "OK");
+    fill(&mut node.client(), 100);
+    assert!(node.query("DEBUG OBJECT hash").contains("compressed:1"));
+    node
+}
+
+#[test]
+fn a_compressed_hash_is_scanned_completely() {
+    assert_eq!(Scan::new("HSCAN hash").finish(&mut compressed_node().client()).len(), 100);
+}
+
+#[test]
+fn scans_continue_after_a_restart() {
+    let mut cluster = Cluster::builder().standalone().persistence("snapshot_only").start();
+    let restart = |cluster: &mut Cluster| {
+        cluster.restart(0);
+        cluster[0].wait_until_ready();
+    };
+    assert_complete(&mut cluster, 0, &[&restart]);
+}
+
+mod against_redis {
+    use hypercache_test_support::REDIS_7;
+    use hypercache_test_support::Redis;
+
+    use super::*;
+
+    #[test]
+    fn scans_of_compressed_values_return_what_redis_does() {
+        let (node, redis) = (compressed_node(), Redis::start(REDIS_7, &[]));
+        fill(&mut redis.client(), 100);
+        for command in COMMANDS {
+            assert_eq!(
+                Scan::new(command).finish(&mut node.client()),
+                Scan::new(command).finish(&mut redis.client())
+            );
+        }
+    }
+}
+
+mod cluster {
+    use super::*;
+
+    #[test]
+    fn scans_continue_under_a_new_leader() {
+        let mut cluster = Cluster::builder().sharded(false).factor(3).start();
+        let leader = cluster.leader_of("default", 0);
+        let stop = |cluster: &mut Cluster| {
+            cluster.wait_until_in_sync();
+            cluster.stop(leader);
+        };
+        assert_complete(&mut cluster, (leader + 1) % 3, &[&stop]);
+    }
+
+    #[test]
+    fn scans_of_a_sharded_store_continue_after_a_failover_and_a_return() {
+        let mut cluster = Cluster::builder().sharded(true).factor(3).start();
+        let fail = |cluster: &mut Cluster| {
+            cluster.wait_until_in_sync();
+            cluster.fail_over(1);
+        };
+        let start = |cluster: &mut Cluster| {
+            cluster.start(1);
+            cluster.wait_until_settled();
+        };
+        assert_complete(&mut cluster, 0, &[&fail, &start]);
+    }
+}
