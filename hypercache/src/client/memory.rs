@@ -9,6 +9,7 @@ use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::limits::ClientClass;
 use crate::client::limits::OutputLimit;
+use crate::client::mailbox::Lane;
 
 /// Smaller messages are left to the output buffer limits.
 const CHARGED_BYTES_MIN: usize = 16 << 10;
@@ -96,6 +97,11 @@ impl Client {
     /// Queues a push message, encoded in the client's protocol. Disconnects the client instead if that would exceed its
     /// limit.
     pub fn deliver(&self, message: &[u8]) {
+        self.deliver_in(message, Lane::After);
+    }
+
+    /// As `deliver`, in either lane of the mailbox.
+    pub fn deliver_in(&self, message: &[u8], lane: Lane) {
         if self.close_reason().is_some() {
             return;
         }
@@ -109,7 +115,7 @@ impl Client {
             self.disconnect(CloseReason::OutputLimit);
             return;
         }
-        self.mailbox.post(message);
+        self.mailbox.post(message, lane);
         self.check_output();
         self.account();
     }

@@ -54,7 +54,7 @@ impl Notifier {
             }
         }
         if notices.emptied {
-            self.tracking.invalidate_all();
+            self.tracking.invalidate_all(by);
         }
     }
 

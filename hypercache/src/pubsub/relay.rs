@@ -25,7 +25,10 @@ pub enum KeyEvent<'a> {
     /// A command has ended with these changes, which clients in broadcast mode get in one message.
     Committed(&'a [Change]),
     /// Stores were emptied or swapped.
-    Flushed,
+    Flushed {
+        /// The id of the client that did it, or 0.
+        by: u64,
+    },
 }
 
 /// Sends messages to the other nodes, in the order of the calls. No method waits.

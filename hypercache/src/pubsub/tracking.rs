@@ -185,7 +185,7 @@ impl Tracking {
         for key in keys {
             state.table.add(key, client);
             if keys_max != 0 && state.table.keys() > keys_max {
-                self.evict_one(&mut state);
+                self.evict_one(&mut state, client);
             }
         }
     }
@@ -201,32 +201,33 @@ impl Tracking {
     pub fn invalidate_here(&self, key: &[u8], by: u64) {
         let mut state = self.state.lock();
         let readers = state.table.remove(key);
-        self.send_invalidations(&state, &readers, key, by);
+        self.send_invalidations(&state, &readers, key, by, true);
     }
 
-    fn send_invalidations(&self, state: &State, readers: &Readers, key: &[u8], by: u64) {
+    /// `by` is the client that has changed the key, or else whose read has evicted it from the table.
+    fn send_invalidations(&self, state: &State, readers: &Readers, key: &[u8], by: u64, is_change: bool) {
         for tracker in readers.iter().filter_map(|id| state.trackers.get(id)) {
             let Some(mode) = tracker.client.tracking.mode() else { continue };
-            if mode.broadcast || mode.no_loop && tracker.client.id == by {
+            if mode.broadcast || mode.no_loop && is_change && tracker.client.id == by {
                 continue;
             }
-            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(&[key]));
+            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(&[key]), by);
         }
     }
 
-    /// Flushes the caches of all tracking clients.
-    pub fn invalidate_all(&self) {
-        self.report(KeyEvent::Flushed);
-        self.invalidate_all_here();
+    /// Flushes the caches of all tracking clients. `by` is the client that has emptied a store, or 0 for none.
+    pub fn invalidate_all(&self, by: u64) {
+        self.report(KeyEvent::Flushed { by });
+        self.invalidate_all_here(by);
     }
 
     /// As `invalidate_all`, for the clients of this node only.
-    pub fn invalidate_all_here(&self) {
+    pub fn invalidate_all_here(&self, by: u64) {
         let mut state = self.state.lock();
         let old_table = std::mem::take(&mut state.table);
         for tracker in state.trackers.values() {
             if let Some(mode) = tracker.client.tracking.mode() {
-                message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All);
+                message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All, by);
             }
         }
         drop(state);
@@ -238,7 +239,7 @@ impl Tracking {
         if let Some(tracker) = self.state.lock().trackers.get(&client)
             && let Some(mode) = tracker.client.tracking.mode()
         {
-            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All);
+            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All, 0);
         }
     }
 
@@ -261,9 +262,9 @@ impl Tracking {
         }
         // If a key has changed several times, the last change counts.
         let last: BTreeMap<&[u8], u64> = changes.iter().map(|(key, by)| (&**key, *by)).collect();
-        let state = self.state.lock();
+        let (state, author) = (self.state.lock(), changes.iter().map(|(_, by)| *by).max().unwrap_or(0));
         for (prefix, ids) in &state.prefixes {
-            let matching = || last.iter().filter(|(key, _)| key.starts_with(prefix));
+            let matching = || last.range(&**prefix..).take_while(|(key, _)| key.starts_with(prefix));
             let all: Vec<&[u8]> = matching().map(|(key, _)| *key).collect();
             for tracker in ids.iter().filter_map(|id| state.trackers.get(id)) {
                 let Some(mode) = tracker.client.tracking.mode() else { continue };
@@ -276,7 +277,7 @@ impl Tracking {
                     &all
                 };
                 if !keys.is_empty() {
-                    message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(keys));
+                    message::send(&self.clients, &tracker.client, mode.redirect, Invalid::Keys(keys), author);
                 }
             }
         }
@@ -294,14 +295,14 @@ impl Tracking {
         while more {
             let mut state = self.state.lock();
             let surplus = state.table.keys().saturating_sub(keys_max);
-            (0..surplus.min(EVICTIONS_PER_LOCK)).for_each(|_| self.evict_one(&mut state));
+            (0..surplus.min(EVICTIONS_PER_LOCK)).for_each(|_| self.evict_one(&mut state, 0));
             more = surplus > EVICTIONS_PER_LOCK;
         }
     }
 
-    fn evict_one(&self, state: &mut State) {
+    fn evict_one(&self, state: &mut State, reader: u64) {
         if let Some((key, readers)) = state.table.evict() {
-            self.send_invalidations(state, &readers, &key, 0);
+            self.send_invalidations(state, &readers, &key, reader, false);
         }
     }
 

@@ -272,6 +272,6 @@ fn encode(event: KeyEvent<'_>, node: NodeId, mut send: impl FnMut(&[&[u8]])) {
                 send(&std::iter::once(receive::COMMITTED).chain(pairs).collect::<Vec<_>>());
             }
         }
-        KeyEvent::Flushed => send(&[receive::FLUSHED]),
+        KeyEvent::Flushed { by } => send(&[receive::FLUSHED, &id_there(by)]),
     }
 }

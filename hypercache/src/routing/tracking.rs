@@ -3,6 +3,8 @@
 //! A client's own node holds its tracking state. While the node has such clients it subscribes to every leader, which then
 //! relays their reads and all changes in the order in which they happened (`routing::relay`). If an event may have been missed,
 //! because a leader changed or a subscription broke, the node sends its clients the message that flushes their caches.
+//!
+//! A writer does not wait for its events. Instead, a tracking client's replies wait until the leaders have relayed theirs.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -54,8 +56,8 @@ struct State {
     clients: HashMap<u64, Weak<Client>>,
     last_joined: Option<Instant>,
     status: Status,
-    /// The `ClusterMap::leadership` of the last renewal.
-    leadership: u32,
+    /// The result of the last renewal. Clients have been flushed for any events that were missed before it.
+    coverage: Option<Coverage>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +79,17 @@ struct Coverage {
     subscriptions: BTreeMap<NodeId, Result<Bytes, CallError>>,
 }
 
+impl Coverage {
+    fn failures(&self) -> impl Iterator<Item = &CallError> {
+        self.subscriptions.values().filter_map(|id| id.as_ref().err())
+    }
+
+    /// Whether no event was missed since `previous`.
+    fn continues(&self, previous: &Self) -> bool {
+        self == previous && self.failures().next().is_none()
+    }
+}
+
 impl TrackingClients {
     fn join(&self, client: &Arc<Client>) -> Status {
         let mut state = self.state.lock();
@@ -95,7 +108,7 @@ impl TrackingClients {
             |client: Arc<Client>| client.transaction().0.is_some() || client.tracking.mode().is_some();
         state.clients.retain(|_, client| client.upgrade().is_some_and(|client| is_recent || tracks(client)));
         if !is_recent && state.clients.is_empty() {
-            state.status = Status::Unsubscribed;
+            (state.status, state.coverage) = (Status::Unsubscribed, None);
             return false;
         }
         true
@@ -132,15 +145,22 @@ impl Router {
         }
     }
 
-    /// Flushes a client's cache if its commands have run under leaders that this node has not subscribed to yet. The flush that
-    /// follows the renewal would arrive after their replies.
-    #[cold]
-    pub(super) fn flush_unless_subscribed(&self, client: u64, map: &ClusterMap) {
-        let state = self.tracking_clients.state.lock();
-        let is_behind = state.clients.contains_key(&client) && state.leadership != map.leadership();
-        drop(state);
-        if let Some(tracking) = self.tracking.get().filter(|_| is_behind) {
-            tracking.invalidate_all_for(client);
+    /// Waits until a client's mailbox has the invalidations for all writes so far. If one may be missing, it flushes the
+    /// client's cache instead.
+    pub async fn await_invalidations(&self, client: &Client) {
+        let state = &self.tracking_clients.state;
+        let needs_events = |state: &State| {
+            state.coverage.is_some()
+                && (state.clients.contains_key(&client.id) || client.tracking.is_target())
+        };
+        if !needs_events(&state.lock()) {
+            return;
+        }
+        let map = Arc::clone(&self.view.map());
+        let coverage = self.renew_subscriptions(&map).await;
+        let is_complete = state.lock().coverage.as_ref().is_some_and(|previous| coverage.continues(previous));
+        if let Some(tracking) = self.tracking.get().filter(|_| !is_complete) {
+            tracking.invalidate_all_for(client.id);
         }
     }
 
@@ -162,27 +182,22 @@ impl Router {
 pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>) {
     loop {
         clients.joined.notified().await;
-        let mut previous: Option<Coverage> = None;
         while clients.need_events() {
             let Some(router) = router.upgrade() else { return };
             let (view, map) = (Arc::clone(&router.view), Arc::clone(&router.view.map()));
             let coverage = router.renew_subscriptions(&map).await;
-            let failures: Vec<_> =
-                coverage.subscriptions.values().filter_map(|id| id.as_ref().err()).collect();
-            if previous.is_some_and(|previous| previous != coverage || !failures.is_empty())
-                && let Some(tracking) = router.tracking.get()
-            {
-                tracking.invalidate_all_here();
+            let has_gap = clients.state.lock().coverage.as_ref().is_some_and(|it| !coverage.continues(it));
+            if let Some(tracking) = router.tracking.get().filter(|_| has_gap) {
+                tracking.invalidate_all_here(0);
             }
-            let is_outdated = failures
-                .iter()
+            let is_outdated = coverage
+                .failures()
                 .any(|error| matches!(error, CallError::Refused(text) if text == UNKNOWN_REQUEST || text == UNKNOWN_REQUEST_OLD));
             {
                 let mut state = clients.state.lock();
                 state.status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
-                state.leadership = coverage.leadership;
+                state.coverage = Some(coverage);
             }
-            previous = Some(coverage);
             drop(router);
             drop(tokio::time::timeout(RENEWAL_INTERVAL, view.newer_than(map.version)).await);
         }

@@ -2,6 +2,7 @@
 
 mod end_reason;
 mod gathering;
+mod invalidations;
 mod measuring;
 mod oversized;
 mod receiving;
@@ -55,6 +56,7 @@ use crate::server::Shared;
 use crate::server::assignments::Assignment;
 use crate::server::connection::end_reason::EndReason;
 use crate::server::connection::gathering::Gathering;
+use crate::server::connection::invalidations::CachingBatch;
 use crate::server::connection::measuring::Backlog;
 use crate::server::connection::state::Closing;
 use crate::server::round;
@@ -125,6 +127,7 @@ where
         parser,
         pending,
         gathering: None,
+        caching: None,
         backlog: None,
         deferred_batches: 0,
         unsent: Written::default(),
@@ -155,6 +158,8 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if one does.
     gathering: Option<Box<Gathering>>,
+    /// Set from the start of a batch until its replies are ready, if the client receives invalidations.
+    caching: Option<CachingBatch>,
     backlog: Option<Box<Backlog>>,
     /// How many more batches are deferred from their first command; see `measuring`.
     deferred_batches: u8,
@@ -222,7 +227,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.buffers.round.look_ahead(&shared.registry);
                 step = Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, self.pending.len()))).await);
             }
-            // Messages follow the batch's replies. A subscription is thus confirmed before its first message, and a
+            if self.caching.is_some() && self.gathering.is_none() {
+                Box::pin(self.put_invalidations_first(&client)).await;
+            }
+            // Other messages follow the batch's replies. A subscription is thus confirmed before its first message, and a
             // command's reply precedes its notifications, even if another client's write unblocked it.
             self.take_pushes(&client);
             if std::mem::take(&mut self.yields) {
@@ -241,13 +249,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 reason = wait_while_blocked(&shared, &client, unsent) => return Some(EndReason::Disconnected(reason)),
             };
             self.report_sent();
-            match flushed.and(step) {
-                Ok(Progress::End(end_reason)) => return Some(end_reason),
-                Ok(next) => match client.close_reason() {
-                    Some(reason) => return Some(EndReason::Disconnected(reason)),
-                    None => progress = next,
-                },
-                Err(_) => return Some(EndReason::Error),
+            match continuation(flushed.and(step), &client) {
+                Ok(next) => progress = next,
+                Err(end_reason) => return Some(end_reason),
             }
             // Yield after each full buffer, so that a client that never stops sending cannot monopolize the thread.
             if std::mem::take(&mut self.filled) || progress == Progress::Run {
@@ -327,12 +331,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if let Some(reason) = self.session.client.close_reason() {
             return Progress::End(EndReason::Disconnected(reason));
         }
-        reply.set_protocol(self.session.protocol());
-        let arrived = Instant::now();
-        self.session.begin_batch(arrived);
-        if self.backlog.is_some() {
-            self.resume_backlog(arrived);
-        }
+        let arrived = self.begin_batch(reply);
         let (mut commands, mut last) = (0, self.session.client.last_command());
         let shared = &*self.shared;
         let executor = &*shared.executor;
@@ -360,6 +359,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if reports_query_buffer(command) {
                 cold_path();
                 self.session.client.note_query_bytes(self.parser.buffered_bytes(input));
+            }
+            if let Some(batch) = &mut self.caching {
+                batch.note(command, &self.session);
             }
             let call = Call { command, args, received: arrived, position: commands };
             commands += 1;
@@ -392,6 +394,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let progress = self.forward_batch(progress, commands, reply);
         self.end_batch(last, commands, (received, self.parser.unread(input)), reply.len());
         progress
+    }
+
+    /// Returns the time at which the batch has arrived.
+    #[inline(always)]
+    fn begin_batch(&mut self, reply: &mut ReplyWriter) -> Instant {
+        reply.set_protocol(self.session.protocol());
+        if self.session.client.tracking.receives_invalidations() {
+            self.caching = CachingBatch::begin(&self.session, reply);
+        }
+        let arrived = Instant::now();
+        self.session.begin_batch(arrived);
+        if self.backlog.is_some() {
+            self.resume_backlog(arrived);
+        }
+        arrived
     }
 
     /// Returns none if `CLIENT PAUSE` does not apply to a command, and otherwise whether it may change data. It does
@@ -488,6 +505,16 @@ fn parse(
     Ok(is_complete)
 }
 
+/// What follows a step whose replies have been sent, or why the connection ends.
+#[inline(always)]
+fn continuation(step: io::Result<Progress>, client: &Client) -> Result<Progress, EndReason> {
+    match step {
+        Ok(Progress::End(end_reason)) => Err(end_reason),
+        Ok(next) => client.close_reason().map_or(Ok(next), |reason| Err(EndReason::Disconnected(reason))),
+        Err(_) => Err(EndReason::Error),
+    }
+}
+
 /// Accounts for the unsent replies, and waits until the client is disconnected.
 async fn wait_while_blocked(shared: &Shared, client: &Client, unsent: usize) -> CloseReason {
     client.note_unsent(unsent);
@@ -554,7 +581,7 @@ fn append_messages(session: &Session, reply: &mut ReplyWriter) {
     let mailbox = &session.client.mailbox;
     if mailbox.waiting_bytes() > 0 {
         cold_path();
-        reply.raw(&mailbox.take());
+        reply.raw(&mailbox.take_after());
     }
 }
 

@@ -34,6 +34,7 @@ use crate::client::settings::Settings;
 use crate::command::Names;
 use crate::durability::Durability;
 use crate::engine::Executor;
+use crate::routing::Router;
 use crate::security::Authenticator;
 use crate::server::assignments::Assignments;
 use crate::store::Registry;
@@ -52,6 +53,8 @@ pub struct Shared {
     pub settings: Arc<Settings>,
     pub pause: Arc<Pause>,
     pub durability: Arc<Durability>,
+    /// None on a standalone node.
+    pub router: Option<Arc<Router>>,
     pub tls: Arc<Tls>,
     pub telemetry: Telemetry,
     /// Becomes true when the node shuts down.
@@ -71,6 +74,7 @@ impl Shared {
             settings: Arc::clone(&state.settings),
             pause: Arc::clone(&state.pause),
             durability: Arc::clone(&state.durability),
+            router: state.router.clone(),
             tls: Arc::clone(&state.tls),
             telemetry: state.telemetry.clone(),
             stopping,

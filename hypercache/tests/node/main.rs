@@ -37,6 +37,7 @@ mod http_transactions;
 mod huge_pages;
 mod import;
 mod inputs;
+mod invalidation_order;
 mod key_privacy;
 mod lifecycle;
 mod limits;

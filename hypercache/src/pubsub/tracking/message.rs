@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::client::Client;
 use crate::client::Clients;
+use crate::client::mailbox::Lane;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 
@@ -15,8 +16,12 @@ pub enum Invalid<'a> {
 }
 
 /// Sends an invalidation to `tracker` or its redirect target. A RESP2 client receives it only if it is a redirect
-/// target and has a subscription. Otherwise the message is dropped.
-pub fn send(clients: &Clients, tracker: &Arc<Client>, redirect: u64, invalid: Invalid<'_>) {
+/// target and has a subscription. Otherwise the message is dropped. If the receiver is the client `by`, which has caused
+/// the message, it gets the reply to its command first.
+pub fn send(clients: &Clients, tracker: &Arc<Client>, redirect: u64, invalid: Invalid<'_>, by: u64) {
+    let post = |client: &Client, message: &[u8]| {
+        client.deliver_in(message, if client.id == by { Lane::After } else { Lane::Before });
+    };
     if redirect == 0 {
         if tracker.protocol() == Protocol::Resp3 {
             post(tracker, &pushed(invalid));
@@ -34,10 +39,6 @@ pub fn send(clients: &Clients, tracker: &Arc<Client>, redirect: u64, invalid: In
         Some(target) if target.subscriptions.any() => post(&target, &published(invalid)),
         Some(_) => {}
     }
-}
-
-fn post(client: &Client, message: &[u8]) {
-    client.deliver(message);
 }
 
 fn write(message: &mut ReplyWriter, invalid: Invalid<'_>) {

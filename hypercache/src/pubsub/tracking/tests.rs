@@ -81,7 +81,7 @@ fn each_reader_gets_one_invalidation_per_key() {
         (pending_messages(&first), pending_messages(&second)),
         (vec!["invalidate a".to_owned()], vec!["invalidate a".to_owned()])
     );
-    world.tracking.invalidate_all();
+    world.tracking.invalidate_all(0);
     assert_eq!(
         (pending_messages(&first).len(), pending_messages(&second)),
         (1, vec!["invalidate -".to_owned()])

@@ -227,7 +227,11 @@ impl ForwardHandler {
             ForwardRequest::Run(head) => {
                 self.run((from, withdrawn), &head, &mut parser, body, request.trace).await
             }
-            ForwardRequest::Track => Ok(Bytes::copy_from_slice(&self.relay.subscribe(from).to_le_bytes())),
+            ForwardRequest::Track => {
+                // An equal id then tells the node that it has all events up to its request.
+                self.relay.delivered_to(from).await;
+                Ok(Bytes::copy_from_slice(&self.relay.subscribe(from).to_le_bytes()))
+            }
             ForwardRequest::Scripts(digests) => Ok(self.router.scripts.export(&digests)),
             ForwardRequest::Fsync(writes) => {
                 let fsynced =

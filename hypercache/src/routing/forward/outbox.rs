@@ -74,8 +74,6 @@ pub struct Outbox {
     bytes: usize,
     /// Some command is for this node's own keys, and is forwarded because their partition is changing its leader.
     has_own: bool,
-    /// The client uses client-side caching.
-    is_tracking: bool,
     /// Kept alive until all replies have arrived.
     remote_session: Option<RemoteSession>,
     deadline: Duration,
@@ -99,7 +97,6 @@ impl Outbox {
             commands: Vec::with_capacity(COMMANDS_RESERVED),
             bytes: 0,
             has_own: false,
-            is_tracking: session.client.tracking.mode().is_some(),
             remote_session: None,
             deadline: DEADLINE,
         }
@@ -216,9 +213,6 @@ impl Outbox {
         if let Some(first) = self.commands.first_mut() {
             first.remote.waited =
                 rounds.waited(nanoseconds(began.elapsed()), self.deadline == WAITING_DEADLINE);
-        }
-        if self.is_tracking {
-            self.router.flush_unless_subscribed(self.head.client, &self.map);
         }
         self.finish()
     }

@@ -23,7 +23,7 @@ pub(super) const READ: &[u8] = b"READ";
 pub(super) const CHANGED: &[u8] = b"CHANGED";
 /// `COMMITTED client key [client key ...]`
 pub(super) const COMMITTED: &[u8] = b"COMMITTED";
-/// `FLUSHED`
+/// `FLUSHED [client]`
 pub(super) const FLUSHED: &[u8] = b"FLUSHED";
 
 /// Applies the messages of a request, and returns the answer.
@@ -69,7 +69,7 @@ fn apply(args: Args<'_>, tracking: &Tracking) -> Option<()> {
             let changes: Vec<Change> = (1..args.len()).step_by(2).map(change).collect::<Option<_>>()?;
             tracking.broadcast_here(&changes);
         }
-        FLUSHED => tracking.invalidate_all_here(),
+        FLUSHED => tracking.invalidate_all_here(client(1).unwrap_or(0)),
         _ => return None,
     }
     Some(())

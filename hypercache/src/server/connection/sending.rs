@@ -21,7 +21,7 @@ use crate::telemetry::nanoseconds;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Writes as much of the replies as the socket accepts, and buffers the rest. Buffers all of them if they wait for
-    /// a commit or for the round.
+    /// a commit, for invalidations or for the round.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
         let mut reply = buffers.reply.borrow_mut();
@@ -40,7 +40,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         // The replies were ready when the last command ended.
         let ready = self.session.timer.last();
-        let waits = self.awaited.is_some();
+        let waits = self.awaited.is_some() || self.caching.is_some();
         self.yields = !waits && buffers.round.holds(reply.len());
         // Nothing overtakes a reply that is not sent yet.
         let goes_now = !waits && !self.yields && self.unsent.is_empty();
