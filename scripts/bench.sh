@@ -19,6 +19,9 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
                 best of each family. 5 min; requires valkey-server. --recent runs the commands that
                 Redis 8 and Valkey 9 added instead, each against the peer that has it. 3 min;
                 requires Redis 8.8 (--redis) and Valkey 9.1 (--valkey)
+  growth        how CPU time grows with ten times the size, for each command family, transactions,
+                scripts, subscriptions, WATCH and tracking, beside Redis. Fails if a case grows much
+                faster. 2 min; requires Redis 7.4 or later (--redis)
   json          the cost of updating one field of a 1 MB JSON document, relative to a 1 KB one. 1 min
   search        vector search on 50,000 real embeddings: HNSW relative to Redis's VSIM at equal
                 recall, FLAT relative to FAISS, and recall after every key has been replaced. 7 min;
@@ -88,6 +91,10 @@ case $what in
   families)
     shift
     smoke=(--rounds 1 --window 0.02 --keys 2000)
+    ;;
+  growth)
+    shift
+    smoke=(--rounds 1 --size 500)
     ;;
   json)
     shift
@@ -188,7 +195,7 @@ case $what in
   speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
+  families | follower | growth | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

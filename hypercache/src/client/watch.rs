@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashMap;
+
 use crate::client::shard_cleanup;
 use crate::command::Context;
 use crate::command::ReplyError;
@@ -18,6 +20,8 @@ use crate::store::events::Listener;
 pub struct WatchList {
     registry: Arc<Registry>,
     keys: Vec<WatchedKey>,
+    /// The position in `keys` by store and hash. If two keys collide, one may be listed twice, which is harmless.
+    positions: HashMap<(usize, u64), usize>,
 }
 
 struct WatchedKey {
@@ -32,7 +36,7 @@ struct WatchedKey {
 impl WatchList {
     pub fn new(registry: Arc<Registry>) -> Self {
         registry.interests().add_watcher();
-        Self { registry, keys: Vec::new() }
+        Self { registry, keys: Vec::new(), positions: HashMap::new() }
     }
 
     /// Watches a key. If it has already expired, it is removed and `listener` is notified.
@@ -45,11 +49,8 @@ impl WatchList {
     ) -> Result<(), ReplyError> {
         let store = selected.index;
         let found = self.registry.selected(selected).ok_or(error::NO_STORE)?;
-        let layout = found.layout();
-        let known = |watched: &WatchedKey| {
-            (watched.place.store, watched.layout) == (store, layout) && *watched.key == *key
-        };
-        if self.keys.iter().any(known) {
+        let known = self.positions.get(&(store, found.keyspace().hashed(key).hash)).map(|at| &self.keys[*at]);
+        if known.is_some_and(|watched| watched.layout == found.layout() && *watched.key == *key) {
             return Ok(());
         }
         let stamp = Stamp { now, seed: 0 };
@@ -68,6 +69,7 @@ impl WatchList {
             listener.on_changes(aside.notices);
         }
         let (changes, was_there) = cx.into_locks().watch(&self.registry, store, key);
+        self.positions.insert((store, place.hash), self.keys.len());
         self.keys.push(WatchedKey { place, layout, key: key.into(), changes, was_there });
         Ok(())
     }

@@ -39,6 +39,11 @@ pub struct Memory<'a> {
 }
 
 impl Memory<'_> {
+    /// False during a replay and on a replica, which never refuse a command.
+    pub fn is_budgeted(self) -> bool {
+        self.budgeted
+    }
+
     /// Reserves memory for an intermediate result.
     #[inline]
     pub fn scratch(self, bytes: usize) -> Reserved {

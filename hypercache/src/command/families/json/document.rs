@@ -70,7 +70,8 @@ fn reworded(reason: ReplyError) -> ReplyError {
 
 /// A command's budget for evaluating paths. It is sized for `document`, if there is one.
 pub fn budget<'m>(memory: Memory<'m>, document: Option<&Json>) -> Budget<'m> {
-    let mut budget = Budget::new(move |bytes| memory.scratch(bytes).is_ok());
+    let mut budget =
+        Budget::new(move |bytes| memory.scratch(bytes).is_ok()).forecasting(memory.is_budgeted());
     if let Some(document) = document {
         budget.allow_for(document);
     }

@@ -17,9 +17,16 @@ const MATCH_BYTES: usize = 256;
 /// Matches that take less memory are not checked.
 const UNCHECKED_BYTES: usize = 256 << 10;
 
+/// A filter's cost is forecast once it has evaluated this many terms, at `LONG_FILTER` or more for each element.
+const FORECAST_TERMS: usize = 1 << 18;
+const LONG_FILTER: usize = 256;
+
 /// What one command may still spend.
 pub struct Budget<'m> {
     steps: usize,
+    /// The terms of `&&` and `||` that have been evaluated.
+    pub(super) terms: usize,
+    forecasts: bool,
     /// The estimated memory of the paths and matches.
     pub(super) held_bytes: usize,
     checked_bytes: usize,
@@ -32,6 +39,8 @@ impl<'m> Budget<'m> {
     pub fn new(has_memory: impl Fn(usize) -> bool + 'm) -> Self {
         Self {
             steps: BASE_STEPS,
+            terms: 0,
+            forecasts: false,
             held_bytes: 0,
             checked_bytes: UNCHECKED_BYTES,
             has_memory: Box::new(has_memory),
@@ -57,6 +66,23 @@ impl<'m> Budget<'m> {
         Ok(())
     }
 
+    /// Also refuses a long filter as soon as it is on course to exhaust the budget. That is only an estimate, so a replay must
+    /// not use it.
+    #[must_use]
+    pub fn forecasting(self, forecasts: bool) -> Self {
+        Self { forecasts, ..self }
+    }
+
+    /// Checks a filter that has evaluated `terms` for the first `done` of `all` elements. Each term takes at least one step.
+    pub(super) fn forecast(&self, terms: usize, done: usize, all: usize) -> Result<(), Error> {
+        let is_due = self.forecasts && terms >= FORECAST_TERMS && terms / done >= LONG_FILTER;
+        if is_due && (terms / done).saturating_mul(all - done) > self.steps {
+            Err(Error::TooComplex)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Takes the steps for hashing or comparing a string.
     pub(super) fn spend_on_bytes(&mut self, bytes: usize) -> Result<(), Error> {
         self.spend(1 + bytes / 16)
@@ -78,5 +104,27 @@ impl<'m> Budget<'m> {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::json::Path;
+    use crate::value::json::parse;
+
+    #[test]
+    fn a_filter_that_would_exhaust_the_budget_is_refused_after_a_small_part_of_it() {
+        let text = format!("[{}]", [r#"{"a":0,"text":"some more bytes"}"#; 20_000].join(","));
+        let document = Json::new(parse(text.as_bytes(), None).unwrap()).unwrap();
+        for (terms, is_refused) in [(2, false), (2000, true)] {
+            let path = format!("$[?({})]", vec!["@.b"; terms].join("||"));
+            let mut budget = Budget::new(|_| true).forecasting(true);
+            budget.allow_for(&document);
+            let before = budget.steps;
+            let found = Path::parse(path.as_bytes()).unwrap().select(&document, &mut budget);
+            assert_eq!(matches!(found, Err(Error::TooComplex)), is_refused);
+            assert!(before - budget.steps < before / 10);
+        }
     }
 }

@@ -46,6 +46,7 @@ impl<'e, 'd: 'e> Evaluator<'e, 'd, '_> {
 
     fn any_is(&mut self, wanted: bool, terms: &[Filter], current: &'d Node) -> Result<bool, Error> {
         for term in terms {
+            self.budget.terms += 1;
             if self.accepts(term, current)? == wanted {
                 return Ok(true);
             }

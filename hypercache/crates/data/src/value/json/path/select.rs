@@ -78,10 +78,12 @@ impl<'e, 'd: 'e> Evaluator<'e, 'd, '_> {
                 self.enter(indexes.filter_map(|index| element(node, index, false)), rest, walk)
             }
             Selector::Filter(filter) => {
-                for (slot, child) in node.children() {
+                let (before, all) = (self.budget.terms, node.child_count().unwrap_or(0));
+                for (done, (slot, child)) in (1..).zip(node.children()) {
                     if self.accepts(filter, child)? {
                         self.enter(Some((slot, child)), rest, walk)?;
                     }
+                    self.budget.forecast(self.budget.terms - before, done, all)?;
                 }
                 Ok(())
             }
