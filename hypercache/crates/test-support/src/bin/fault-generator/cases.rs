@@ -152,6 +152,16 @@ pub const CASES: &[Case] = &[
         "indexes:leader@0+3000,migrate:leader@1000+0",
     ),
     case("index-restore", "sharded,factor=2,fill=10,burst=0", "indexes:leader@0+3000,restore:other@1000+0"),
+    case(
+        "readers-in-failover",
+        "unsharded,factor=3,persistence=aof+snapshot,fill=10,burst=0",
+        "scans:other@0+3000,tracking:replica@0+3000,kill:leader@1200+1000",
+    ),
+    case(
+        "readers-in-migration",
+        "sharded,factor=2,fill=10,burst=0",
+        "scans:other@0+3000,tracking:replica@0+3000,migrate:leader@1000+0",
+    ),
 ];
 
 /// These always run at the large size.

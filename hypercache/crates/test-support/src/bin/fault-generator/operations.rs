@@ -11,6 +11,7 @@ mod indexes;
 mod membership;
 mod memory;
 pub mod processes;
+mod readers;
 mod redis;
 pub mod scheduled;
 
@@ -263,6 +264,14 @@ pub const OPERATIONS: &[Operation] = &[
         indexes::indexes,
     )
     .with(&[Searches, WorksOnRelease])
+    .weight(0),
+    Operation::new("scans", "The four scans, spread over the duration", Online, readers::scans).weight(0),
+    Operation::new(
+        "tracking",
+        "Writes to a key that a client of another node caches",
+        Online,
+        readers::tracking,
+    )
     .weight(0),
     Operation::new("alter", "STORE ALTER of the key filter and the persistence", Online, admin::alter)
         .with(&[WorksOnRelease]),
