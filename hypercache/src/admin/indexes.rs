@@ -13,15 +13,16 @@ use crate::admin::delete_documents;
 use crate::admin::indexes::definitions::Definitions;
 use crate::admin::shared_state::Editor;
 use crate::bulk_jobs::Task;
+use crate::cluster::features;
 use crate::command::Flow;
 use crate::command::ReplyError;
-use crate::command::error;
+use crate::command::families::search::no_such_index;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
 use crate::command::spec::StoreAccess;
-use crate::config::index::DEFINITION_BYTES_MAX;
 use crate::config::index::Rejected;
+use crate::config::index::is_too_large;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::indexes::StoredIndex;
@@ -63,15 +64,14 @@ pub const COMMANDS: &[Spec] = &[
 ];
 
 fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
-    // Before the arguments are copied or parsed. The exact size is checked with the other limits.
-    if args.from(1).iter().map(|arg| arg.len() + 1).sum::<usize>() > DEFINITION_BYTES_MAX + 1 {
+    if is_too_large(args.from(1).iter()) {
         return Err(ReplyError::text(Rejected::TooLarge.to_string()));
     }
     let index = StoredIndex { id: rand::random(), args: args.from(1).iter().map(<[u8]>::to_vec).collect() };
-    parse(&index)?;
+    let level = if parse(&index)?.has_geo_field() { features::GEO_FIELDS } else { features::SEARCH };
     let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
     background::park(cx, move |_, reply| {
-        let is_added = definitions.add(&index, &editor)?;
+        let is_added = definitions.add(&index, level, &editor)?;
         let is_the_same = is_added || definitions.all().iter().any(|known| known.args == index.args);
         let is_unconfirmed = is_the_same && definitions.claim_change(index.name());
         // Some Redis Cluster clients send the command to every node, and expect each one to succeed.
@@ -79,7 +79,8 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
             reply.ok();
             return Ok(());
         }
-        Err(ReplyError::text(Rejected::Exists.to_string()))
+        // Some libraries compare the whole message, so it has no error code.
+        Err(ReplyError::new("", "Index already exists"))
     })
 }
 
@@ -88,7 +89,8 @@ fn parse(index: &StoredIndex) -> Result<Definition, ReplyError> {
 }
 
 fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
-    let deletes_keys = match args.get(2) {
+    // redis-py 4.6 to 5.3 sends an empty argument in place of `DD`.
+    let deletes_keys = match args.get(2).filter(|option| !option.is_empty()) {
         _ if args.len() > 3 => return Err(ReplyError::arity("ft.dropindex")),
         Some(option) if !option.eq_ignore_ascii_case(b"DD") => {
             return Err(ReplyError::err("Unknown argument"));
@@ -113,7 +115,7 @@ fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outc
             reply.ok();
             return Ok(());
         }
-        Err(error::no_such_index(name))
+        Err(no_such_index(args))
     })
 }
 

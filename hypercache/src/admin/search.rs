@@ -1,4 +1,4 @@
-//! Runs `FT.SEARCH` and `FT.INFO` on search threads while the client is parked, so that no other client waits for them.
+//! Runs the commands that read an index on search threads while the client is parked, so that no other client waits for them.
 
 use std::sync::Arc;
 use std::sync::LazyLock;
@@ -10,14 +10,12 @@ use crate::admin::Context;
 use crate::admin::NodeState;
 use crate::admin::background;
 use crate::admin::index_permit::Permit;
-use crate::admin::survey;
 use crate::client::Session;
 use crate::command::Call;
 use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::command::families::search::error_of;
-use crate::command::spec::Group;
 use crate::search::Query;
 
 /// Only its blocking pool is used, which starts threads on demand and ends idle ones. More threads than cores let
@@ -30,16 +28,14 @@ static THREADS: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
         .build()
 });
 
-/// Whether `run` replaces the handler of this data command.
-#[inline]
-pub fn applies(call: &Call<'_>, session: &Session) -> bool {
-    call.command.spec.group == Group::Search && survey::can_wait(session)
-}
-
-pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<Execution, ReplyError> {
+pub fn run(
+    call: &Call<'_>,
+    session: &mut Session,
+    node: &NodeState,
+    permit: Permit,
+) -> Result<Execution, ReplyError> {
     session.client.note_command(call.command.id);
     let (registry, selected) = (Arc::clone(&node.registry), session.selected());
-    let permit = Permit::new(call, session, node)?;
     let (touches, began) = (!session.client.no_touch(), Instant::now());
     let flow = background::run_with(
         &mut Context { call, session, node },
@@ -55,7 +51,7 @@ pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<E
             let store = registry.selected(selected).ok_or(error::NO_STORE)?;
             let query = Query::new(&registry, store, Vec::new()).for_client(began, touches, &is_awaited);
             let result = query.run(args, reply).map_err(|failure| error_of(failure, args));
-            permit.confirm(store, &args[1]).and(result)
+            permit.confirm(store, args).and(result)
         },
     )?;
     Ok(Execution { flow, ..Execution::default() })

@@ -13,21 +13,13 @@ use crate::command::context::Locks;
 use crate::command::error;
 use crate::command::families::top_keys::NO_NODE_FILTER;
 use crate::command::families::top_keys::TopKeys;
-use crate::command::spec::Flags;
 use crate::diagnosis::top_keys;
 use crate::resp::ReplyWriter;
 use crate::survey::Survey;
 
-/// Whether `run` or `run_locked` replaces the handler of this data command.
-#[inline]
-pub fn applies(call: &Call<'_>, session: &Session, node: &NodeState) -> bool {
-    call.command.spec.flags.has(Flags::ADMIN) && needs_node(call, session, node)
-}
-
-#[cold]
-fn needs_node(call: &Call<'_>, session: &Session, node: &NodeState) -> bool {
-    call.command.name == "HOTKEYS|TOP"
-        && (node.cluster.is_some() && survey::can_wait(session) || !node.viewer(session).sees_all_keys())
+/// Whether `run` or `run_locked` replaces the command's handler.
+pub fn needs_node(session: &Session, node: &NodeState) -> bool {
+    node.cluster.is_some() && survey::can_wait(session) || !node.viewer(session).sees_all_keys()
 }
 
 /// Runs the command on the nodes that it covers.

@@ -184,11 +184,6 @@ pub const NO_AUTH: ReplyError = ReplyError::new("NOAUTH", "Authentication requir
 pub const WRONG_PASS: ReplyError =
     ReplyError::new("WRONGPASS", "invalid username-password pair or user is disabled.");
 
-/// The store has no search index of this name. Libraries recognize the error by its text.
-pub fn no_such_index(name: &[u8]) -> ReplyError {
-    ReplyError::text(format!("{}: no such index", name[..name.len().min(UNKNOWN_SHOWN_MAX)].escape_ascii()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

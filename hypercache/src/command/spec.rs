@@ -32,6 +32,7 @@ use crate::command::propagate::Propagate;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
+use crate::store::Store;
 
 /// A data handler: reads its arguments (the name at 0), works on the locked data, writes its reply.
 pub type Handler = fn(&mut Context<'_>, Args<'_>, &mut ReplyWriter) -> Outcome;
@@ -53,6 +54,9 @@ pub enum Run {
     /// The placeholder for unknown commands.
     Unknown,
 }
+
+/// Writes a command's reply from the parts that the leaders have sent. It may take long.
+pub type Combine = fn((&Registry, &Store), Args<'_>, &[&[u8]], &mut ReplyWriter) -> Outcome;
 
 /// Commands about scripts and functions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,6 +134,8 @@ pub struct Spec {
     /// Which nodes run it in a cluster. By default, the leader of its keys, or the receiving node if it has
     /// none.
     pub route: Option<Route>,
+    /// Builds its reply if `route` has `Merge::Combined`.
+    pub combine: Option<Combine>,
     /// Its subcommands.
     pub subcommands: &'static [Spec],
     /// Its family.
@@ -168,6 +174,7 @@ impl Spec {
             run,
             admin_handler: None,
             route: None,
+            combine: None,
             subcommands: &[],
             group,
             since: "1.0.0",
@@ -260,6 +267,11 @@ impl Spec {
     /// Sets which nodes run it in a cluster, if its keys do not determine that.
     pub const fn route(self, route: Route) -> Self {
         Self { route: Some(route), ..self }
+    }
+
+    /// Makes all leaders run it. Each replies with the whole result, or with a bulk string for `combine`.
+    pub const fn combined_by(self, combine: Combine) -> Self {
+        Self { combine: Some(combine), ..self.route(Route::Holders(Merge::Combined)) }
     }
 
     /// Sets its group.

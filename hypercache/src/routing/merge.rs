@@ -58,9 +58,9 @@ pub fn join(parts: &[Part], join: Join, reply: &mut ReplyWriter) -> Result<(), R
         Join::Page(_) => return Err(UNREADABLE),
     };
     let done = match merge {
-        // `ForwardedCommand::merge_search` leaves one reply. One of several would lack results.
-        Merge::Search if replies.len() > 1 => None,
-        Merge::Alike | Merge::Success | Merge::Search => replies.first().map(|first| reply.raw(first)),
+        // `ForwardedCommand::combine` leaves one reply. One of several would lack results.
+        Merge::Combined if replies.len() > 1 => None,
+        Merge::Alike | Merge::Success | Merge::Combined => replies.first().map(|first| reply.raw(first)),
         Merge::Any => any(&replies, reply),
         Merge::ByKey => by_key(parts, reply),
         Merge::Concat => concat(&replies, reply),
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(written(&ReplyError::new("", "MINE")), b"-MINE\r\n");
         assert_eq!(joined(Merge::Sum, &[("-MINE ", &[]), (":1 ", &[])]), " MINE");
         assert!(
-            joined(Merge::Search, &[("*1 :0 ", &[]), ("*1 :0 ", &[])]).starts_with("ERR malformed reply")
+            joined(Merge::Combined, &[("*1 :0 ", &[]), ("*1 :0 ", &[])]).starts_with("ERR malformed reply")
         );
         assert!(joined(Merge::Sum, &[("+OK ", &[])]).starts_with("ERR malformed reply"));
         assert!(joined(Merge::ByKey, &[("*1 $1 a ", &[7])]).starts_with("ERR malformed reply"));

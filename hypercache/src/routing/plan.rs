@@ -210,7 +210,7 @@ impl Planner<'_> {
             },
             Route::Holders(merge) => {
                 let parts = self.holders(call.command, args, store)?;
-                if is_store_wide(call.command) && !self.is_alone() || merge == Merge::Search {
+                if is_store_wide(call.command) && !self.is_alone() || merge == Merge::Combined {
                     return Ok(Plan::Ask(parts, Join::Merge(merge)));
                 }
                 Ok(self.all(parts, merge))

@@ -3,7 +3,6 @@
 use crate::cluster::ClusterMap;
 use crate::command::Call;
 use crate::command::ReplyError;
-use crate::command::spec::Group;
 use crate::config::PlacementGroup;
 use crate::routing::Router;
 use crate::routing::plan::CROSS_SLOT;
@@ -24,7 +23,7 @@ impl Router {
     /// Checks that this node can serve a command on the cluster port. Fails if the keys span several slots of a sharded
     /// store, or belong to another node.
     ///
-    /// Returns none if the command is forwarded as on the plain port. That applies to Pub/Sub messages, to searches, to session
+    /// Returns none if the command is forwarded as on the plain port. That applies to Pub/Sub messages, to combined replies, to session
     /// stores, whose slots clients cannot compute, and to stores outside the default store's placement group, the only
     /// one that clients learn about.
     pub(super) fn redirect(
@@ -36,7 +35,7 @@ impl Router {
         let spec = call.command.spec;
         let found = self.registry.get(store)?;
         let group = found.group();
-        if is_publish(call.command) || spec.group == Group::Search || !self.redirects(store) {
+        if is_publish(call.command) || spec.combine.is_some() || !self.redirects(store) {
             return None;
         }
         if !spec.answered_by_keys() {

@@ -231,8 +231,7 @@ impl<E: Executor> Routed<E> {
         }
         let (me, mut effects) = (router.view().me(), Effects::default());
         let mut execution_ns = 0;
-        // A search parks its client, so this node forwards its own part to itself.
-        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Search));
+        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Combined));
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
             let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));

@@ -66,6 +66,7 @@ fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut
     let for_expiry = repeat(courtesy, || index.follow_expiry(&shards, unix_millis()));
     let for_graphs = repeat(courtesy, || index.maintain());
     index.charge(&mut shards);
+    index.cursors.expire();
     report_build(store, index);
     for_changes.min(for_expiry).min(for_graphs)
 }

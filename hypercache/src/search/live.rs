@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use std::time::Instant;
 
 use crate::indexing::Definition;
 use crate::indexing::Document;
 use crate::indexing::Index;
+use crate::indexing::Stats;
 use parking_lot::Mutex;
 use parking_lot::RwLock;
 use parking_lot::RwLockReadGuard;
@@ -30,9 +32,11 @@ use crate::keyspace::shard::changes::Indexed;
 use crate::keyspace::shard::changes::TrackerId;
 use crate::keyspace::table::Position;
 use crate::search::Failure;
+use crate::search::cursors::Cursors;
 use crate::search::metrics::Measurements;
 use crate::search::shards::Shards;
 use crate::store::indexes::StoredIndex;
+use crate::telemetry::nanoseconds;
 use crate::value::view::TYPE_NAMES;
 use crate::value::view::ValueRef;
 
@@ -80,9 +84,15 @@ pub(super) struct State {
     builds: Box<[Build]>,
     /// The keys that the index lacks because their values are damaged, with their shards.
     damaged: BTreeMap<Box<[u8]>, usize>,
+    /// The time spent on updates.
+    indexing: Duration,
 }
 
 impl State {
+    pub fn stats(&self, selects: impl Fn(usize) -> bool) -> Stats {
+        Stats { indexing_ns: nanoseconds(self.indexing), ..self.index.stats(&selects) }
+    }
+
     /// Fails if the index lacks a damaged key of one of the selected shards.
     pub fn require_whole(&self, selects: impl Fn(usize) -> bool) -> Result<(), Failure> {
         let damaged = self.damaged.iter().find(|(_, shard)| selects(**shard));
@@ -105,6 +115,7 @@ impl State {
 pub(super) struct LiveIndex {
     pub definition: Arc<Definition>,
     pub measurements: Mutex<Measurements>,
+    pub cursors: Cursors,
     tracker: TrackerId,
     keys: Arc<Indexed>,
     state: RwLock<State>,
@@ -123,9 +134,10 @@ impl LiveIndex {
         let (index, builds) = (Index::new(Arc::clone(&definition)), vec![Build::Clearing; shards].into());
         Ok(Arc::new(Self {
             measurements: Mutex::default(),
+            cursors: Cursors::default(),
             tracker: TrackerId::unique(),
             keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
-            state: RwLock::new(State { index, builds, damaged: BTreeMap::new() }),
+            state: RwLock::new(State { index, builds, damaged: BTreeMap::new(), indexing: Duration::ZERO }),
             built: (0..shards).map(|_| AtomicBool::new(false)).collect(),
             is_dropped: AtomicBool::new(false),
             definition,
@@ -286,7 +298,9 @@ impl LiveIndex {
 
     fn with_write_lock(&self, work: impl FnOnce(&mut State) -> Step) -> Step {
         let Some(mut state) = self.state.try_write_for(LOCK_WAIT) else { return Step::Blocked };
+        let began = Instant::now();
         let step = work(&mut state);
+        state.indexing += began.elapsed();
         RwLockWriteGuard::unlock_fair(state);
         step
     }

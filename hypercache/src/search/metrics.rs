@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::indexing::Request;
 use crate::indexing::Stats;
 
 use crate::search::catalog;
@@ -16,6 +17,8 @@ use crate::telemetry::catalogue::search;
 pub(super) struct Measurements {
     pub duration: Histogram,
     pub timeouts: u64,
+    /// The searches and aggregations that this node has answered, by dialect.
+    pub queries: [u64; 4],
     pub building_since: Option<Instant>,
     nearest: Histogram,
     /// As of the last scrape at which the index's lock was free.
@@ -27,6 +30,7 @@ impl Default for Measurements {
         Self {
             duration: Histogram::new(search::DURATION.info()),
             timeouts: 0,
+            queries: [0; 4],
             building_since: Some(Instant::now()),
             nearest: Histogram::new(search::NEAREST_DISTANCE.info()),
             stats: Stats::default(),
@@ -35,9 +39,12 @@ impl Default for Measurements {
 }
 
 impl Measurements {
-    /// Records the result of a vector query.
-    pub fn record_nearest(&mut self, distance: Option<f32>) {
-        self.nearest.record(distance.map_or(f64::INFINITY, f64::from));
+    /// Records a query, and the distance of its nearest match.
+    pub fn record(&mut self, request: &Request, nearest: Option<f32>) {
+        self.queries[request.dialect - 1] += 1;
+        if request.is_vector_query() {
+            self.nearest.record(nearest.map_or(f64::INFINITY, f64::from));
+        }
     }
 }
 

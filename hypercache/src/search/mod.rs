@@ -1,8 +1,10 @@
-//! Keeps the search indexes in step with their stores, and runs `FT.SEARCH` and `FT.INFO` on them.
+//! Keeps the search indexes in step with their stores, and runs the commands that read them.
 //!
 //! The `search` crate has the indexes themselves. See `docs/design/search.md`.
 
+mod aggregation;
 mod catalog;
+mod cursors;
 mod indexer;
 mod live;
 mod metrics;
@@ -15,7 +17,14 @@ pub use metrics::export_metrics;
 pub use query::Query;
 pub use query::merge;
 
+use crate::budget::Refused;
+use crate::resp::Args;
 use crate::resp::reply::Cut;
+
+/// The index that a search command names.
+pub fn index_name(args: Args<'_>) -> Option<&[u8]> {
+    args.get(if args.get(0)?.eq_ignore_ascii_case(b"FT.CURSOR") { 2 } else { 1 })
+}
 
 /// Why a command on an index has failed.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +46,14 @@ pub enum Failure {
     /// The compressed value of this key, which belongs in the index, cannot be read.
     Damaged(Box<[u8]>),
     Reply(Cut),
+    /// The rows of an aggregation do not fit in memory.
+    Refused(Refused),
     /// Another node has sent a malformed part.
     Unreadable,
+}
+
+impl From<crate::indexing::Error> for Failure {
+    fn from(error: crate::indexing::Error) -> Self {
+        Self::Invalid(error.to_string())
+    }
 }

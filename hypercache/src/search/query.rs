@@ -1,23 +1,30 @@
-//! Runs `FT.SEARCH` and `FT.INFO` over the shards that this node leads, and merges the parts of a sharded store.
+//! Runs a command on an index over the shards that this node leads, and merges the parts of a sharded store.
 //!
-//! Each leader of a sharded store replies with its part as a bulk string, which neither command otherwise returns.
+//! Each leader of a sharded store replies with its part as a bulk string, which none of the commands otherwise returns.
 
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::indexing::Activity;
+use crate::indexing::Aggregation;
 use crate::indexing::Hit;
 use crate::indexing::Matches;
 use crate::indexing::Request;
 use crate::indexing::Stats;
 use parking_lot::RwLockReadGuard;
 
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
 use crate::clock::unix_millis;
 use crate::keyspace::shard::Shard;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::search::Failure;
+use crate::search::aggregation;
 use crate::search::catalog;
+use crate::search::cursors;
+use crate::search::index_name;
 use crate::search::live::LOCK_WAIT;
 use crate::search::live::LiveIndex;
 use crate::search::live::State;
@@ -31,15 +38,14 @@ use crate::store::Store;
 
 /// How often a search runs if its hits keep being removed or changed before they are read.
 const ATTEMPTS: usize = 3;
-/// How long `FT.INFO` works on an index that is being built, so that a small one is complete at once.
-const INFO_BUILD_TIME: Duration = Duration::from_millis(50);
-/// How long `FT.INFO` waits for the latest changes, and a transaction or a script for another client's search.
+/// How long a transaction or a script waits for another client's search.
 const BLOCKED_MAX: Duration = Duration::from_millis(500);
 /// The progress that `FT.INFO` reports if its figures lack some changes.
 const PROGRESS_BEHIND: f64 = 0.99;
 
 /// One command on an index.
 pub struct Query<'a> {
+    registry: &'a Registry,
     store: &'a Store,
     shards: Shards<'a>,
     /// By shard, whether this node leads it. Without replicas that includes the empty shards of other nodes' partitions.
@@ -54,6 +60,33 @@ pub struct Query<'a> {
     is_awaited: &'a dyn Fn() -> bool,
 }
 
+/// A parsed `FT.SEARCH` or `FT.AGGREGATE`.
+enum Parsed {
+    Search(Request),
+    Aggregation(Aggregation),
+}
+
+impl Parsed {
+    fn new(index: &LiveIndex, args: Args<'_>) -> Result<Self, Failure> {
+        let options: Vec<&[u8]> = args.from(2).iter().collect();
+        Ok(if is(args, "FT.AGGREGATE") {
+            Self::Aggregation(Aggregation::parse(&index.definition, &options)?)
+        } else {
+            Self::Search(Request::parse(&index.definition, &options)?)
+        })
+    }
+
+    fn request(&self) -> &Request {
+        let (Self::Search(request) | Self::Aggregation(Aggregation { request, .. })) = self;
+        request
+    }
+
+    fn widen(&mut self) {
+        let (Self::Search(request) | Self::Aggregation(Aggregation { request, .. })) = self;
+        request.widen();
+    }
+}
+
 /// The hits that still match, each with its place in `encoded`.
 struct Loaded {
     hits: Vec<(Hit, std::ops::Range<usize>)>,
@@ -62,9 +95,10 @@ struct Loaded {
 
 impl<'a> Query<'a> {
     /// `held` has all shards of the store, or none.
-    pub fn new(registry: &Registry, store: &'a Store, held: Vec<&'a mut Shard>) -> Self {
+    pub fn new(registry: &'a Registry, store: &'a Store, held: Vec<&'a mut Shard>) -> Self {
         let keyspace = store.keyspace();
         Self {
+            registry,
             store,
             shards: Shards { keyspace, held },
             led: (0..keyspace.shards()).map(|shard| registry.leads(store, shard)).collect(),
@@ -82,7 +116,7 @@ impl<'a> Query<'a> {
         Self { began, touches, is_awaited, ..self }
     }
 
-    /// Runs `FT.SEARCH` or `FT.INFO`.
+    /// Runs the command, or this leader's part of it.
     pub fn run(mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Failure> {
         let is_locked = !self.shards.held.is_empty();
         // A transaction or a script can search a sharded store only in a cluster of one node.
@@ -91,36 +125,49 @@ impl<'a> Query<'a> {
         if !is_led || self.store.is_frozen() && !is_locked {
             return Err(Failure::NotLed);
         }
-        let index = catalog::find(self.store, &args[1])?;
-        if is_info(args) {
+        let index = catalog::find(self.store, index_name(args).unwrap_or_default())?;
+        if is(args, "FT.INFO") {
             return self.info(&index, is_part, reply);
         }
-        let mut request = parse(&index, args)?;
-        self.timeout = request.timeout_ms.map_or(self.timeout, Duration::from_millis);
+        if is(args, "FT.CURSOR") {
+            // The node that has merged the parts has the cursor.
+            if is_part {
+                reply.bulk("");
+                return Ok(());
+            }
+            return aggregation::use_cursor(&index, args, reply);
+        }
+        let mut parsed = self.parse(&index, args)?;
         if is_part {
-            request.widen();
+            parsed.widen();
         }
         let began = Instant::now();
-        let result = self.search(&index, &request, is_part, reply);
+        let result = self.search(&index, &parsed, is_part, reply);
         let mut measurements = index.measurements.lock();
         measurements.duration.record(began.elapsed().as_secs_f64());
         measurements.timeouts += u64::from(matches!(result, Err(Failure::Timeout { .. })));
         result
     }
 
+    fn parse(&mut self, index: &LiveIndex, args: Args<'_>) -> Result<Parsed, Failure> {
+        let parsed = Parsed::new(index, args)?;
+        self.timeout = parsed.request().timeout_ms.map_or(self.timeout, Duration::from_millis);
+        Ok(parsed)
+    }
+
+    /// Waits for the index as a search does, but for half as long, and then reports the progress instead of failing.
     fn info(&mut self, index: &LiveIndex, is_part: bool, reply: &mut ReplyWriter) -> Result<(), Failure> {
-        let usual = (self.began, self.timeout);
-        let is_building = self.progress(index) < 1.0;
-        (self.began, self.timeout) =
-            (Instant::now(), if is_building { INFO_BUILD_TIME } else { BLOCKED_MAX });
+        let timeout = self.timeout;
+        self.timeout = timeout / 2;
         let progress_max = if self.catch_up(index).is_ok() { 1.0 } else { PROGRESS_BEHIND };
-        (self.began, self.timeout) = usual;
-        let stats = self.lock(index)?.index.stats(&|shard| self.led[shard]);
+        (self.began, self.timeout) = (Instant::now(), timeout);
+        let stats = self.lock(index)?.stats(|shard| self.led[shard]);
+        let stats = Stats { queries: index.measurements.lock().queries, ..stats };
         let progress = self.progress(index).min(progress_max);
         if is_part {
             reply.bulk([&progress.to_le_bytes()[..], &stats.encode()].concat());
         } else {
-            index.definition.write_info(&stats, progress, reply);
+            write_info(index, &stats, progress, reply);
         }
         Ok(())
     }
@@ -128,21 +175,29 @@ impl<'a> Query<'a> {
     fn search(
         &mut self,
         index: &LiveIndex,
-        request: &Request,
+        parsed: &Parsed,
         is_part: bool,
         reply: &mut ReplyWriter,
     ) -> Result<(), Failure> {
+        let (request, is_large) = (parsed.request(), matches!(parsed, Parsed::Aggregation(_)));
         let mut attempts = 1;
         let (total, nearest, Loaded { hits, encoded }) = loop {
-            let Matches { total, hits, nearest } = self.find(index, request)?;
+            let Matches { total, hits, nearest } = self.find(index, request, is_large)?;
             let found = hits.len();
             let loaded = self.load(index, request, hits, reply.protocol())?;
             let lost = found - loaded.hits.len();
-            if lost == 0 || attempts == ATTEMPTS {
+            let has_no_successor = found as u64 == total && request.knn().is_none();
+            if lost == 0 || has_no_successor || attempts == ATTEMPTS {
                 break (total - lost as u64, nearest, loaded);
             }
             attempts += 1;
         };
+        // A part is copied twice on its way to the reply.
+        let sent = |(hit, place): &(Hit, std::ops::Range<usize>)| 2 * (place.len() + 2 * hit.order.len());
+        let part_bytes = if is_part { hits.iter().map(sent).sum() } else { 0 };
+        BUDGET
+            .check(Purpose::Reply, hits.len() * size_of::<Row<'_>>() + part_bytes)
+            .map_err(Failure::Refused)?;
         let rows = hits.iter().map(|(hit, place)| Row {
             key: &hit.key,
             order: &hit.order,
@@ -153,23 +208,43 @@ impl<'a> Query<'a> {
         page.rows.sort_by_key(|row| row.order);
         if is_part {
             reply.bulk(page.encode());
-        } else {
-            finish(index, request, &page, reply);
+            return Ok(());
         }
+        self.finish(index, parsed, &page, reply)
+    }
+
+    /// Writes the reply from the hits of all shards.
+    fn finish(
+        &self,
+        index: &LiveIndex,
+        parsed: &Parsed,
+        page: &Page<'_>,
+        reply: &mut ReplyWriter,
+    ) -> Result<(), Failure> {
+        index.measurements.lock().record(parsed.request(), page.nearest);
+        if let Parsed::Aggregation(aggregation) = parsed {
+            return aggregation::finish(
+                (self.registry, index),
+                aggregation,
+                page,
+                || self.check(index),
+                reply,
+            );
+        }
+        page.write(parsed.request(), reply);
         Ok(())
     }
 
-    fn find(&mut self, index: &LiveIndex, request: &Request) -> Result<Matches, Failure> {
+    fn find(&mut self, index: &LiveIndex, request: &Request, is_large: bool) -> Result<Matches, Failure> {
         loop {
             self.catch_up(index)?;
             let state = self.lock(index)?;
             // A swap or a full sync may have restarted the build since.
             if self.progress(index) == 1.0 {
                 state.require_whole(|shard| self.led[shard])?;
-                let stop = || self.check(index).is_err();
-                let found = state.index.search(request, &|shard| self.led[shard], &stop);
-                return found
-                    .or_else(|error| self.check(index).and(Err(Failure::Invalid(error.to_string()))));
+                let search =
+                    |stop: &dyn Fn() -> bool| state.index.search(request, &|shard| self.led[shard], stop);
+                return aggregation::supervise(|| self.check(index), is_large, search);
             }
         }
     }
@@ -222,6 +297,7 @@ impl<'a> Query<'a> {
         protocol: Protocol,
     ) -> Result<Loaded, Failure> {
         let (keyspace, touches) = (self.shards.keyspace, self.touches && request.has_content());
+        BUDGET.check(Purpose::Reply, size_of_val(&*found)).map_err(Failure::Refused)?;
         let (mut hits, mut encoded) = (Vec::with_capacity(found.len()), ReplyWriter::new(protocol));
         encoded.expect_copies(2);
         encoded.guard(true);
@@ -277,37 +353,39 @@ impl<'a> Query<'a> {
     }
 }
 
-fn is_info(args: Args<'_>) -> bool {
-    args[0].eq_ignore_ascii_case(b"FT.INFO")
+fn is(args: Args<'_>, command: &str) -> bool {
+    args[0].eq_ignore_ascii_case(command.as_bytes())
 }
 
-fn parse(index: &LiveIndex, args: Args<'_>) -> Result<Request, Failure> {
-    let options: Vec<&[u8]> = args.from(2).iter().collect();
-    Request::parse(&index.definition, &options).map_err(|error| Failure::Invalid(error.to_string()))
+fn write_info(index: &LiveIndex, stats: &Stats, progress: f64, reply: &mut ReplyWriter) {
+    let (cursors, all_cursors) = (index.cursors.count(), cursors::count_all());
+    let activity = Activity { progress, cursors, all_cursors, cursors_max: cursors::CURSORS_MAX };
+    index.definition.write_info(stats, activity, reply);
 }
 
-fn finish(index: &LiveIndex, request: &Request, page: &Page<'_>, reply: &mut ReplyWriter) {
-    if request.is_vector_query() {
-        index.measurements.lock().record_nearest(page.nearest);
+/// Writes the reply to a command from the parts of all leaders. The timeout begins again.
+pub fn merge(
+    mut query: Query<'_>,
+    args: Args<'_>,
+    parts: &[&[u8]],
+    reply: &mut ReplyWriter,
+) -> Result<(), Failure> {
+    let index = catalog::find(query.store, index_name(args).unwrap_or_default())?;
+    if is(args, "FT.CURSOR") {
+        return aggregation::use_cursor(&index, args, reply);
     }
-    page.write(request, reply);
-}
-
-/// Writes the reply to a command from the parts of all leaders.
-pub fn merge(store: &Store, args: Args<'_>, parts: &[&[u8]], reply: &mut ReplyWriter) -> Result<(), Failure> {
-    let index = catalog::find(store, &args[1])?;
-    if is_info(args) {
+    if is(args, "FT.INFO") {
         let (mut stats, mut progress) = (Stats::default(), 1.0);
         for mut part in parts.iter().copied() {
             progress = f64::from_le_bytes(page::take(&mut part).ok_or(Failure::Unreadable)?).min(progress);
-            stats.add(&Stats::decode(part).ok_or(Failure::Unreadable)?);
+            stats.add(Stats::decode(part, index.definition.field_count()).ok_or(Failure::Unreadable)?);
         }
-        index.definition.write_info(&stats, progress, reply);
+        write_info(&index, &stats, progress, reply);
         return Ok(());
     }
-    let request = parse(&index, args)?;
+    let parsed = query.parse(&index, args)?;
+    BUDGET.check(Purpose::Reply, parts.iter().map(|part| 2 * part.len()).sum()).map_err(Failure::Refused)?;
     let pages =
         parts.iter().map(|part| Page::decode(part)).collect::<Option<_>>().ok_or(Failure::Unreadable)?;
-    finish(&index, &request, &Page::merge(pages, &request), reply);
-    Ok(())
+    query.finish(&index, &parsed, &Page::merge(pages, parsed.request()), reply)
 }

@@ -18,6 +18,7 @@ use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::error;
+use crate::command::families::search::no_such_index;
 use crate::config::Secret;
 use crate::resp::Args;
 use crate::security::acl::Account;
@@ -158,7 +159,7 @@ impl Denied {
     /// The reply to a command that is denied when it is received, inside or outside `MULTI`.
     pub fn reply(self, user: &str, call: &Call<'_>) -> ReplyError {
         match (self, self.text(user, call.command)) {
-            (Self::Rules(Denial::NoIndex), _) => error::no_such_index(&call.args[1]),
+            (Self::Rules(Denial::NoIndex), _) => no_such_index(call.args),
             (Self::Sort(option), _) => ReplyError::text(format!(
                 "{option} option of SORT denied due to insufficient ACL permissions."
             )),

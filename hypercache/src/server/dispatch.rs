@@ -24,7 +24,6 @@ use crate::command::context::Effects;
 use crate::command::context::Locks;
 use crate::command::error;
 use crate::command::spec::Flags;
-use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -92,9 +91,8 @@ impl Executor for Dispatch {
         }
         session.called = true;
         let store = session.store;
-        let is_data = matches!(call.command.spec.run, Run::Data(_))
-            && !admin::top_keys::applies(call, session, &self.node)
-            && call.command.spec.group != Group::Search;
+        let is_data =
+            matches!(call.command.spec.run, Run::Data(_)) && !call.command.spec.flags.has(Flags::WRAPPED);
         let outcome = if is_data {
             self.engine.execute(call, session, reply)
         } else {
@@ -160,19 +158,11 @@ impl Dispatch {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         match call.command.spec.run {
-            Run::Data(_) if admin::search::applies(call, session) => {
-                self.note_read(session);
-                admin::search::run(call, session, &self.node)
-            }
-            Run::Data(_) if call.command.spec.group == Group::Search => {
-                let run = |session: &mut Session, reply: &mut ReplyWriter| {
-                    self.engine.execute(call, session, reply)
-                };
-                let outcome = admin::index_permit::run(call, session, &self.node, reply, run);
+            Run::Data(_) => {
+                let outcome = admin::wrapped::run(call, session, (&self.node, &self.engine), None, reply);
                 self.note_read(session);
                 outcome
             }
-            Run::Data(_) => admin::top_keys::run(call, session, &self.node, reply),
             Run::Session(SessionCommand::Exec) => self.exec(call, session, reply),
             Run::Script(command) => self.script(command, call, session, reply),
             _ => self.answer(call, session, reply),
@@ -426,13 +416,8 @@ impl Dispatch {
         locks: &mut Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        let outcome = if call.command.spec.group == Group::Search {
-            let run = |session: &mut Session, reply: &mut ReplyWriter| {
-                self.engine.run_locked(call, session, locks, reply)
-            };
-            admin::index_permit::run(call, session, &self.node, reply, run)
-        } else if admin::top_keys::applies(call, session, &self.node) {
-            admin::top_keys::run_locked(call, session, &self.node, locks, reply)
+        let outcome = if call.command.spec.flags.has(Flags::WRAPPED) {
+            admin::wrapped::run(call, session, (&self.node, &self.engine), Some(locks), reply)
         } else {
             self.engine.run_locked(call, session, locks, reply)
         };

@@ -51,7 +51,7 @@ const MODULES: &[(&str, &str)] = &[
     ("accounting", "COMMON allocator client pubsub durability"),
     ("backup", "COMMON background destination persistence cluster script client survey engine durability"),
     ("resharding", "COMMON rdb persistence cluster client survey engine durability"),
-    ("routing", "COMMON search cluster client pubsub profiler engine replication recovery durability"),
+    ("routing", "COMMON cluster client pubsub profiler engine replication recovery durability"),
     ("security", "COMMON indexing client engine recovery"),
     ("history", "config keyspace persistence"),
     (

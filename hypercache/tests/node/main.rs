@@ -62,6 +62,7 @@ mod scheduled_backups;
 mod scripts;
 mod search;
 mod search_access;
+mod search_aggregations;
 mod search_definitions;
 mod security;
 mod sessions;

@@ -70,7 +70,8 @@ fn one_selector_must_cover_every_prefix() {
             let is_allowed = allowed.split(' ').any(|it| it == name);
             let copy = indexes.iter().find(|it| it.0 == name).map(|(_, prefixes)| create("copy", prefixes));
             let copy = copy.unwrap_or_else(|| "FT.CREATE copy SCHEMA n NUMERIC".to_owned());
-            for line in [format!("FT.SEARCH {name} *"), format!("FT.INFO {name}"), copy] {
+            let reads = ["FT.SEARCH NAME *", "FT.AGGREGATE NAME *", "FT.CURSOR READ NAME 1", "FT.INFO NAME"];
+            for line in reads.map(|line| line.replace("NAME", name)).into_iter().chain([copy]) {
                 assert_eq!(client.text(&line) != DENIED, is_allowed, "{rules}: {line}");
                 assert_eq!(
                     node.query(&format!("ACL DRYRUN app {line}")) == "OK",

@@ -13,7 +13,7 @@ use hypercache_test_support::wire;
 
 use crate::databases::expect;
 
-pub const EXISTS: &str = "ERR Index already exists";
+pub const EXISTS: &str = "Index already exists";
 pub const FLUSH_SCRIPT: &str = "EVAL return(redis.call('FLUSHDB')) 0";
 
 pub fn create(name: &str) -> String {
@@ -94,11 +94,11 @@ fn indexes_are_created_listed_and_dropped() {
             ("FT._LIST", "a A"),
             ("SELECT 1", "OK"),
             ("FT._LIST", ""),
-            ("FT.DROPINDEX a", "ERR a: no such index"),
+            ("FT.DROPINDEX a", "Unknown Index name"),
             ("SELECT 0", "OK"),
             ("FT.DROPINDEX a KEEP", "ERR Unknown argument"),
             ("FT.DROPINDEX a", "OK"),
-            ("FT.DROPINDEX a", "ERR a: no such index"),
+            ("FT.DROPINDEX a", "Unknown Index name"),
             ("MULTI", "OK"),
             (&create("b"), "ERR Command not allowed inside a transaction"),
             ("DISCARD", "OK"),
@@ -116,15 +116,20 @@ fn indexes_are_created_listed_and_dropped() {
 
 #[test]
 fn the_size_and_number_of_definitions_are_limited() {
-    let node = TestNode::start();
+    let node = TestNode::configured("search: {max_indexes: 130}");
     let mut client = node.client();
     let too_large = "ERR the index definition exceeds the limit of 32 KiB";
     for prefix in [vec![b'p'; 40_000], vec![0xff; 20_000]] {
         let command: [&[u8]; 8] = [b"FT.CREATE", b"a", b"PREFIX", b"1", &prefix, b"SCHEMA", b"tag", b"TAG"];
         assert_eq!(text(&client.command(&command)), too_large);
     }
-    (0..128).for_each(|number| expect(&mut client, &[(&create(&format!("i{number}")), "OK")]));
-    expect(&mut client, &[(&create("a"), "ERR the store has reached its limit of 128 indexes")]);
+    (0..130).for_each(|number| expect(&mut client, &[(&create(&format!("i{number}")), "OK")]));
+    expect(
+        &mut client,
+        &[(&create("a"), "ERR the store has reached its limit of indexes (search.max_indexes)")],
+    );
+    assert_eq!(text(&client.command(&["FT.DROPINDEX", "i0", ""])), "OK");
+    expect(&mut client, &[(&create("a"), "OK")]);
 }
 
 #[test]

@@ -54,6 +54,12 @@ pub const SEARCH: Level = 9;
 /// Adds the safeguards against wrong clocks, unstable leaders and operating mistakes.
 pub const SAFEGUARDS: Level = 10;
 
+/// Adds `GEO` fields to search indexes.
+pub const GEO_FIELDS: Level = 10;
+
+/// Adds the setting `search.max_indexes`.
+pub const INDEX_LIMIT: Level = 10;
+
 /// The highest level that this build supports.
 pub const SUPPORTED: Level = 10;
 

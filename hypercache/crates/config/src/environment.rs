@@ -81,6 +81,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_EVICTION_POLICY", "cache.eviction_policy"),
     ("HYPERCACHE_VALUE_COMPRESSION", "cache.value_compression"),
     ("HYPERCACHE_DEFAULT_TTL", "cache.default_ttl"),
+    ("HYPERCACHE_SEARCH_MAX_INDEXES", "search.max_indexes"),
     ("HYPERCACHE_SEARCH_TIMEOUT", "search.timeout"),
     ("HYPERCACHE_PERSISTENCE", "persistence.mode"),
     ("HYPERCACHE_FSYNC", "persistence.fsync"),

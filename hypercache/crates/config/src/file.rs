@@ -171,6 +171,7 @@ section! {
 section! {
     SearchSection {
         timeout: HumanDuration,
+        max_indexes: usize,
     }
 }
 

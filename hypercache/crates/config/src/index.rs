@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde::Serializer;
 use serde::de::Error;
 
-/// The most indexes of one store.
-pub const INDEXES_MAX: usize = 128;
+/// The most indexes of one store, in builds that have no setting for it.
+pub const FIXED_INDEXES_MAX: usize = 128;
 /// The largest stored definition, which must fit into one Raft entry.
 pub const DEFINITION_BYTES_MAX: usize = 32 << 10;
 /// The size limit of the stored definitions of all stores together.
@@ -44,9 +44,18 @@ impl StoredIndex {
 
     /// The length of the stored line.
     pub fn bytes(&self) -> usize {
-        let encoded = self.args.iter().flatten().map(|byte| if is_plain(*byte) { 1 } else { 3 });
-        encoded.sum::<usize>() + self.args.len().saturating_sub(1)
+        line_bytes(self.args.iter().map(Vec::as_slice))
     }
+}
+
+fn line_bytes<'a>(args: impl Iterator<Item = &'a [u8]>) -> usize {
+    let encoded = |arg: &[u8]| arg.iter().map(|byte| if is_plain(*byte) { 1 } else { 3 }).sum::<usize>();
+    args.map(|arg| encoded(arg) + 1).sum::<usize>().saturating_sub(1)
+}
+
+/// Whether these arguments exceed the limit of a definition. Call it before they are copied or parsed.
+pub fn is_too_large<'a>(args: impl Iterator<Item = &'a [u8]>) -> bool {
+    line_bytes(args.map(|arg| &arg[..arg.len().min(DEFINITION_BYTES_MAX + 1)])) > DEFINITION_BYTES_MAX
 }
 
 fn is_plain(byte: u8) -> bool {
@@ -77,7 +86,10 @@ fn deserialize_args<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Ve
 /// A change to the indexes of one store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Edit {
+    /// As `AddWithin` with `FIXED_INDEXES_MAX`, for a cluster that has older builds.
     Add(StoredIndex),
+    /// Adds an index, unless the store has this many.
+    AddWithin(StoredIndex, usize),
     /// Removes the indexes with these IDs, and so never a later one of the same name.
     Remove(Vec<u64>),
 }
@@ -97,10 +109,9 @@ pub enum Rejected {
 impl fmt::Display for Rejected {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // Libraries recognize this error by its text.
             Self::Exists => write!(out, "Index already exists"),
             Self::Missing => write!(out, "no such index"),
-            Self::TooMany => write!(out, "the store has reached its limit of {INDEXES_MAX} indexes"),
+            Self::TooMany => write!(out, "the store has reached its limit of indexes (search.max_indexes)"),
             Self::TooLarge => {
                 write!(out, "the index definition exceeds the limit of {} KiB", DEFINITION_BYTES_MAX >> 10)
             }
@@ -114,16 +125,20 @@ impl fmt::Display for Rejected {
 impl Edit {
     /// A store's indexes after this edit. `total_bytes` is the size of the definitions of all stores before it.
     pub fn apply(&self, indexes: &[StoredIndex], total_bytes: usize) -> Result<Vec<StoredIndex>, Rejected> {
-        match self {
-            Self::Add(new) if indexes.iter().any(|index| index.name() == new.name()) => Err(Rejected::Exists),
-            Self::Add(new) if new.bytes() > DEFINITION_BYTES_MAX => Err(Rejected::TooLarge),
-            Self::Add(_) if indexes.len() >= INDEXES_MAX => Err(Rejected::TooMany),
-            Self::Add(new) if total_bytes + new.bytes() > TOTAL_BYTES_MAX => Err(Rejected::Full),
-            Self::Add(new) => Ok(indexes.iter().chain([new]).cloned().collect()),
+        let (new, indexes_max) = match self {
+            Self::Add(new) => (new, FIXED_INDEXES_MAX),
+            Self::AddWithin(new, indexes_max) => (new, *indexes_max),
             Self::Remove(ids) => {
                 let rest: Vec<_> = indexes.iter().filter(|index| !ids.contains(&index.id)).cloned().collect();
-                if rest.len() < indexes.len() { Ok(rest) } else { Err(Rejected::Missing) }
+                return if rest.len() < indexes.len() { Ok(rest) } else { Err(Rejected::Missing) };
             }
+        };
+        match new.bytes() {
+            _ if indexes.iter().any(|index| index.name() == new.name()) => Err(Rejected::Exists),
+            bytes if bytes > DEFINITION_BYTES_MAX => Err(Rejected::TooLarge),
+            _ if indexes.len() >= indexes_max => Err(Rejected::TooMany),
+            bytes if total_bytes + bytes > TOTAL_BYTES_MAX => Err(Rejected::Full),
+            _ => Ok(indexes.iter().chain([new]).cloned().collect()),
         }
     }
 }
@@ -164,11 +179,12 @@ mod tests {
         let both = [index(1, "a"), index(2, "b")];
         assert_eq!(Edit::Add(index(2, "b")).apply(&both[..1], 0), Ok(both.to_vec()));
         assert_eq!(Edit::Remove(vec![2, 9]).apply(&both, 0), Ok(both[..1].to_vec()));
-        let full: Vec<_> = (0..INDEXES_MAX as u64).map(|id| index(id, &id.to_string())).collect();
+        let full: Vec<_> = (0..FIXED_INDEXES_MAX as u64).map(|id| index(id, &id.to_string())).collect();
         for (edit, indexes, total_bytes, expected) in [
             (Edit::Add(index(3, "a")), &both[..], 0, Rejected::Exists),
             (Edit::Remove(vec![3]), &both, 0, Rejected::Missing),
             (Edit::Add(index(3, &"c".repeat(DEFINITION_BYTES_MAX))), &both, 0, Rejected::TooLarge),
+            (Edit::AddWithin(index(3, "c"), 2), &both, 0, Rejected::TooMany),
             (Edit::Add(index(3, "c")), &full, 0, Rejected::TooMany),
             (Edit::Add(index(3, "c")), &both, TOTAL_BYTES_MAX - 1, Rejected::Full),
         ] {

@@ -255,6 +255,8 @@ pub struct Scripts {
 pub struct Search {
     /// How long a search without `TIMEOUT` may take. Zero means no limit.
     pub timeout: Duration,
+    /// The most indexes of one store.
+    pub max_indexes: usize,
 }
 
 /// Settings shared by all stores.
@@ -552,7 +554,7 @@ impl Default for Config {
                 parameters: BTreeMap::new(),
             },
             scripts: Scripts { busy_after: Duration::from_secs(5) },
-            search: Search { timeout: Duration::from_secs(5) },
+            search: Search { timeout: Duration::from_secs(5), max_indexes: 1024 },
             persistence: NodePersistence::default(),
             stores: vec![Store::named("default".to_owned())],
             cluster: Cluster::default(),

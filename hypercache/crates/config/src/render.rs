@@ -118,6 +118,7 @@ impl Config {
         page.key(2, "busy_after", time(self.scripts.busy_after));
         page.section(0, "search");
         page.key(2, "timeout", time(self.search.timeout));
+        page.key(2, "max_indexes", self.search.max_indexes);
         page.section(0, "persistence");
         page.key(2, "enabled", self.persistence.enabled);
         page.persistence(2, &self.persistence.stores);

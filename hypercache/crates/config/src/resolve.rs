@@ -58,7 +58,9 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     network(&mut config, file.network.unwrap_or_default());
     cache(&mut config, file.cache.unwrap_or_default());
     set_time(&mut config.scripts.busy_after, file.scripts.unwrap_or_default().busy_after);
-    set_time(&mut config.search.timeout, file.search.unwrap_or_default().timeout);
+    let search = file.search.unwrap_or_default();
+    set_time(&mut config.search.timeout, search.timeout);
+    set(&mut config.search.max_indexes, search.max_indexes);
     node_persistence(&mut config.persistence, file.persistence.unwrap_or_default());
     cluster::resolve(&mut config.cluster, file.cluster.unwrap_or_default(), findings);
     let listed = file.stores.unwrap_or_default().listed;

@@ -150,6 +150,7 @@ pub fn bounded(config: &Config) -> Vec<(&'static str, u64, Bound)> {
         ("network.tracking_max_keys", network.tracking_max_keys as u64, count(0, u32::MAX as u64)),
         ("network.max_subscriptions", network.max_subscriptions as u64, count(0, u32::MAX as u64)),
         ("scripts.busy_after", nanoseconds(config.scripts.busy_after), RUN_TIME),
+        ("search.max_indexes", config.search.max_indexes as u64, count(1, 16_384)),
         ("search.timeout", nanoseconds(config.search.timeout), RUN_TIME),
         ("telemetry.command_logs.slow_entries", logs.slow_entries as u64, ENTRIES),
         ("telemetry.command_logs.large_request", logs.large_request, bytes(0, 1 << 50)),

@@ -28,6 +28,11 @@ impl<'a> Arguments<'a> {
         count(option, self.value(option)?, min, max)
     }
 
+    pub fn number(&mut self, option: &str) -> Result<f64, Error> {
+        number::float(self.value(option)?)
+            .ok_or_else(|| invalid!("Bad arguments for {option}: expected a number"))
+    }
+
     /// A count and that many arguments.
     pub fn list(&mut self, option: &'static str, max: usize) -> Result<&'a [&'a [u8]], Error> {
         let count = self.count(option, 0, max)?;

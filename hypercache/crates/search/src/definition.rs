@@ -6,14 +6,13 @@ use crate::arguments;
 use crate::arguments::Arguments;
 use crate::arguments::keyword;
 use crate::definition::field::Field;
+use crate::definition::field::Kind;
 use crate::error::Error;
 use crate::error::excerpt;
 use crate::error::invalid;
 use crate::text::Language;
 use crate::text::StopWords;
 
-/// Bounds the work of parsing, which precedes the smaller limit on stored definitions.
-const BYTES_MAX: usize = 256 << 10;
 const NAME_BYTES_MAX: usize = 1024;
 pub const FIELDS_MAX: usize = 1024;
 const PREFIXES_MAX: usize = 1024;
@@ -53,10 +52,9 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Parses the arguments after `FT.CREATE`, beginning with the name. They are also the stored form.
+    /// Parses the arguments after `FT.CREATE`, beginning with the name. They are also the stored form, whose limit the
+    /// caller checks first.
     pub fn parse(args: &[&[u8]]) -> Result<Self, Error> {
-        let bytes = args.iter().map(|argument| argument.len() + 1).sum();
-        Error::check_limit("The size of the definition", bytes, BYTES_MAX)?;
         let mut args = Arguments(args);
         let name =
             args.take().filter(|name| !name.is_empty()).ok_or_else(|| invalid!("The index name is empty"))?;
@@ -111,6 +109,15 @@ impl Definition {
             _ => return Err(arguments::refuse(option, UNSUPPORTED)),
         }
         Ok(())
+    }
+
+    pub fn field_count(&self) -> usize {
+        self.fields.len()
+    }
+
+    /// Whether the schema has a `GEO` field, which older builds cannot parse.
+    pub fn has_geo_field(&self) -> bool {
+        self.fields.iter().any(|field| matches!(field.kind, Kind::Geo))
     }
 
     /// The position of the field that queries call `name`.

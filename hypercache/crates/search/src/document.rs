@@ -15,6 +15,7 @@ use crate::definition::Definition;
 use crate::definition::KeyType;
 use crate::definition::field::Field;
 use crate::definition::field::Kind;
+use crate::geo;
 
 /// The content of each field, or the position of the first field whose value does not fit its type. Such a
 /// document matches nothing.
@@ -26,6 +27,7 @@ pub struct Document(pub(crate) Result<Vec<Content>, usize>);
 pub enum Content {
     Missing,
     Strings(SmallVec<[Box<[u8]>; 1]>),
+    /// Numbers, or the geohash scores of points.
     Numbers(SmallVec<[f64; 1]>),
     /// The elements of any number of vectors.
     Vectors(Vec<f32>),
@@ -95,6 +97,7 @@ fn read_hash(field: &Field, hash: &Hash, now: UnixMillis) -> Option<Content> {
     Some(match field.kind {
         Kind::Text { .. } | Kind::Tag { .. } => Content::Strings(smallvec![value.into()]),
         Kind::Numeric => Content::Numbers(smallvec![number::float(value)?]),
+        Kind::Geo => Content::Numbers(smallvec![geo::point(value)?.score()]),
         Kind::Vector(vector) => Content::Vectors(vector.element.decode(value, vector.dimension)?),
     })
 }
@@ -119,6 +122,13 @@ fn read_json(field: &Field, json: &Json) -> Option<Content> {
             Content::Strings(strings.collect::<Option<_>>()?)
         }
         Kind::Numeric => Content::Numbers(scalars.map(Node::as_float).collect::<Option<_>>()?),
+        Kind::Geo => {
+            let scores = scalars.map(|node| match node {
+                Node::String(text) => Some(geo::point(text.bytes())?.score()),
+                _ => None,
+            });
+            Content::Numbers(scores.collect::<Option<_>>()?)
+        }
         Kind::Vector(vector) => Content::Vectors(read_vectors(&nodes, vector.dimension)?),
     })
 }

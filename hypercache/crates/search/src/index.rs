@@ -25,7 +25,7 @@ use crate::index::columns::Columns;
 use crate::index::columns::Stored;
 use crate::index::shards::Shards;
 use crate::index::slab::Slab;
-use crate::info::Stats;
+use crate::info::stats::Stats;
 use crate::vector::VectorIndex;
 
 /// The documents of one index on one node.
@@ -158,12 +158,18 @@ impl Index {
 
     /// An estimate of the heap bytes. It takes time in proportion to the number of fields.
     pub fn bytes(&self) -> usize {
+        self.key_bytes() + self.document_bytes() + self.columns.bytes()
+    }
+
+    fn key_bytes(&self) -> usize {
         tree_bytes(self.ids.len(), size_of::<Arc<[u8]>>() + size_of::<u32>())
-            + tree_bytes(self.due.len(), size_of::<(UnixMillis, u32)>())
+    }
+
+    fn document_bytes(&self) -> usize {
+        tree_bytes(self.due.len(), size_of::<(UnixMillis, u32)>())
             + self.entries.bytes()
             + self.entry_bytes
             + self.shards.bytes()
-            + self.columns.bytes()
     }
 
     /// The documents of a shard, including those that could not be indexed.
@@ -171,7 +177,7 @@ impl Index {
         self.shards.len_of(shard)
     }
 
-    /// The figures for the selected shards. Memory is apportioned by their share of the documents.
+    /// The figures for the selected shards. Memory and records are apportioned by their share of the documents.
     pub fn stats(&self, shards: &dyn Fn(usize) -> bool) -> Stats {
         let selected = self.shards.selected_len(shards);
         let failed_in = |column: &columns::Column| self.shards.count_selected(&column.failed, shards) as u64;
@@ -179,14 +185,26 @@ impl Index {
         let failures = field_failures.iter().sum();
         let share = if self.ids.is_empty() { 1.0 } else { selected as f64 / self.ids.len() as f64 };
         let apportion = |bytes: usize| (bytes as f64 * share) as u64;
+        let (columns, vector_bytes) = (&self.columns, self.columns.vectors().map(VectorIndex::bytes).sum());
+        let failed_key = |column: &columns::Column| {
+            let entry = column.failed.first().and_then(|id| self.entries.get(id));
+            entry.map(|entry| entry.key.to_vec()).unwrap_or_default()
+        };
         Stats {
             documents: selected as u64 - failures,
             failures,
             bytes: apportion(self.bytes()),
-            vector_bytes: apportion(self.columns.vectors().map(VectorIndex::bytes).sum()),
+            vector_bytes: apportion(vector_bytes),
             vectors_pending: self.columns.vectors().map(|vectors| vectors.unlinked() as u64).sum(),
             terms: self.columns.words.len() as u64,
             field_failures,
+            ids: apportion(self.entries.ids()),
+            records: apportion(columns.fields.iter().map(|it| it.term_count + it.numbers.len()).sum()),
+            inverted_bytes: apportion(columns.bytes() - vector_bytes),
+            document_bytes: apportion(self.document_bytes()),
+            key_bytes: apportion(self.key_bytes()),
+            failed_keys: columns.fields.iter().map(failed_key).collect(),
+            ..Stats::default()
         }
     }
 

@@ -1,5 +1,7 @@
 //! The reply of `FT.INFO`.
 
+pub mod stats;
+
 use hypercache_protocol::resp::Protocol;
 use hypercache_protocol::resp::ReplyWriter;
 
@@ -9,53 +11,31 @@ use crate::definition::field::ELEMENT_TYPES;
 use crate::definition::field::Field;
 use crate::definition::field::Kind;
 use crate::definition::field::METRICS;
+use crate::info::stats::Stats;
 use crate::text::StopWords;
 use crate::vector::Algorithm;
 
-/// The figures of an index, or of its part in some shards.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Stats {
-    /// The documents that can match.
-    pub documents: u64,
-    /// The documents with a value that does not fit its field.
-    pub failures: u64,
-    pub bytes: u64,
-    /// The part of `bytes` in vector indexes.
-    pub vector_bytes: u64,
-    /// The vectors that are not in their graph yet.
-    pub vectors_pending: u64,
-    /// The distinct words. A sum counts a word once for each node that has it.
-    pub terms: u64,
-    /// `failures` by the position of the field.
-    pub field_failures: Vec<u64>,
+/// What an index is doing on the node that replies.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Activity {
+    /// From 0 to 1. It is below 1 while the figures lack some keys or changes.
+    pub progress: f64,
+    /// The open cursors of this index and of all, and the most that one index may have.
+    pub cursors: usize,
+    pub all_cursors: usize,
+    pub cursors_max: usize,
 }
 
-impl Stats {
-    /// Adds the figures of other shards.
-    pub fn add(&mut self, other: &Self) {
-        self.field_failures.resize(self.field_failures.len().max(other.field_failures.len()), 0);
-        self.numbers().zip(other.clone().numbers()).for_each(|(sum, part)| *sum = sum.saturating_add(*part));
-    }
-
-    /// The form that nodes exchange.
-    pub fn encode(&self) -> Vec<u8> {
-        self.clone().numbers().flat_map(|number| number.to_le_bytes()).collect()
-    }
-
-    /// The inverse of `encode`.
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (numbers, []) = bytes.as_chunks() else { return None };
-        let mut stats = Self::default();
-        stats.field_failures = vec![0; numbers.len().checked_sub(stats.numbers().count())?];
-        stats.numbers().zip(numbers).for_each(|(number, bytes)| *number = u64::from_le_bytes(*bytes));
-        Some(stats)
-    }
-
-    fn numbers(&mut self) -> impl Iterator<Item = &mut u64> {
-        let Self { documents, failures, bytes, vector_bytes, vectors_pending, terms, field_failures } = self;
-        [documents, failures, bytes, vector_bytes, vectors_pending, terms].into_iter().chain(field_failures)
-    }
-}
+/// The figures of Redis's garbage collector. This index frees its entries immediately.
+const COLLECTOR: [&str; 7] = [
+    "bytes_collected",
+    "total_ms_run",
+    "total_cycles",
+    "average_cycle_time_ms",
+    "last_run_time_ms",
+    "gc_numeric_trees_missed",
+    "gc_blocks_denied",
+];
 
 enum Item<'a> {
     Text(&'a [u8]),
@@ -101,11 +81,8 @@ impl<'a> Item<'a> {
 }
 
 impl Definition {
-    /// Writes the reply of `FT.INFO`. `progress` runs from 0 to 1, and is below 1 while existing keys are
-    /// being indexed.
-    pub fn write_info(&self, stats: &Stats, progress: f64, reply: &mut ReplyWriter) {
-        let megabytes = |bytes: u64| Item::Number(bytes as f64 / f64::from(1 << 20));
-        let errors = |count| ("Index Errors", Item::Map(vec![("indexing failures", Item::Count(count))]));
+    /// Writes the reply of `FT.INFO`. Some clients read its fields by position, so they are in Redis's order.
+    pub fn write_info(&self, stats: &Stats, activity: Activity, reply: &mut ReplyWriter) {
         let definition = vec![
             ("key_type", Item::word(if self.key_type == KeyType::Hash { "HASH" } else { "JSON" })),
             ("prefixes", Item::List(self.prefixes.iter().map(|prefix| Item::Text(prefix)).collect())),
@@ -117,25 +94,84 @@ impl Definition {
             ("index_options", Item::List(Vec::new())),
             ("index_definition", Item::Map(definition)),
             ("attributes", Item::List(self.fields.iter().map(attribute).collect())),
-            ("num_docs", Item::Count(stats.documents)),
-            ("num_terms", Item::Count(stats.terms)),
-            ("vector_index_sz_mb", megabytes(stats.vector_bytes)),
-            ("total_index_memory_sz_mb", megabytes(stats.bytes)),
-            ("hash_indexing_failures", Item::Count(stats.failures)),
-            ("indexing", Item::Count(u64::from(progress < 1.0))),
-            ("percent_indexed", Item::Number(progress)),
-            ("vectors_pending", Item::Count(stats.vectors_pending)),
         ];
+        info.extend(sizes(stats));
+        let count = |count: usize| Item::Count(count as u64);
+        let cursors = vec![
+            ("global_idle", count(activity.all_cursors)),
+            ("global_total", count(activity.all_cursors)),
+            ("index_capacity", count(activity.cursors_max)),
+            ("index_total", count(activity.cursors)),
+        ];
+        info.extend([
+            ("hash_indexing_failures", Item::Count(stats.failures)),
+            ("total_indexing_time", Item::Number(stats.indexing_ns as f64 / 1e6)),
+            ("indexing", Item::Count(u64::from(activity.progress < 1.0))),
+            ("percent_indexed", Item::Number(activity.progress)),
+            ("number_of_uses", Item::Count(stats.queries.iter().sum())),
+            ("cleaning", Item::Count(0)),
+            ("gc_stats", Item::Map(COLLECTOR.map(|name| (name, Item::Number(0.0))).into())),
+            ("cursor_stats", Item::Map(cursors)),
+        ]);
         if let StopWords::Custom(words) = &self.stop_words {
             info.push(("stopwords_list", Item::List(words.iter().map(|word| Item::Text(word)).collect())));
         }
+        let dialects = ["dialect_1", "dialect_2", "dialect_3", "dialect_4"].into_iter().zip(stats.queries);
         let fields = self.fields.iter().enumerate().map(|(at, field)| {
             let failures = stats.field_failures.get(at).copied().unwrap_or(0);
-            Item::Map(names(field).into_iter().chain([errors(failures)]).collect())
+            let key = stats.failed_keys.get(at).filter(|_| failures > 0);
+            Item::Map(names(field).into_iter().chain([errors(failures, key)]).collect())
         });
-        info.extend([errors(stats.failures), ("field statistics", Item::List(fields.collect()))]);
+        let failed = stats.field_failures.iter().zip(&stats.failed_keys).find(|(failures, _)| **failures > 0);
+        info.extend([
+            (
+                "dialect_stats",
+                Item::Map(dialects.map(|(name, uses)| (name, Item::Count(uses.min(1)))).collect()),
+            ),
+            errors(stats.failures, failed.map(|(_, key)| key)),
+            ("field statistics", Item::List(fields.collect())),
+            ("vectors_pending", Item::Count(stats.vectors_pending)),
+        ]);
         Item::Map(info).write(reply);
     }
+}
+
+/// The structures that only Redis has are reported as empty.
+fn sizes(stats: &Stats) -> [(&'static str, Item<'static>); 19] {
+    let megabytes = |bytes: u64| Item::Number(bytes as f64 / f64::from(1 << 20));
+    let mean = |sum: u64, count: u64| Item::Number(sum as f64 / count.max(1) as f64);
+    [
+        ("num_docs", Item::Count(stats.documents)),
+        ("max_doc_id", Item::Count(stats.ids)),
+        ("num_terms", Item::Count(stats.terms)),
+        ("num_records", Item::Count(stats.records)),
+        ("inverted_sz_mb", megabytes(stats.inverted_bytes)),
+        ("vector_index_sz_mb", megabytes(stats.vector_bytes)),
+        ("total_inverted_index_blocks", Item::Count(0)),
+        ("offset_vectors_sz_mb", megabytes(0)),
+        ("doc_table_size_mb", megabytes(stats.document_bytes)),
+        ("sortable_values_size_mb", megabytes(0)),
+        ("key_table_size_mb", megabytes(stats.key_bytes)),
+        ("tag_overhead_sz_mb", megabytes(0)),
+        ("text_overhead_sz_mb", megabytes(0)),
+        ("total_index_memory_sz_mb", megabytes(stats.bytes)),
+        ("geoshapes_sz_mb", megabytes(0)),
+        ("records_per_doc_avg", mean(stats.records, stats.documents)),
+        ("bytes_per_record_avg", mean(stats.inverted_bytes, stats.records)),
+        ("offsets_per_term_avg", Item::Number(0.0)),
+        ("offset_bits_per_record_avg", Item::Number(0.0)),
+    ]
+}
+
+/// `key` is one of the keys that could not be indexed.
+fn errors(failures: u64, key: Option<&Vec<u8>>) -> (&'static str, Item<'_>) {
+    let error = if failures == 0 { "N/A" } else { "A value does not fit the type of its field" };
+    let errors = vec![
+        ("indexing failures", Item::Count(failures)),
+        ("last indexing error", Item::word(error)),
+        ("last indexing error key", key.map_or(Item::word("N/A"), |key| Item::Text(key))),
+    ];
+    ("Index Errors", Item::Map(errors))
 }
 
 fn names(field: &Field) -> [(&'static str, Item<'_>); 2] {
@@ -148,7 +184,7 @@ fn attribute(field: &Field) -> Item<'_> {
     match &field.kind {
         Kind::Text { weight, .. } => pairs.push(("WEIGHT", Item::Number(*weight))),
         Kind::Tag { separator, .. } => pairs.push(("SEPARATOR", Item::Text(separator.as_slice()))),
-        Kind::Numeric => {}
+        Kind::Numeric | Kind::Geo => {}
         Kind::Vector(vector) => {
             pairs.extend([
                 ("algorithm", Item::word(if vector.algorithm == Algorithm::Flat { "FLAT" } else { "HNSW" })),

@@ -1,12 +1,15 @@
 //! Search indexes over hashes and JSON documents. The crate uses no clock, random source, file or socket.
 //!
 //! A [`Definition`] reads a [`Document`] from a key's value, an [`Index`] holds the documents, and a
-//! [`Request`] searches it and writes the reply. `docs/reference/search-queries.md` describes the syntax.
+//! [`Request`] searches it and writes the reply. An [`Aggregation`] computes a [`Table`] from the hits.
+//! `docs/reference/search-queries.md` describes the syntax.
 
+mod aggregate;
 mod arguments;
 mod definition;
 mod document;
 mod error;
+mod geo;
 mod index;
 mod info;
 mod meter;
@@ -20,6 +23,9 @@ mod tests;
 mod text;
 pub mod vector;
 
+pub use aggregate::Aggregation;
+pub use aggregate::CursorOptions;
+pub use aggregate::table::Table;
 pub use definition::Definition;
 pub use definition::KeyType;
 pub use document::Document;
@@ -27,6 +33,7 @@ pub use error::Error;
 pub use index::Index;
 pub use index::ranking::Hit;
 pub use index::ranking::Matches;
-pub use info::Stats;
+pub use info::Activity;
+pub use info::stats::Stats;
 pub use reply::Layout;
 pub use request::Request;

@@ -14,14 +14,18 @@ pub enum Piece {
 
 #[derive(Debug)]
 pub enum Pattern {
+    Nothing,
     Glob(Vec<Piece>),
     /// The terms within a Levenshtein distance of a word.
     Fuzzy(Vec<char>, usize),
 }
 
 impl Pattern {
-    /// `text`, with anything before it, after it, or both.
+    /// `text`, with anything before it, after it, or both. An empty text, as from a missing input, matches nothing.
     pub fn affix(any_before: bool, text: &[u8], any_after: bool) -> Self {
+        if text.is_empty() {
+            return Self::Nothing;
+        }
         let any = |wanted: bool| wanted.then_some(Piece::Any).into_iter();
         Self::Glob(
             any(any_before).chain(text.iter().copied().map(Piece::Byte)).chain(any(any_after)).collect(),
@@ -54,6 +58,7 @@ impl Pattern {
     pub fn matches(&self, term: &[u8], meter: &Meter<'_>) -> Result<bool, Error> {
         meter.spend(1)?;
         match self {
+            Self::Nothing => Ok(false),
             Self::Glob(pieces) => glob_matches(pieces, term, meter),
             Self::Fuzzy(word, distance) => is_within(word, *distance, term, meter),
         }

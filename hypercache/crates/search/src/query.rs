@@ -2,11 +2,13 @@
 
 mod filters;
 mod parser;
-mod scanner;
+pub mod scanner;
 mod vectors;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use hypercache_data::value::geo::shape::Shape;
 
 pub use parser::Settings;
 pub use parser::parse;
@@ -43,6 +45,7 @@ pub enum Clause {
     HasWords(Scope),
     Tags(usize, Vec<Tag>),
     Range(usize, RangeInclusive<f64>),
+    Near(usize, Shape),
     Missing(usize),
     /// A position in `Query::vectors`.
     VectorRange(usize),

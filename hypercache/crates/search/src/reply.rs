@@ -48,7 +48,7 @@ impl Layout {
 }
 
 /// The value of a returned field.
-enum Shown<'a> {
+pub enum Shown<'a> {
     Bytes(&'a [u8]),
     Distance(f32),
     Node(&'a Node),
@@ -64,6 +64,9 @@ impl Request {
 
     /// Writes one result, with the fields that `value` has at `now`.
     pub fn write_hit(&self, hit: &Hit, value: ValueRef<'_>, now: UnixMillis, reply: &mut ReplyWriter) {
+        if let Some(columns) = &self.columns {
+            return self.write_row(columns, (hit, value, now), reply);
+        }
         let is_map = reply.protocol() == Protocol::Resp3;
         let label = |name, reply: &mut ReplyWriter| {
             if is_map {
@@ -118,13 +121,13 @@ impl Request {
         if let Some(root) = value.as_json().map(|json| json.root()) {
             fields.push((
                 b"$",
-                if self.returns_arrays { Shown::Nodes([root].into()) } else { Shown::Node(root) },
+                if self.returns_arrays() { Shown::Nodes([root].into()) } else { Shown::Node(root) },
             ));
         }
         fields
     }
 
-    fn show<'a>(
+    pub(crate) fn show<'a>(
         &self,
         source: &Source,
         hit: &Hit,
@@ -139,7 +142,7 @@ impl Request {
                 .filter(|pair| is_live(pair, now))
                 .map(|pair| Shown::Bytes(pair.value)),
             Source::Path(selector) => match selector.select(value.as_json()?) {
-                Ok(nodes) if self.returns_arrays && !nodes.is_empty() => Some(Shown::Nodes(nodes)),
+                Ok(nodes) if self.returns_arrays() && !nodes.is_empty() => Some(Shown::Nodes(nodes)),
                 Ok(nodes) => nodes.first().map(|node| Shown::Node(node)),
                 Err(error) => Some(Shown::Failed(error)),
             },
@@ -152,7 +155,7 @@ impl Shown<'_> {
     fn write(self, reply: &mut ReplyWriter) {
         match self {
             Self::Bytes(bytes) => reply.bulk(bytes),
-            Self::Distance(distance) => reply.bulk(distance_text(distance)),
+            Self::Distance(distance) => reply.bulk(number_text(distance.into())),
             Self::Node(Node::Null) => reply.null(),
             Self::Node(Node::Bool(truth)) => reply.bulk_integer(i64::from(*truth)),
             Self::Node(Node::String(text)) => reply.bulk(text.bytes()),
@@ -173,15 +176,15 @@ impl Shown<'_> {
 }
 
 /// Formats like C's `%.12g`, as Redis does.
-pub fn distance_text(distance: f32) -> String {
-    let distance = f64::from(distance) + 0.0;
-    let scientific = format!("{distance:.11e}");
+pub fn number_text(number: f64) -> String {
+    let number = number + 0.0;
+    let scientific = format!("{number:.11e}");
     let Some((digits, exponent)) = scientific.split_once('e') else { return scientific.to_lowercase() };
     fn trim(digits: &str) -> &str {
         if digits.contains('.') { digits.trim_end_matches('0').trim_end_matches('.') } else { digits }
     }
     match exponent.parse::<i32>().unwrap_or(0) {
-        exponent @ -4..12 => trim(&format!("{distance:.*}", (11 - exponent) as usize)).to_owned(),
+        exponent @ -4..12 => trim(&format!("{number:.*}", (11 - exponent) as usize)).to_owned(),
         exponent => format!("{}e{exponent:+03}", trim(digits)),
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hypercache_protocol::number;
 
+use crate::aggregate::source::Column;
 use crate::arguments;
 use crate::arguments::Arguments;
 use crate::arguments::keyword;
@@ -15,6 +16,7 @@ use crate::definition::field::Kind;
 use crate::error::Error;
 use crate::error::excerpt;
 use crate::error::invalid;
+use crate::geo;
 use crate::query;
 use crate::query::Clause;
 use crate::query::Query;
@@ -25,10 +27,10 @@ use crate::text::Language;
 /// Bounds the end of the window, like Redis's default `MAXSEARCHRESULTS`.
 const RESULTS_MAX: usize = 1_000_000;
 /// The most arguments after `PARAMS` or `INKEYS`.
-const LIST_MAX: usize = 131_072;
+pub const LIST_MAX: usize = 131_072;
 /// The most bytes after `RETURN`. It bounds the time for parsing paths.
-const RETURN_BYTES_MAX: usize = 64 << 10;
-const UNSUPPORTED: &str = "WITHPAYLOADS WITHSORTKEYS GEOFILTER SUMMARIZE HIGHLIGHT SLOP INORDER EXPANDER \
+pub const RETURN_BYTES_MAX: usize = 64 << 10;
+const UNSUPPORTED: &str = "WITHPAYLOADS WITHSORTKEYS SUMMARIZE HIGHLIGHT SLOP INORDER EXPANDER \
                            EXPLAINSCORE PAYLOAD WITHOUTCOUNT WITHCURSOR FORMAT";
 
 /// A parsed search.
@@ -40,9 +42,10 @@ pub struct Request {
     pub count: usize,
     /// The argument of `TIMEOUT`.
     pub timeout_ms: Option<u64>,
+    pub dialect: usize,
     pub(crate) definition: Arc<Definition>,
     pub(crate) query: Query,
-    /// The ranges of `FILTER`.
+    /// The clauses of `FILTER` and `GEOFILTER`.
     pub(crate) filters: Vec<Clause>,
     /// The keys of `INKEYS`.
     pub(crate) keys: Option<Vec<Box<[u8]>>>,
@@ -50,8 +53,8 @@ pub struct Request {
     /// The fields of `RETURN`. `None` returns the whole document, and an empty list no content.
     pub(crate) returned: Option<Vec<Returned>>,
     pub(crate) with_scores: bool,
-    /// Whether a JSON field is returned as an array of all its values, as in dialect 3.
-    pub(crate) returns_arrays: bool,
+    /// Set for the search of an aggregation, whose hits are written as rows.
+    pub(crate) columns: Option<Vec<Column>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -100,6 +103,7 @@ impl Request {
             offset: 0,
             count: 10,
             timeout_ms: None,
+            dialect: 1,
             definition: Arc::clone(definition),
             query: Query { root: Clause::NOTHING, vectors: Vec::new(), knn: None },
             filters: Vec::new(),
@@ -107,7 +111,7 @@ impl Request {
             sort: None,
             returned: None,
             with_scores: false,
-            returns_arrays: false,
+            columns: None,
         };
         let settings = Settings {
             dialect: 1,
@@ -122,7 +126,7 @@ impl Request {
             request.parse_option(option, &mut args, &mut deferred)?;
         }
         request.query = query::parse(definition, &deferred.settings, text)?;
-        request.returns_arrays = deferred.settings.dialect == 3;
+        request.dialect = deferred.settings.dialect;
         if let Some((name, is_descending)) = deferred.sort {
             request.sort = Some(Sort { by: request.sort_key(name)?, is_descending });
         }
@@ -139,6 +143,11 @@ impl Request {
     /// Whether the query has a KNN clause or a vector range.
     pub fn is_vector_query(&self) -> bool {
         !self.query.vectors.is_empty()
+    }
+
+    /// Whether a JSON field is returned as an array of all its values.
+    pub(crate) fn returns_arrays(&self) -> bool {
+        self.dialect == 3
     }
 
     /// Widens the window to all that one part of a sharded search can contribute.
@@ -201,11 +210,16 @@ impl Request {
             "FILTER" => {
                 let field = self.field_of_type("FILTER", args.value("FILTER")?, "NUMERIC")?;
                 self.filters.push(Clause::Range(field, query::between(bound(args)?, bound(args)?)));
-                Error::check_limit("FILTER", self.filters.len(), FIELDS_MAX)?;
+            }
+            "GEOFILTER" => {
+                let field = self.field_of_type("GEOFILTER", args.value("GEOFILTER")?, "GEO")?;
+                let numbers =
+                    [args.number("GEOFILTER")?, args.number("GEOFILTER")?, args.number("GEOFILTER")?];
+                self.filters.push(Clause::Near(field, geo::circle(numbers, args.value("GEOFILTER")?)?));
             }
             _ => return Err(arguments::refuse(option, UNSUPPORTED)),
         }
-        Ok(())
+        Error::check_limit("FILTER", self.filters.len(), FIELDS_MAX).map(drop)
     }
 
     fn field_of_type(&self, option: &str, name: &[u8], kind: &str) -> Result<usize, Error> {
@@ -249,7 +263,7 @@ impl Request {
         Ok(returned)
     }
 
-    fn source(&self, identifier: &[u8]) -> Result<Source, Error> {
+    pub(crate) fn source(&self, identifier: &[u8]) -> Result<Source, Error> {
         if let Some(at) = self.distance_named(identifier) {
             return Ok(Source::Distance(at));
         }

@@ -1,5 +1,7 @@
 //! Tests of the crate's interface, and the fixture that they share.
 
+mod aggregations;
+mod geo;
 mod limits;
 mod model;
 mod properties;

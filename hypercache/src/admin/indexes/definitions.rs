@@ -11,6 +11,7 @@ use crate::admin::shared_state::wait_until;
 use crate::admin::store;
 use crate::cluster::Cluster;
 use crate::cluster::features;
+use crate::cluster::features::Level;
 use crate::cluster::features::Support;
 use crate::cluster::metadata::Change;
 use crate::cluster::metadata::Refused;
@@ -43,6 +44,7 @@ pub(super) struct Definitions {
     cluster: Option<Arc<Cluster>>,
     store: Selected,
     store_name: String,
+    indexes_max: usize,
 }
 
 /// Calls `read` with a store's definitions. The metadata has them before a starting node has applied them.
@@ -57,7 +59,13 @@ pub(super) fn read<T>(cluster: Option<&Cluster>, store: &Store, read: impl FnOnc
 impl Definitions {
     pub(super) fn of(node: &NodeState, store: &Store) -> Self {
         let (registry, cluster) = (Arc::clone(&node.registry), node.cluster.clone());
-        Self { registry, cluster, store: store.selected(), store_name: store.name() }
+        Self {
+            registry,
+            cluster,
+            store: store.selected(),
+            store_name: store.name(),
+            indexes_max: node.config.search.max_indexes,
+        }
     }
 
     pub(super) fn selected(cx: &Context<'_>) -> Result<Self, ReplyError> {
@@ -75,10 +83,15 @@ impl Definitions {
         self.registry.selected(self.store).is_some_and(|store| store.claim_index_change(name))
     }
 
-    /// Returns false if the store has an index of this name.
-    pub(super) fn add(&self, index: &StoredIndex, editor: &Editor) -> Result<bool, ReplyError> {
-        self.cluster.as_deref().map_or(Ok(()), await_support)?;
-        let is_added = self.commit(Edit::Add(index.clone()))?;
+    /// Returns false if the store has an index of this name. Its definition needs the feature level `level`.
+    pub(super) fn add(&self, index: &StoredIndex, level: Level, editor: &Editor) -> Result<bool, ReplyError> {
+        let cluster = self.cluster.as_deref();
+        cluster.map_or(Ok(()), |cluster| await_support(cluster, level))?;
+        let is_added = if cluster.is_none_or(|it| it.support(features::INDEX_LIMIT) == Support::Active) {
+            self.commit(Edit::AddWithin(index.clone(), self.indexes_max))?
+        } else {
+            self.commit(Edit::Add(index.clone()))?
+        };
         if is_added {
             let (user, client, client_id) = (editor.user.as_str(), editor.address, editor.id);
             IndexCreated { index: &index.label(), store: &self.store_name, user, client, client_id }.emit();
@@ -136,12 +149,13 @@ impl Definitions {
     }
 }
 
-fn await_support(cluster: &Cluster) -> Result<(), ReplyError> {
-    wait_until(Instant::now() + PROPOSAL_TIMEOUT, || cluster.support(features::SEARCH) != Support::Pending);
-    match cluster.support(features::SEARCH) {
+fn await_support(cluster: &Cluster, level: Level) -> Result<(), ReplyError> {
+    wait_until(Instant::now() + PROPOSAL_TIMEOUT, || cluster.support(level) != Support::Pending);
+    let feature = if level == features::SEARCH { "search indexes" } else { "GEO fields" };
+    match cluster.support(level) {
         Support::Active => Ok(()),
         Support::Outdated(member) => Err(ReplyError::text(format!(
-            "search indexes are available once every node is upgraded, and {member} is not"
+            "{feature} are available once every node is upgraded, and {member} is not"
         ))),
         Support::Pending => Err(NOT_READY),
     }

@@ -1,27 +1,49 @@
-//! `FT.SEARCH` and `FT.INFO`. The handler serves transactions, scripts and HTTP; `admin::search` serves the rest.
+//! The commands that read a search index. The handler serves transactions, scripts and HTTP; `admin::search` serves the rest.
 
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::error;
+use crate::command::spec::Flags;
 use crate::command::spec::Group;
-use crate::command::spec::Merge;
-use crate::command::spec::Route;
 use crate::command::spec::Spec;
 use crate::keyspace::compression::Damaged;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::search;
 use crate::search::Failure;
 use crate::search::Query;
+use crate::store::Registry;
+use crate::store::Store;
+
+pub use crate::search::index_name;
+
+const fn entry(name: &'static str, arity: i16) -> Spec {
+    Spec::read(name, arity, Group::Search, run).with(Flags::WRAPPED).combined_by(combine)
+}
 
 pub const COMMANDS: &[Spec] = &[
-    Spec::read("FT.INFO", 2, Group::Search, run).route(Route::Holders(Merge::Search)).doc(
+    entry("FT.AGGREGATE", -3).doc(
+        "8.0.0",
+        "Groups, sorts and transforms the documents of a search index that match a query.",
+        "index query [LOAD count field [field ...]] [GROUPBY count property [property ...]] [APPLY expression AS name] \
+         [FILTER expression] [SORTBY count property [property ...]] [LIMIT offset count] [WITHCURSOR] \
+         [TIMEOUT milliseconds] [PARAMS count name value [name value ...]] [DIALECT dialect]",
+        "O(N*log(N)) where N is the number of matches",
+    ),
+    entry("FT.CURSOR", -4).with(Flags::CONSUMES).doc(
+        "8.0.0",
+        "Returns the next rows of an aggregation, or closes its cursor.",
+        "<READ | DEL> index cursor [COUNT count]",
+        "O(N) where N is the number of rows returned",
+    ),
+    entry("FT.INFO", 2).doc(
         "8.0.0",
         "Returns the definition and the statistics of a search index.",
         "index",
         "O(1)",
     ),
-    Spec::read("FT.SEARCH", -3, Group::Search, run).route(Route::Holders(Merge::Search)).doc(
+    entry("FT.SEARCH", -3).doc(
         "8.0.0",
         "Returns the documents of a search index that match a query.",
         "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count field [field ...]] [SORTBY field [ASC | DESC]] \
@@ -36,10 +58,34 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     Query::new(registry, store, held).run(args, reply).map_err(|failure| error_of(failure, args))
 }
 
+fn combine(
+    (registry, store): (&Registry, &Store),
+    args: Args<'_>,
+    parts: &[&[u8]],
+    reply: &mut ReplyWriter,
+) -> Outcome {
+    search::merge(Query::new(registry, store, Vec::new()), args, parts, reply)
+        .map_err(|it| error_of(it, args))
+}
+
+/// The error for a command whose index does not exist. Libraries recognize it by its text, which differs between commands and
+/// between versions of Redis.
+pub fn no_such_index(args: Args<'_>) -> ReplyError {
+    const SHOWN_MAX: usize = 128;
+    let name = index_name(args).unwrap_or_default();
+    let text = format!("{}: no such index", name[..name.len().min(SHOWN_MAX)].escape_ascii());
+    match &*args[0].to_ascii_uppercase() {
+        // Some compare the whole message.
+        b"FT.DROPINDEX" => ReplyError::new("", "Unknown Index name"),
+        b"FT.INFO" => ReplyError::text(format!("Unknown index name {text}")),
+        _ => ReplyError::text(text),
+    }
+}
+
 /// The reply to a command on the index that `args` name.
 pub fn error_of(failure: Failure, args: Args<'_>) -> ReplyError {
     match failure {
-        Failure::NoIndex => error::no_such_index(&args[1]),
+        Failure::NoIndex => no_such_index(args),
         Failure::Invalid(text) => ReplyError::text(text),
         Failure::Timeout { progress } if progress < 1.0 => ReplyError::text(format!(
             "Timeout limit was reached while the index is being built ({:.0} % done)",
@@ -54,6 +100,7 @@ pub fn error_of(failure: Failure, args: Args<'_>) -> ReplyError {
         Failure::NotLed => error::NOT_LED,
         Failure::Damaged(key) => ReplyError::text(format!("key '{}': {Damaged}", key.escape_ascii())),
         Failure::Reply(cut) => cut.into(),
+        Failure::Refused(refused) => refused.into(),
         Failure::Unreadable => ReplyError::err("malformed reply from another node"),
     }
 }

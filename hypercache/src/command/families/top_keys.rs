@@ -41,7 +41,7 @@ pub const NO_NODE_FILTER: ReplyError =
 
 /// The table entry, which the `HOTKEYS` container lists among its subcommands.
 pub const TOP: Spec = Spec::apart("TOP", -2, Group::Server, top)
-    .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+    .with(Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::WRAPPED))
     .stores(StoreAccess::NamedOrSelected(store_options::<2>))
     .doc(
         "8.6.0",

@@ -59,6 +59,12 @@ impl Flags {
     /// It may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
     pub const RELOADS: Self = Self(1 << 24);
 
+    /// A data command that `admin::wrapped` runs, because it needs the session or the node. Not reported by `COMMAND`.
+    pub const WRAPPED: Self = Self(1 << 25);
+
+    /// A read that returns each result only once, so a node never sends it twice. Not reported by `COMMAND`.
+    pub const CONSUMES: Self = Self(1 << 26);
+
     /// Empties stores, which also drops their search indexes. Not reported by `COMMAND`.
     pub const FLUSHES: Self = Self(1 << 19);
 

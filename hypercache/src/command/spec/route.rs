@@ -27,14 +27,14 @@ pub enum Merge {
     Any,
     /// One element for each key, in the order of the keys.
     ByKey,
+    /// What `Spec::combine` makes of them. Even this node's part is forwarded, so that it need not run on an I/O thread.
+    Combined,
     /// The elements of all arrays.
     Concat,
     /// The elements of all arrays, without duplicates.
     Distinct,
     /// The lowest number. For arrays, the lowest at each position.
     Least,
-    /// The parts of a search, which `search::merge` combines.
-    Search,
     /// A reply that is not an error, if there is one.
     Success,
     /// The sum of the numbers.

@@ -135,7 +135,8 @@ fn name<'a>(command: &'a Command, args: Arguments<'_>) -> Cow<'a, str> {
 /// The message for a log line or a span. Telemetry removes quoted text, but the error of a search repeats a part of its query
 /// without quotes, and a script can pass that on.
 pub(super) fn without_query<'a>(command: &Command, error: &'a ReplyError) -> Cow<'a, str> {
-    let is_search = command.name == "FT.SEARCH" || error.text.contains(" at offset ");
+    let is_search =
+        matches!(&*command.name, "FT.SEARCH" | "FT.AGGREGATE") || error.text.contains(" at offset ");
     if is_search { message(error) } else { Cow::Borrowed(&error.text) }
 }
 

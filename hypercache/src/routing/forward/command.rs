@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::client::Session;
@@ -12,7 +14,6 @@ use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::error;
-use crate::command::families::search::error_of;
 use crate::command::spec::Flags;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
@@ -40,8 +41,7 @@ use crate::routing::plan::is_even;
 use crate::routing::plan::route;
 use crate::routing::scan::ClusterScan;
 use crate::routing::store_wide::is_store_wide;
-use crate::search;
-use crate::store::Store;
+use crate::store::Registry;
 
 const UNREACHABLE: ReplyError =
     ReplyError::new("CLUSTERDOWN", "The node that owns the key is unreachable; the command was not executed");
@@ -112,18 +112,31 @@ impl ForwardedCommand {
         }
     }
 
-    /// If the command is a search and all leaders have sent their parts, replaces them with the merged reply.
-    pub(super) fn merge_search(&mut self, store: Option<&Store>, protocol: Protocol) {
-        if self.join != Join::Merge(Merge::Search) {
+    /// If the command has `Spec::combine` and all leaders have sent their parts, replaces them with its reply.
+    pub(super) async fn combine(&mut self, registry: &Arc<Registry>, store: usize, protocol: Protocol) {
+        /// Larger requests and parts are combined on another thread.
+        const INLINE_BYTES_MAX: usize = 16 << 10;
+        let Some(combine) = self.command.spec.combine.filter(|_| self.join == Join::Merge(Merge::Combined))
+        else {
             return;
-        }
-        let parts = self.parts.iter().map(|part| merge::text(part.reply.as_deref()?));
-        let Some(parts) = parts.collect::<Option<Vec<_>>>() else { return };
-        let (args, mut reply) = (self.args.view(), ReplyWriter::new(protocol));
-        let merged = store.ok_or(error::NO_STORE).and_then(|store| {
-            search::merge(store, args, &parts, &mut reply).map_err(|failure| error_of(failure, args))
-        });
-        let reply = merged.map_or_else(|error| merge::written(&error), |()| reply.take());
+        };
+        let part =
+            |part: &Part| part.reply.as_ref().and_then(|reply| Some(reply.slice_ref(merge::text(reply)?)));
+        let Some(parts) = self.parts.iter().map(part).collect::<Option<Vec<_>>>() else { return };
+        let (registry, args) = (Arc::clone(registry), self.args.clone());
+        let bytes: usize = parts.iter().map(Bytes::len).chain(args.view().iter().map(<[u8]>::len)).sum();
+        let run = move || {
+            let (parts, mut reply) =
+                (Vec::from_iter(parts.iter().map(|it| &**it)), ReplyWriter::new(protocol));
+            let store = registry.get(store).ok_or(error::NO_STORE)?;
+            combine((&registry, store), args.view(), &parts, &mut reply).map(|()| reply.take())
+        };
+        let combined = if bytes <= INLINE_BYTES_MAX {
+            run()
+        } else {
+            tokio::task::spawn_blocking(run).await.unwrap_or(Err(merge::UNREADABLE))
+        };
+        let reply = combined.unwrap_or_else(|error| merge::written(&error));
         self.parts = vec![Part { reply: Some(reply.into()), ..Part::new(None, Anchor::Node) }];
     }
 
@@ -211,7 +224,7 @@ impl ForwardedCommand {
                 // `WAIT` and `WAITAOF`.
                 Run::Node(_) => matches!(command.spec.answered_by(), Route::Holders(_)),
                 _ => {
-                    flags.has(Flags::READONLY) && !flags.has(Flags::WRITE)
+                    flags.has(Flags::READONLY) && !flags.has_any(Flags::WRITE.and(Flags::CONSUMES))
                         || command.name.starts_with("SCRIPT|")
                 }
             }

@@ -214,7 +214,10 @@ impl Outbox {
             first.remote.waited =
                 rounds.waited(nanoseconds(began.elapsed()), self.deadline == WAITING_DEADLINE);
         }
-        self.finish()
+        for forwarded in self.commands.iter_mut().filter(|it| it.command.spec.combine.is_some()) {
+            Box::pin(forwarded.combine(&self.router.registry, self.store, self.head.protocol)).await;
+        }
+        self.commands.into_iter().map(|forwarded| forwarded.finish(self.head.protocol)).collect()
     }
 
     /// Advances the scans. Returns whether one of them can request its next page immediately.
@@ -323,15 +326,5 @@ impl Outbox {
         if let Some(node) = target.filter(|_| self.head.begins) {
             self.router.remote_sessions.follow(self.head.session_id, node);
         }
-    }
-
-    fn finish(self) -> Vec<Delivered> {
-        let protocol = self.head.protocol;
-        let store = self.router.registry.get(self.store);
-        let finish = |mut forwarded: ForwardedCommand| {
-            forwarded.merge_search(store, protocol);
-            forwarded.finish(protocol)
-        };
-        self.commands.into_iter().map(finish).collect()
     }
 }

@@ -33,7 +33,7 @@ impl Ownership<'_> {
                 false
             }
             Route::Keys | Route::EachKey(_) => self.leads(command, args, store),
-            Route::Holders(Merge::Search) => self.may_serve,
+            Route::Holders(Merge::Combined) => self.may_serve,
             Route::Here | Route::Holders(_) | Route::Members(_) | Route::Scan => true,
         }
     }

@@ -4,8 +4,10 @@
 use crate::indexing::Definition;
 
 use crate::command::Command;
+use crate::command::families::search::index_name;
 use crate::command::spec::has_option;
 use crate::command::table::table;
+use crate::config::index::is_too_large;
 use crate::resp::Args;
 use crate::security::acl::Denial;
 use crate::security::acl::Scope;
@@ -28,11 +30,14 @@ impl Selector {
         args: Args<'_>,
         scope: Scope<'_>,
     ) -> Result<(), Denial> {
-        let Some(name) = args.get(1).filter(|_| !self.all_keys || deletes(command, args)) else {
+        let Some(name) = index_name(args).filter(|_| !self.all_keys || deletes(command, args)) else {
             return Ok(());
         };
         if command.name == "FT.CREATE" {
             // The command refuses an invalid definition.
+            if is_too_large(args.from(1).iter()) {
+                return Ok(());
+            }
             let definition = Definition::parse(&Vec::from_iter(args.from(1).iter()));
             return definition.map_or(Ok(()), |definition| self.check_index(command, args, &definition));
         }

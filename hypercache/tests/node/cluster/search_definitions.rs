@@ -58,9 +58,9 @@ fn every_node_has_a_change_when_it_is_confirmed() {
     let mut cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     assert_eq!(race(&cluster, |_| create("a")), [EXISTS, EXISTS, "OK"]);
     assert_everywhere(&cluster, "0", "0/a");
-    let missing = "ERR a: no such index";
-    assert_eq!(race(&cluster, |_| "FT.DROPINDEX a".to_owned()), [missing, missing, "OK"]);
-    assert_eq!(race(&cluster, |_| "FT.INFO a".to_owned()), [missing; 3]);
+    let missing = "Unknown Index name";
+    assert_eq!(race(&cluster, |_| "FT.DROPINDEX a".to_owned()), ["OK", missing, missing]);
+    assert_eq!(race(&cluster, |_| "FT.INFO a".to_owned()), ["ERR Unknown index name a: no such index"; 3]);
     assert_eq!(race(&cluster, |at| create(&format!("i{at}"))), ["OK"; 3]);
     assert_eq!(listed(&cluster[0], "0").split(' ').count(), 3);
     assert_eq!(race(&cluster, |_| "FLUSHALL".to_owned()), ["OK"; 3]);

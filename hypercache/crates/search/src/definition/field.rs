@@ -54,6 +54,7 @@ pub enum Kind {
     Text { weight: f64, stems: bool },
     Tag { separator: Option<u8>, case_sensitive: bool },
     Numeric,
+    Geo,
     Vector(VectorField),
 }
 
@@ -71,6 +72,7 @@ impl Kind {
             Self::Text { .. } => "TEXT",
             Self::Tag { .. } => "TAG",
             Self::Numeric => "NUMERIC",
+            Self::Geo => "GEO",
             Self::Vector(_) => "VECTOR",
         }
     }
@@ -87,9 +89,8 @@ impl Field {
             "TAG" => Kind::Tag { separator: (!is_json).then_some(b','), case_sensitive: false },
             "NUMERIC" => Kind::Numeric,
             "VECTOR" => Kind::Vector(VectorField::parse(args)?),
-            other @ ("GEO" | "GEOSHAPE") => {
-                return Err(Error::Unsupported(format!("The field type {other}")));
-            }
+            "GEO" => Kind::Geo,
+            "GEOSHAPE" => return Err(Error::Unsupported("The field type GEOSHAPE".to_owned())),
             other => return Err(invalid!("Invalid field type `{other}` for field `{}`", excerpt(name))),
         };
         let mut field = Self {
@@ -126,7 +127,7 @@ impl Field {
             ("SORTABLE", _) => self.sortable = true,
             ("UNF", _) if self.sortable => self.unnormalized = true,
             ("NOINDEX", _) => self.no_index = true,
-            (_, Kind::Numeric) => return Ok(false),
+            (_, Kind::Numeric | Kind::Geo) => return Ok(false),
             ("WITHSUFFIXTRIE", _) => self.suffix_trie = true,
             ("INDEXEMPTY", _) => self.index_empty = true,
             ("NOSTEM", Kind::Text { stems, .. }) => *stems = false,

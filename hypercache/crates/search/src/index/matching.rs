@@ -3,9 +3,12 @@
 use std::cell::OnceCell;
 use std::ops::RangeInclusive;
 
+use hypercache_data::value::geo::Place;
+use hypercache_data::value::geo::shape::Shape;
 use roaring::RoaringBitmap;
 
 use crate::error::Error;
+use crate::geo;
 use crate::index::Index;
 use crate::index::dictionary::Dictionary;
 use crate::index::ordered;
@@ -74,6 +77,7 @@ impl<'a> Matcher<'a> {
             }
             Clause::Tags(field, tags) => return self.tags(*field, tags, within),
             Clause::Range(field, range) => return self.range(*field, range, within),
+            Clause::Near(field, circle) => return self.near(*field, circle, within),
             Clause::Missing(field) => self.index.columns.fields[*field].missing.add_to(&mut found, within),
             Clause::VectorRange(at) => return self.vector_range(*at, within),
         }
@@ -214,6 +218,21 @@ impl<'a> Matcher<'a> {
         })
     }
 
+    fn near(&self, field: usize, circle: &Shape, within: &RoaringBitmap) -> Result<RoaringBitmap, Error> {
+        if self.index.definition.fields[field].no_index {
+            return Ok(RoaringBitmap::new());
+        }
+        let mut candidates = RoaringBitmap::new();
+        for (low, high) in geo::cover(circle) {
+            candidates |= self.range(field, &(low..=high), within)?;
+        }
+        self.filter(&candidates, |id| {
+            let scores = self.index.stored(id, field).numbers();
+            self.meter.spend(scores.len())?;
+            Ok(scores.iter().any(|score| circle.distance(Place::of_score(*score)).is_some()))
+        })
+    }
+
     fn filter(
         &self,
         ids: &RoaringBitmap,
@@ -307,7 +326,7 @@ fn cost(clause: &Clause) -> u8 {
     match clause {
         Clause::Tags(..) | Clause::Missing(_) | Clause::Text(_, Text::Word(..)) => 0,
         Clause::And(_) | Clause::Or(_) | Clause::Text(..) => 1,
-        Clause::Range(..) | Clause::HasWords(_) | Clause::Not(_) => 2,
+        Clause::Range(..) | Clause::Near(..) | Clause::HasWords(_) | Clause::Not(_) => 2,
         Clause::VectorRange(_) => 3,
         Clause::All | Clause::Optional(_) => 4,
         Clause::Weighted(_, child) => cost(child),

@@ -23,6 +23,11 @@ impl<T> Slab<T> {
         self.free.first().unwrap_or(self.slots.len() as u32)
     }
 
+    /// The number of ids up to the highest one in use.
+    pub fn ids(&self) -> usize {
+        self.slots.len()
+    }
+
     pub fn insert(&mut self, value: T) -> u32 {
         let id = self.next_id();
         if !self.free.remove(id) {

@@ -1,4 +1,4 @@
-//! Parses the clauses that name a field: tags, numeric ranges, `ismissing` and text scopes.
+//! Parses the clauses that name a field: tags, numeric ranges, circles, `ismissing` and text scopes.
 
 use hypercache_protocol::number;
 
@@ -6,6 +6,7 @@ use crate::definition::field::Kind;
 use crate::error::Error;
 use crate::error::excerpt;
 use crate::error::invalid;
+use crate::geo;
 use crate::pattern::Pattern;
 use crate::query::Clause;
 use crate::query::Scope;
@@ -101,6 +102,12 @@ impl<'a> Parser<'a> {
     }
 
     fn range(&mut self, named: Named<'_>) -> Result<Clause, Error> {
+        if matches!(self.definition.fields[named.field].kind, Kind::Geo) {
+            let numbers = [self.number()?, self.number()?, self.number()?];
+            self.scanner.skip_spaces();
+            let circle = geo::circle(numbers, self.term()?)?;
+            return self.scanner.expect("]").map(|()| Clause::Near(named.field, circle));
+        }
         let inside = self.scanner.rest().split(|byte| *byte == b']').next().unwrap_or_default();
         let words: Vec<_> =
             inside.split(|byte| *byte == b' ').filter(|word| !word.is_empty()).take(5).collect();
@@ -108,7 +115,7 @@ impl<'a> Parser<'a> {
             |word: &[u8], names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()));
         match words[..] {
             [_, _, _, unit] if is_any(unit, &["m", "km", "mi", "ft"]) => {
-                return Err(Error::Unsupported("A GEO filter".to_owned()));
+                return Err(named.place.error("Expected a GEO field"));
             }
             [relation, _] if is_any(relation, &["WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"]) => {
                 return Err(Error::Unsupported("A GEOSHAPE filter".to_owned()));

@@ -163,7 +163,7 @@ fn bad_queries_are_refused() {
             ("@g:[1 2]", "ERR Expected a NUMERIC field"),
             ("$x", "ERR No such parameter `x`"),
             ("ismissing(@t)", "ERR 'ismissing' requires"),
-            ("@n:[1 2 3 km]", "ERR A GEO filter is not supported"),
+            ("@n:[1 2 3 km]", "ERR Expected a GEO field"),
             ("@n:[WITHIN $shape]", "ERR A GEOSHAPE filter is not supported"),
             ("(hello world)=>{$slop: 1}", "ERR The attribute $slop is not supported"),
         ],
@@ -171,8 +171,18 @@ fn bad_queries_are_refused() {
 }
 
 #[test]
+fn an_empty_parameter_is_no_prefix_of_anything() {
+    let fixture = articles();
+    for query in ["@g:{$p*}", "@g:{*$p}", "@t:$p*", "*$p*"] {
+        let args = [query, "DIALECT", "2", "PARAMS", "2", "p", ""].map(str::as_bytes);
+        let request = Request::parse(&fixture.definition, &args).unwrap();
+        assert_eq!(fixture.index.search(&request, &|_| true, &|| false).unwrap().total, 0, "{query}");
+    }
+}
+
+#[test]
 fn bad_options_are_refused_by_name() {
-    for option in ["SLOP", "INORDER", "HIGHLIGHT", "SUMMARIZE", "GEOFILTER", "SCORER TFIDF", "DIALECT 4"] {
+    for option in ["SLOP", "INORDER", "HIGHLIGHT", "SUMMARIZE", "SCORER TFIDF", "DIALECT 4"] {
         assert_eq!(articles().keys("*", option), format!("ERR {option} is not supported"));
     }
     for (options, error) in [
@@ -197,7 +207,7 @@ fn bad_definitions_are_refused_by_name() {
         ("i SKIPINITIALSCAN SCHEMA t TEXT", "SKIPINITIALSCAN is not supported"),
         ("i FILTER @a>1 SCHEMA t TEXT", "FILTER is not supported"),
         ("i SCHEMA t TEXT PHONETIC dm:en", "PHONETIC is not supported"),
-        ("i SCHEMA g GEO", "The field type GEO is not supported"),
+        ("i SCHEMA g GEOSHAPE", "The field type GEOSHAPE is not supported"),
         ("i SCHEMA n NUMERIC NOSTEM", "Field `NOSTEM` does not have a type"),
         ("i SCHEMA t TEXT t TAG", "Duplicate field in schema - t"),
         ("i SCHEMA t TAG SEPARATOR ab", "Bad arguments for SEPARATOR"),

@@ -4,8 +4,9 @@ use hypercache_protocol::resp::Protocol::Resp2;
 use hypercache_protocol::resp::Protocol::Resp3;
 
 use super::*;
+use crate::Activity;
 use crate::Stats;
-use crate::reply::distance_text;
+use crate::reply::number_text;
 
 #[test]
 fn hashes_are_returned_in_both_protocols() {
@@ -62,7 +63,7 @@ fn expired_hash_fields_are_neither_indexed_nor_returned() {
 fn distances_have_twelve_significant_digits() {
     let distances = [0.0, -0.0, 2.0, 100.0, 0.1, -0.5, 5.960_464_5e-8, 1e20, f32::INFINITY];
     let expected = "0 0 2 100 0.10000000149 -0.5 5.96046447754e-08 1.00000002004e+20 inf";
-    assert_eq!(distances.map(distance_text).join(" "), expected);
+    assert_eq!(distances.map(|distance| number_text(distance.into())).join(" "), expected);
 }
 
 #[test]
@@ -74,24 +75,29 @@ fn info_describes_the_schema() {
     fixture.hash("good", &[("a", "one two")]);
     fixture.hash("bad", &[("v", "?")]);
     let stats = fixture.index.stats(&|_| true);
-    let info = |protocol| written(protocol, |reply| fixture.definition.write_info(&stats, 0.5, reply));
+    let activity = Activity { progress: 0.5, cursors: 1, all_cursors: 2, cursors_max: 3 };
+    let info = |protocol| written(protocol, |reply| fixture.definition.write_info(&stats, activity, reply));
     for part in [
         "[index_name i index_options [] index_definition [key_type HASH prefixes [p q] default_language english",
         "attributes [[identifier a attribute t type TEXT WEIGHT 2 SORTABLE NOSTEM] \
          [identifier g attribute g type TAG SEPARATOR , CASESENSITIVE] [identifier v attribute v type VECTOR \
          algorithm HNSW data_type FLOAT16 dim :3 distance_metric IP M :4 ef_construction :200 ef_runtime :10 \
-         epsilon 0.01 INDEXMISSING]] num_docs :1 num_terms :2",
-        "hash_indexing_failures :1 indexing :1 percent_indexed 0.5 vectors_pending :0 stopwords_list [x]",
-        "[identifier v attribute v Index Errors [indexing failures :1]]",
+         epsilon 0.01 INDEXMISSING]] num_docs :1 max_doc_id :2 num_terms :2 num_records :2 inverted_sz_mb",
+        "hash_indexing_failures :1 total_indexing_time 0 indexing :1 percent_indexed 0.5 number_of_uses :0",
+        "cursor_stats [global_idle :2 global_total :2 index_capacity :3 index_total :1] stopwords_list [x]",
+        "[identifier v attribute v Index Errors [indexing failures :1 last indexing error A value does not fit the \
+         type of its field last indexing error key bad]]] vectors_pending :0]",
     ] {
         assert!(info(Resp2).contains(part), "{}", info(Resp2));
     }
     assert!(info(Resp3).contains("{identifier=a attribute=t type=TEXT WEIGHT=,2 flags=[SORTABLE NOSTEM]}"));
 
     let mut sum = Stats::default();
-    sum.add(&stats);
-    assert_eq!(Stats::decode(&sum.encode()).as_ref(), Some(&stats));
-    sum.add(&stats);
+    sum.add(stats.clone());
+    assert_eq!(Stats::decode(&sum.encode(), 3).as_ref(), Some(&stats));
+    sum.add(stats.clone());
     assert_eq!((sum.documents, sum.field_failures), (2, vec![0, 0, 2]));
-    assert_eq!((Stats::decode(&[0; 8]), Stats::decode(&[0; 49])), (None, None));
+    let of_older_build = Stats::decode(&stats.encode()[..8 * (6 + 3)], 3).unwrap();
+    assert_eq!((of_older_build.documents, of_older_build.field_failures), (1, vec![0, 0, 1]));
+    assert_eq!((Stats::decode(&[0; 64], 3), Stats::decode(&[0; 73], 3)), (None, None));
 }

@@ -208,7 +208,7 @@ impl Client<'_> {
     /// Whether the schedule explains a refusal that only the search commands have.
     fn is_expected(&self, error: &str) -> bool {
         let is_too_early = error.contains("unknown command") || error.contains("upgrade");
-        let is_missing = error.contains("no such index");
+        let is_missing = error.contains("no such index") || error.contains("Unknown Index name");
         is_too_early && self.run.scenario.has(Trait::Upgrades) || is_missing && self.may_lose_data()
     }
 }

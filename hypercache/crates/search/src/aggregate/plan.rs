@@ -1,0 +1,212 @@
+//! Resolves the properties that the steps name to the slots of a row.
+//!
+//! Each `GROUPBY` begins a new stage with rows of its own. In the first stage, naming a field of the schema loads it.
+
+use crate::aggregate::Aggregation;
+use crate::aggregate::CursorOptions;
+use crate::aggregate::Written;
+use crate::aggregate::WrittenReducer;
+use crate::aggregate::expression::Expression;
+use crate::aggregate::reducer::Reducer;
+use crate::aggregate::source::Column;
+use crate::aggregate::source::Origin;
+use crate::aggregate::steps::Arrange;
+use crate::aggregate::steps::Step;
+use crate::aggregate::table::Layout;
+use crate::arguments::Arguments;
+use crate::arguments::keyword;
+use crate::definition::FIELDS_MAX;
+use crate::definition::KeyType;
+use crate::definition::field::Kind;
+use crate::error::Error;
+use crate::error::excerpt;
+use crate::error::invalid;
+use crate::request::RETURN_BYTES_MAX;
+use crate::request::Request;
+use crate::request::Source;
+
+const KEY: &[u8] = b"__key";
+const SCORE: &[u8] = b"__score";
+/// The rows that a `SORTBY` returns without `MAX` or `LIMIT`, as in Redis.
+const SORTED_ROWS: usize = 10;
+const SORT_KEYS_MAX: usize = 8;
+
+pub struct Planner {
+    request: Request,
+    columns: Vec<Column>,
+    /// The bytes of the identifiers that are loaded.
+    loaded_bytes: usize,
+    steps: Vec<Step>,
+    /// The current stage.
+    layout: Layout,
+    /// The width of the first stage, once it has ended.
+    first_width: Option<usize>,
+}
+
+impl Planner {
+    pub fn new(request: Request) -> Self {
+        let aliases = request.query.vectors.iter().enumerate().filter_map(|(at, query)| {
+            Some((query.alias.clone()?, Origin::Field { source: Source::Distance(at), is_numeric: true }))
+        });
+        let score = request.with_scores.then(|| (SCORE.into(), Origin::Score));
+        let (names, origins): (Vec<_>, Vec<_>) = aliases.chain(score).unzip();
+        Self {
+            columns: origins.into_iter().enumerate().map(|(slot, origin)| Column { slot, origin }).collect(),
+            layout: Layout { names: names.into_iter().map(Some).collect(), document: None },
+            loaded_bytes: 0,
+            steps: Vec::new(),
+            first_width: None,
+            request,
+        }
+    }
+
+    pub(super) fn add(&mut self, step: &Written<'_>) -> Result<(), Error> {
+        match *step {
+            Written::LoadAll | Written::Load(_) if self.first_width.is_some() => {
+                return Err(invalid!("LOAD cannot be applied after projectors or reducers"));
+            }
+            Written::LoadAll if self.layout.document.is_some() => {}
+            Written::LoadAll => {
+                let slot = self.add_slot(None)?;
+                self.layout.document = Some(slot);
+                self.columns.push(Column { slot, origin: Origin::Document });
+            }
+            Written::Load(list) => {
+                let mut list = Arguments(list);
+                while let Some(identifier) = list.take().map(without_sigil) {
+                    let name = if list.accept("AS") { list.value("LOAD path AS name")? } else { identifier };
+                    if self.layout.slot_of(name).is_none() {
+                        self.load(identifier, name)?;
+                    }
+                }
+            }
+            Written::Group(properties, ref reducers) => self.group(properties, reducers)?,
+            Written::Apply { expression, name } => {
+                let expression = Expression::parse(expression, &mut |name| self.resolve(name))?;
+                let slot = self.layout.slot_of(name).map_or_else(|| self.add_slot(Some(name)), Ok)?;
+                self.steps.push(Step::Apply(expression, slot));
+            }
+            Written::Filter(expression) => {
+                let expression = Expression::parse(expression, &mut |name| self.resolve(name))?;
+                self.steps.push(Step::Filter(expression));
+            }
+            Written::Sort { keys, max } => self.sort(keys, max)?,
+            Written::Limit { offset, count } => match self.arrange().map(|at| &mut self.steps[at]) {
+                Some(Step::Arrange(arrange)) => (arrange.offset, arrange.count) = (offset, count),
+                _ => self.steps.push(Step::Arrange(Arrange { keys: Vec::new(), offset, count })),
+            },
+        }
+        Ok(())
+    }
+
+    pub fn finish(mut self, cursor: Option<CursorOptions>) -> Aggregation {
+        self.request.count = match self.steps.first() {
+            Some(Step::Arrange(arrange)) if arrange.keys.is_empty() => arrange.end(),
+            _ => usize::MAX,
+        };
+        // An aggregation reads many keys once, which should not protect them from eviction.
+        self.request.returned = Some(Vec::new());
+        self.request.columns = Some(self.columns);
+        let width = self.first_width.unwrap_or(self.layout.names.len());
+        Aggregation { request: self.request, cursor, steps: self.steps, width, layout: self.layout }
+    }
+
+    fn add_slot(&mut self, name: Option<&[u8]>) -> Result<usize, Error> {
+        self.layout.names.push(name.map(Box::from));
+        Ok(Error::check_limit("The number of properties", self.layout.names.len(), FIELDS_MAX)? - 1)
+    }
+
+    fn load(&mut self, identifier: &[u8], name: &[u8]) -> Result<usize, Error> {
+        self.loaded_bytes =
+            Error::check_limit("The size of LOAD", self.loaded_bytes + identifier.len(), RETURN_BYTES_MAX)?;
+        let definition = &self.request.definition;
+        let is_numeric = definition
+            .field(identifier)
+            .is_some_and(|at| matches!(definition.fields[at].kind, Kind::Numeric));
+        let origin = match identifier {
+            KEY => Origin::Key,
+            _ => Origin::Field { source: self.request.source(identifier)?, is_numeric },
+        };
+        let slot = self.add_slot(Some(name))?;
+        self.columns.push(Column { slot, origin });
+        Ok(slot)
+    }
+
+    fn resolve(&mut self, name: &[u8]) -> Result<usize, Error> {
+        if let Some(slot) = self.layout.slot_of(name) {
+            return Ok(slot);
+        }
+        let definition = &self.request.definition;
+        let is_in_document = self.layout.document.is_some() && definition.key_type == KeyType::Hash;
+        if self.first_width.is_none() && (name == KEY || is_in_document || definition.field(name).is_some()) {
+            return self.load(name, name);
+        }
+        Err(invalid!("Property `{}` not loaded nor in pipeline", excerpt(name)))
+    }
+
+    fn group(&mut self, properties: &[&[u8]], written: &[WrittenReducer<'_>]) -> Result<(), Error> {
+        let (mut keys, mut reducers, mut names) = (Vec::new(), Vec::new(), Vec::<Box<[u8]>>::new());
+        for property in properties {
+            let name = property.strip_prefix(b"@").ok_or_else(|| {
+                invalid!(
+                    "Bad arguments for GROUPBY: Unknown property `{0}`. Did you mean `@{0}`?",
+                    excerpt(property)
+                )
+            })?;
+            keys.push(self.resolve(name)?);
+            names.push(name.into());
+        }
+        for WrittenReducer { function, args, name } in written {
+            reducers.push(Reducer::parse(function, args, &mut |name| self.resolve(without_sigil(name)))?);
+            let generated = || {
+                let args =
+                    args.iter().map(|argument| without_sigil(argument)).collect::<Vec<_>>().join(&b',');
+                [&b"__generated_alias"[..], function, &args].concat().to_ascii_lowercase().into()
+            };
+            names.push(name.map_or_else(generated, Box::from));
+        }
+        self.first_width.get_or_insert(self.layout.names.len());
+        self.layout = Layout::default();
+        for name in &names {
+            if self.layout.slot_of(name).is_some() {
+                return Err(invalid!("Property `{}` specified more than once", excerpt(name)));
+            }
+            self.add_slot(Some(name))?;
+        }
+        self.steps.push(Step::Group { keys, reducers });
+        Ok(())
+    }
+
+    fn sort(&mut self, list: &[&[u8]], max: usize) -> Result<(), Error> {
+        let mut keys: Vec<(usize, bool)> = Vec::new();
+        for word in list {
+            match (word.strip_prefix(b"@"), &*keyword(word), keys.last_mut()) {
+                (Some(name), ..) => keys.push((self.resolve(name)?, false)),
+                (None, order @ ("ASC" | "DESC"), Some(last)) => last.1 = order == "DESC",
+                _ => return Err(invalid!("MISSING ASC or DESC after sort field ({})", excerpt(word))),
+            }
+            Error::check_limit("The number of SORTBY properties", keys.len(), SORT_KEYS_MAX)?;
+        }
+        let (offset, count) = match self.arrange().map(|at| self.steps.remove(at)) {
+            Some(Step::Arrange(earlier)) if earlier.keys.is_empty() => (earlier.offset, earlier.count),
+            Some(_) => {
+                return Err(invalid!(
+                    "Multiple SORTBY steps are not allowed. Sort multiple fields in a single step"
+                ));
+            }
+            None => (0, if keys.is_empty() { usize::MAX } else { SORTED_ROWS }),
+        };
+        self.steps.push(Step::Arrange(Arrange { keys, offset, count: if max == 0 { count } else { max } }));
+        Ok(())
+    }
+
+    /// The position of this stage's `SORTBY` and `LIMIT`, which are one step in Redis wherever they stand.
+    fn arrange(&self) -> Option<usize> {
+        let last = self.steps.iter().rposition(|step| matches!(step, Step::Arrange(_) | Step::Group { .. }));
+        last.filter(|at| matches!(self.steps[*at], Step::Arrange(_)))
+    }
+}
+
+fn without_sigil(name: &[u8]) -> &[u8] {
+    name.strip_prefix(b"@").unwrap_or(name)
+}

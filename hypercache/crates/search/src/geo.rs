@@ -1,0 +1,48 @@
+//! The points of `GEO` fields, and the circles that select them. A point is indexed as its geohash score.
+
+use hypercache_data::value::geo::Place;
+use hypercache_data::value::geo::shape::Extent;
+use hypercache_data::value::geo::shape::Shape;
+use hypercache_protocol::number;
+
+use crate::arguments::keyword;
+use crate::error::Error;
+use crate::error::invalid;
+
+/// Parses a longitude and a latitude, with a comma or a space between them.
+pub fn point(text: &[u8]) -> Option<Place> {
+    let (longitude, latitude) = text.split_at(text.iter().position(|byte| b", ".contains(byte))?);
+    Place::new(number::float(longitude)?, number::float(latitude[1..].trim_ascii_start())?)
+}
+
+pub fn circle([longitude, latitude, radius]: [f64; 3], unit: &[u8]) -> Result<Shape, Error> {
+    let metres = match &*keyword(unit) {
+        "M" => 1.0,
+        "KM" => 1000.0,
+        "MI" => 1609.34,
+        "FT" => 0.3048,
+        _ => return Err(invalid!("Invalid GeoFilter unit: expected m, km, mi or ft")),
+    };
+    if longitude.abs() > 180.0 || latitude.abs() > 90.0 {
+        return Err(invalid!("Invalid GeoFilter lat/lon"));
+    }
+    if radius <= 0.0 {
+        return Err(invalid!("Invalid GeoFilter radius"));
+    }
+    Ok(Shape { middle: Place { longitude, latitude }, extent: Extent::Radius(radius * metres) })
+}
+
+/// Half-open score ranges that cover a circle.
+pub fn cover(circle: &Shape) -> Vec<(f64, f64)> {
+    // The grid does not reach the poles, and a circle around one spans all longitudes.
+    const METRES_PER_DEGREE: f64 = 111_000.0;
+    const COVERED_DEGREES: f64 = 80.0;
+    match circle.extent {
+        Extent::Radius(metres)
+            if circle.middle.latitude.abs() + metres / METRES_PER_DEGREE < COVERED_DEGREES =>
+        {
+            circle.scores()
+        }
+        _ => vec![(0.0, f64::INFINITY)],
+    }
+}
