@@ -80,7 +80,7 @@ enum Occasion {
 }
 
 /// Allocator statistics, in bytes.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Heap {
     allocated: u64,
     /// Unused bytes in pages that are partly in use.
@@ -100,15 +100,15 @@ impl Heap {
 struct Unreclaimed {
     by_everything: u64,
     by_tables: u64,
-    /// The idle bytes at the last check.
-    idle: u64,
+    /// The heap at the last check.
+    checked: Heap,
 }
 
 impl Unreclaimed {
     /// The pass that is worth running now, if any.
     fn next_pass(&mut self, Heap { allocated, idle }: Heap, occasion: Occasion) -> Option<Extent> {
         (self.by_everything, self.by_tables) = (self.by_everything.min(idle), self.by_tables.min(idle));
-        self.idle = idle;
+        self.checked = Heap { allocated, idle };
         let much = match occasion {
             Occasion::Usual => IDLE_BYTES_MIN.max(allocated / 4),
             Occasion::Compressed => COMPRESSED_IDLE_BYTES_MIN.max(allocated / COMPRESSED_IDLE_DIVISOR),
@@ -124,16 +124,18 @@ impl Unreclaimed {
     /// Records the result of a pass. A productive pass is repeated, because keys may have been added or removed behind
     /// it.
     fn note(&mut self, extent: Extent, moved: Relocated, Heap { allocated, idle }: Heap) {
-        let left_unless = |moved_much: bool| if moved_much { 0 } else { idle };
         match extent {
             Extent::Tables => {
                 let much = PRODUCTIVE_TABLES_BYTES_MIN.max(allocated / PRODUCTIVE_TABLES_DIVISOR);
-                self.by_tables = left_unless(moved.bytes >= much);
+                self.by_tables = if moved.bytes >= much { 0 } else { idle };
             }
             Extent::Everything => {
                 let is_productive = moved.keys > moved.kept / PRODUCTIVE_KEYS_DIVISOR
-                    && self.idle.abs_diff(idle) >= PRODUCTIVE_IDLE_BYTES_MIN;
-                (self.by_tables, self.by_everything) = (idle, left_unless(is_productive));
+                    && self.checked.idle.abs_diff(idle) >= PRODUCTIVE_IDLE_BYTES_MIN;
+                // What was freed during the pass may lie behind it.
+                let freed = self.checked.allocated.saturating_sub(allocated);
+                let examined = self.checked.idle.min(idle.saturating_sub(freed));
+                (self.by_tables, self.by_everything) = (idle, if is_productive { 0 } else { examined });
             }
         }
     }
@@ -168,5 +170,24 @@ mod tests {
         assert_eq!(unreclaimed.next_pass(heap(300), Occasion::Usual), Some(Extent::Everything));
         unreclaimed.note(Extent::Everything, much, heap(300));
         assert_eq!(unreclaimed.next_pass(heap(300), Occasion::Usual), None, "moving the keys gained nothing");
+    }
+
+    #[test]
+    fn a_pass_is_repeated_if_memory_was_freed_behind_it() {
+        let heap =
+            |allocated_mb: u64, idle_mb: u64| Heap { allocated: allocated_mb << 20, idle: idle_mb << 20 };
+        let pressure = Occasion::Pressure { limit: 96 << 20 };
+        let little = Relocated { keys: 1, kept: 99, bytes: 1 << 10 };
+        // In the second case, another thread has also reclaimed pages. In the third, values have changed their size.
+        for (before, after) in
+            [(heap(60, 2), heap(23, 22)), (heap(40, 22), heap(23, 22)), (heap(60, 2), heap(60, 22))]
+        {
+            let mut unreclaimed = Unreclaimed::default();
+            for (at_start, next) in [(before, Some(Extent::Everything)), (after, None)] {
+                assert_eq!(unreclaimed.next_pass(at_start, pressure), Some(Extent::Everything));
+                unreclaimed.note(Extent::Everything, little, after);
+                assert_eq!(unreclaimed.next_pass(after, pressure), next);
+            }
+        }
     }
 }
