@@ -86,8 +86,9 @@ impl Definition {
         let definition = vec![
             ("key_type", Item::word(if self.key_type == KeyType::Hash { "HASH" } else { "JSON" })),
             ("prefixes", Item::List(self.prefixes.iter().map(|prefix| Item::Text(prefix)).collect())),
-            ("default_language", Item::word(self.language.name())),
             ("default_score", Item::Number(self.score)),
+            // Redis omits English, and go-redis expects the score as the third pair.
+            ("default_language", Item::word(self.language.name())),
         ];
         let mut info = vec![
             ("index_name", Item::Text(&self.name)),

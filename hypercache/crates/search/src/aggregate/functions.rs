@@ -159,7 +159,10 @@ fn format(args: &[Value], _: &Meter<'_>) -> Result<Option<Value>, Error> {
 
 /// Splits at any of the separators, trims the given bytes from each part, and omits empty ones.
 fn split(args: &[Value], _: &Meter<'_>) -> Result<Option<Value>, Error> {
-    let option = |at: usize, default| args.get(at).map_or(Some(default), pattern).map(str::as_bytes);
+    let option = |at: usize, default| {
+        // A byte of another character would split the characters that share it.
+        args.get(at).map_or(Some(default), pattern).filter(|bytes| bytes.is_ascii()).map(str::as_bytes)
+    };
     let (Some(whole), Some(separators), Some(trimmed)) = (text(&args[0]), option(1, ","), option(2, " "))
     else {
         return Ok(None);

@@ -183,7 +183,12 @@ impl Planner {
             match (word.strip_prefix(b"@"), &*keyword(word), keys.last_mut()) {
                 (Some(name), ..) => keys.push((self.resolve(name)?, false)),
                 (None, order @ ("ASC" | "DESC"), Some(last)) => last.1 = order == "DESC",
-                _ => return Err(invalid!("MISSING ASC or DESC after sort field ({})", excerpt(word))),
+                _ => {
+                    return Err(invalid!(
+                        "MISSING ASC or DESC after sort field ({0}). Did you mean `@{0}`?",
+                        excerpt(word)
+                    ));
+                }
             }
             Error::check_limit("The number of SORTBY properties", keys.len(), SORT_KEYS_MAX)?;
         }

@@ -112,8 +112,8 @@ impl Field {
                 excerpt(name)
             ));
         }
-        field.unnormalized |=
-            field.sortable && matches!(field.kind, Kind::Numeric | Kind::Tag { case_sensitive: true, .. });
+        field.unnormalized |= field.sortable
+            && (is_json || matches!(field.kind, Kind::Numeric | Kind::Tag { case_sensitive: true, .. }));
         Ok(field)
     }
 

@@ -79,7 +79,7 @@ impl<'a> Parser<'a> {
         self.require_dialect_2(start, "ismissing")?;
         let named = self.field("@")?;
         if !self.definition.fields[named.field].index_missing {
-            return Err(named.place.error("'ismissing' requires defining the field with 'INDEXMISSING'"));
+            return Err(named.place.error("'ismissing' requires a field to be defined with 'INDEXMISSING'"));
         }
         self.scanner.expect(")").map(|()| Some(Clause::Missing(named.field)))
     }

@@ -134,6 +134,7 @@ fn expressions_have_the_operators_and_functions_of_redis() {
         ("parsetime('soon', '%F')", "Null"),
         ("floor(geodistance('10.75,59.91', 5.32, 60.39) / 1000)", "305"),
         ("'x' + 1", "ERR Could not convert value to a number"),
+        ("split('aåb', 'ø')", "ERR Invalid arguments for function 'split'"),
         ("strlen(1)", "ERR Invalid arguments for function 'strlen'"),
         ("format('%s')", "ERR Invalid arguments for function 'format'"),
         ("matched_terms()", "ERR The function 'matched_terms' is not supported"),

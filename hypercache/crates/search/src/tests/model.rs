@@ -106,7 +106,7 @@ impl Record {
         self.strings(field)
             .into_iter()
             .next()
-            .map(|text| if field == "t" { text.to_lowercase() } else { text })
+            .map(|text| if field == "t" && !self.is_json { text.to_lowercase() } else { text })
     }
 
     pub fn value(&self) -> Value {

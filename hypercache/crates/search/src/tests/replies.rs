@@ -78,7 +78,8 @@ fn info_describes_the_schema() {
     let activity = Activity { progress: 0.5, cursors: 1, all_cursors: 2, cursors_max: 3 };
     let info = |protocol| written(protocol, |reply| fixture.definition.write_info(&stats, activity, reply));
     for part in [
-        "[index_name i index_options [] index_definition [key_type HASH prefixes [p q] default_language english",
+        "[index_name i index_options [] index_definition [key_type HASH prefixes [p q] default_score 1 \
+         default_language english",
         "attributes [[identifier a attribute t type TEXT WEIGHT 2 SORTABLE NOSTEM] \
          [identifier g attribute g type TAG SEPARATOR , CASESENSITIVE] [identifier v attribute v type VECTOR \
          algorithm HNSW data_type FLOAT16 dim :3 distance_metric IP M :4 ef_construction :200 ef_runtime :10 \
