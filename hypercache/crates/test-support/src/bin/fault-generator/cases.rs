@@ -155,12 +155,12 @@ pub const CASES: &[Case] = &[
     case(
         "readers-in-failover",
         "unsharded,factor=3,persistence=aof+snapshot,fill=10,burst=0",
-        "scans:other@0+3000,tracking:replica@0+3000,kill:leader@1200+1000",
+        "scans:other@0+3000,invalidation:replica@0+3000,kill:leader@1200+1000",
     ),
     case(
         "readers-in-migration",
         "sharded,factor=2,fill=10,burst=0",
-        "scans:other@0+3000,tracking:replica@0+3000,migrate:leader@1000+0",
+        "scans:other@0+3000,invalidation:replica@0+3000,migrate:leader@1000+0",
     ),
 ];
 

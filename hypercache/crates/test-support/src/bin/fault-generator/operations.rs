@@ -267,10 +267,10 @@ pub const OPERATIONS: &[Operation] = &[
     .weight(0),
     Operation::new("scans", "The four scans, spread over the duration", Online, readers::scans).weight(0),
     Operation::new(
-        "tracking",
+        "invalidation",
         "Writes to a key that a client of another node caches",
         Online,
-        readers::tracking,
+        readers::invalidation,
     )
     .weight(0),
     Operation::new("alter", "STORE ALTER of the key filter and the persistence", Online, admin::alter)

@@ -59,7 +59,7 @@ pub fn scans(run: &Run<'_>, node: usize, duration: Duration) {
 }
 
 /// After an acknowledged write through another node, the next thing that a caching client receives must be an invalidation.
-pub fn tracking(run: &Run<'_>, node: usize, duration: Duration) {
+pub fn invalidation(run: &Run<'_>, node: usize, duration: Duration) {
     let (end, mut checked) = (run.now() + duration, 0);
     while run.now() < end || checked == 0 {
         let round = || {
