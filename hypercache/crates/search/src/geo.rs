@@ -3,9 +3,9 @@
 use hypercache_data::value::geo::Place;
 use hypercache_data::value::geo::shape::Extent;
 use hypercache_data::value::geo::shape::Shape;
+use hypercache_data::value::geo::unit_metres;
 use hypercache_protocol::number;
 
-use crate::arguments::keyword;
 use crate::error::Error;
 use crate::error::invalid;
 
@@ -16,13 +16,8 @@ pub fn point(text: &[u8]) -> Option<Place> {
 }
 
 pub fn circle([longitude, latitude, radius]: [f64; 3], unit: &[u8]) -> Result<Shape, Error> {
-    let metres = match &*keyword(unit) {
-        "M" => 1.0,
-        "KM" => 1000.0,
-        "MI" => 1609.34,
-        "FT" => 0.3048,
-        _ => return Err(invalid!("Invalid GeoFilter unit: expected m, km, mi or ft")),
-    };
+    let metres =
+        unit_metres(unit).ok_or_else(|| invalid!("Invalid GeoFilter unit: expected m, km, mi or ft"))?;
     if longitude.abs() > 180.0 || latitude.abs() > 90.0 {
         return Err(invalid!("Invalid GeoFilter lat/lon"));
     }

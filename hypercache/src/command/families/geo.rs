@@ -16,6 +16,7 @@ use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::geo::Place;
+use crate::value::geo::unit_metres;
 use crate::value::number;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
@@ -54,13 +55,9 @@ pub const COMMANDS: &[Spec] = &[
 
 const NO_UNIT: ReplyError = ReplyError::err("unsupported unit provided. please use M, KM, FT, MI");
 
-/// The distance units and their lengths in meters.
-const UNITS: [(&str, f64); 4] = [("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)];
-
 /// Parses a unit and returns its length in meters.
 pub(super) fn unit(argument: &[u8]) -> Result<f64, ReplyError> {
-    let named = |(name, _): &&(&str, f64)| argument.eq_ignore_ascii_case(name.as_bytes());
-    UNITS.iter().find(named).map(|(_, metres)| *metres).ok_or(NO_UNIT)
+    unit_metres(argument).ok_or(NO_UNIT)
 }
 
 /// Parses a longitude and a latitude.

@@ -20,6 +20,13 @@ const STANDARD_LATITUDE_MAX: f64 = 90.0;
 const ALPHABET: [u8; 32] = *b"0123456789bcdefghjkmnpqrstuvwxyz";
 /// The geohash length that Redis returns. 52 bits fill ten digits, and the last is zero.
 const TEXT_DIGITS: usize = 11;
+/// The distance units and their lengths in metres.
+const UNITS: [(&str, f64); 4] = [("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)];
+
+/// The length in metres of the unit with this name, in any case.
+pub fn unit_metres(name: &[u8]) -> Option<f64> {
+    UNITS.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes())).map(|(_, metres)| *metres)
+}
 
 /// A geographic location.
 #[derive(Debug, Clone, Copy, PartialEq)]
