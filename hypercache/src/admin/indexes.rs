@@ -80,7 +80,7 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
             return Ok(());
         }
         // Some libraries compare the whole message, so it has no error code.
-        Err(ReplyError::new("", "Index already exists"))
+        Err(ReplyError { prefix: "", text: Rejected::Exists.to_string().into() })
     })
 }
 
