@@ -50,8 +50,7 @@ pub(super) fn finish(
     let Some(options) = aggregation.cursor else {
         return encode(&table, usize::MAX, reply).map(|encoded| reply.raw(&encoded));
     };
-    let mut cursor = Cursor::new(table, options, registry.pressure().limit().bytes)?;
-    index.cursors.admit(&mut cursor)?;
+    let cursor = index.cursors.admit(table, options, registry.pressure().limit().bytes)?;
     let encoded = encode(&cursor.table, options.count, reply)?;
     reply_and_advance(index, cursor, &encoded, reply);
     Ok(())
@@ -96,10 +95,12 @@ fn encode(table: &Table, count: usize, reply: &ReplyWriter) -> Result<Vec<u8>, F
 }
 
 fn reply_and_advance(index: &LiveIndex, mut cursor: Cursor, encoded: &[u8], reply: &mut ReplyWriter) {
+    // As in Redis, only a short page ends a cursor. Clients read or close it after a full one.
+    let is_last = cursor.table.len() < cursor.options.count;
     cursor.table.advance(cursor.options.count);
     reply.array(2);
     reply.raw(encoded);
-    if cursor.table.is_empty() {
+    if is_last {
         return reply.integer(0);
     }
     reply.integer(cursor.id.into());

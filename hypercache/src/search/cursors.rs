@@ -34,21 +34,6 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// `memory_limit` is the process's, or 0 for none.
-    pub fn new(table: Table, options: CursorOptions, memory_limit: u64) -> Result<Self, Failure> {
-        let bytes = if table.len() > options.count { table.bytes() } else { 0 };
-        OPEN.fetch_add(1, Relaxed);
-        let all_bytes = (BYTES.fetch_add(bytes, Relaxed) + bytes) as u64;
-        let cursor = Self { id: rand::random_range(1..1 << 31), table, options, bytes, used: Instant::now() };
-        if bytes > 0 && memory_limit > 0 && all_bytes > memory_limit / MEMORY_DIVISOR {
-            return Err(Failure::Invalid(format!(
-                "The cursors of this node would hold more than 1/{MEMORY_DIVISOR} of node.memory_limit; load fewer \
-                 fields or rows, or close other cursors"
-            )));
-        }
-        Ok(cursor)
-    }
-
     fn has_expired(&self) -> bool {
         self.used.elapsed() > self.options.idle_max
     }
@@ -80,8 +65,9 @@ impl Cursors {
         self.0.lock().insert(cursor.id, cursor);
     }
 
-    /// Fails unless a new cursor may be added.
-    pub fn admit(&self, cursor: &mut Cursor) -> Result<(), Failure> {
+    /// Creates a cursor if the limits allow another. `memory_limit` is the process's, or 0 for none.
+    pub fn admit(&self, table: Table, options: CursorOptions, memory_limit: u64) -> Result<Cursor, Failure> {
+        let bytes = if table.len() > options.count { table.bytes() } else { 0 };
         self.expire();
         let open = self.0.lock();
         if open.len() >= CURSORS_MAX {
@@ -89,10 +75,20 @@ impl Cursors {
                 "INDEX_CURSOR_LIMIT of {CURSORS_MAX} has been reached for an index"
             )));
         }
-        while open.contains_key(&cursor.id) {
-            cursor.id += 1;
+        let fits =
+            |all: &usize| bytes == 0 || memory_limit == 0 || *all as u64 <= memory_limit / MEMORY_DIVISOR;
+        if BYTES.fetch_update(Relaxed, Relaxed, |all| Some(all + bytes).filter(fits)).is_err() {
+            return Err(Failure::Invalid(format!(
+                "The cursors of this node would hold more than 1/{MEMORY_DIVISOR} of node.memory_limit; load fewer \
+                 fields or rows, or close other cursors"
+            )));
         }
-        Ok(())
+        OPEN.fetch_add(1, Relaxed);
+        let mut id = rand::random_range(1..1 << 31);
+        while open.contains_key(&id) {
+            id += 1;
+        }
+        Ok(Cursor { id, table, options, bytes, used: Instant::now() })
     }
 
     pub fn expire(&self) {

@@ -71,6 +71,14 @@ fn assert_aggregates(client: &mut Client) {
         format!("FT.CURSOR DEL docs {}", page(client, "FT.AGGREGATE docs * LOAD 1 n WITHCURSOR COUNT 1").1);
     assert!(has_cursors(client, 1));
     assert_eq!([ask(client, &close), ask(client, &close)], ["OK", "ERR Cursor does not exist"]);
+
+    // A full page leaves its cursor open, even if it has the last row.
+    let (_, cursor) = page(client, "FT.AGGREGATE docs * SORTBY 1 @n MAX 2 WITHCURSOR COUNT 2");
+    assert_eq!(ask(client, &format!("FT.CURSOR READ docs {cursor}")), "0 0");
+    let (_, cursor) = page(client, "FT.AGGREGATE docs * SORTBY 1 @n MAX 2 WITHCURSOR COUNT 1");
+    assert_eq!(page(client, &format!("FT.CURSOR READ docs {cursor}")), ("n 1".to_owned(), cursor.clone()));
+    assert_eq!(ask(client, &format!("FT.CURSOR DEL docs {cursor}")), "OK");
+    assert!(has_cursors(client, 0));
 }
 
 #[test]

@@ -85,8 +85,11 @@ impl Table {
         frame.write_tail(reply);
     }
 
-    /// Removes the first `count` rows.
+    /// Removes the first `count` rows. After the last row, the total is 0.
     pub fn advance(&mut self, count: usize) {
         self.rows.drain(..count.min(self.rows.len()));
+        if self.is_empty() {
+            *self = Self::new(Layout::default(), 0, Vec::new());
+        }
     }
 }
