@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use crate::background::Courtesy;
 use crate::clock::unix_millis;
+use crate::keyspace::shard::Shard;
 use crate::search::catalog;
 use crate::search::live::LiveIndex;
 use crate::search::live::Step;
@@ -23,6 +24,8 @@ const TURN: Duration = Duration::from_millis(10);
 const INTERVAL: Duration = Duration::from_millis(20);
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const INTERVAL_WITHOUT_INDEXES: Duration = Duration::from_secs(1);
+/// How many indexes are checked for changes under one lock of a shard.
+const INDEXES_PER_CHECK: usize = 32;
 
 #[derive(Default)]
 pub struct Indexer {
@@ -37,22 +40,37 @@ impl Indexer {
         let next_shards = std::mem::take(&mut self.next_shards);
         for store in registry.slots() {
             catalog::release_dropped(store, |index| index.release(&mut Shards::unlocked(store.keyspace())));
-            for index in catalog::all(store) {
-                let address = Arc::as_ptr(&index);
-                let mut shard = next_shards.get(&address).copied().unwrap_or(0);
-                pause = pause.min(take_turn(store, &index, &mut shard, &mut courtesy));
-                self.next_shards.insert(address, shard);
+            for indexes in catalog::all(store).chunks(INDEXES_PER_CHECK) {
+                let are_current = are_current(store, indexes);
+                for index in indexes {
+                    let address = Arc::as_ptr(index);
+                    let mut shard = next_shards.get(&address).copied().unwrap_or(0);
+                    if !are_current {
+                        pause = pause.min(follow_changes(store, index, &mut shard, &mut courtesy));
+                    }
+                    pause = pause.min(maintain(store, index, &mut courtesy));
+                    self.next_shards.insert(address, shard);
+                }
             }
         }
         pause
     }
 }
 
-/// Returns the pause that the index allows before its next turn.
-fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut Courtesy) -> Duration {
+/// Whether no shard has keys or changes for any of these indexes. False if a lock is not free.
+fn are_current(store: &Store, indexes: &[Arc<LiveIndex>]) -> bool {
+    let shards = Shards::unlocked(store.keyspace());
+    (0..store.keyspace().shards()).all(|shard| {
+        let check = |data: &Shard| indexes.iter().all(|index| index.is_current(data, shard));
+        shards.read(shard, Duration::ZERO, check) == Some(true)
+    })
+}
+
+/// Indexes keys for one turn, beginning at `shard`. Returns the pause before the next.
+fn follow_changes(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut Courtesy) -> Duration {
     let mut shards = Shards::unlocked(store.keyspace());
     let mut left = store.keyspace().shards();
-    let for_changes = repeat(courtesy, || {
+    repeat(courtesy, || {
         loop {
             if index.follow_shard(&mut shards, *shard) == Step::Worked {
                 return Step::Worked;
@@ -62,13 +80,18 @@ fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut
                 return Step::Done;
             }
         }
-    });
+    })
+}
+
+/// Does the work that an index can have without any write. Returns the pause before the next turn.
+fn maintain(store: &Store, index: &LiveIndex, courtesy: &mut Courtesy) -> Duration {
+    let mut shards = Shards::unlocked(store.keyspace());
     let for_expiry = repeat(courtesy, || index.follow_expiry(&shards, unix_millis()));
     let for_graphs = repeat(courtesy, || index.maintain());
     index.charge(&mut shards);
     index.cursors.expire();
     report_build(store, index);
-    for_changes.min(for_expiry).min(for_graphs)
+    for_expiry.min(for_graphs)
 }
 
 /// Repeats a step for one turn. Returns the pause before the next.

@@ -121,6 +121,8 @@ pub(super) struct LiveIndex {
     state: RwLock<State>,
     /// By shard, whether its build is complete. Changes under the write lock, and is cleared under the shard's lock too.
     built: Box<[AtomicBool]>,
+    /// The size for which every shard has been charged. None if the index has been updated since.
+    charged_bytes: Mutex<Option<usize>>,
     is_dropped: AtomicBool,
 }
 
@@ -139,6 +141,7 @@ impl LiveIndex {
             keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
             state: RwLock::new(State { index, builds, damaged: BTreeMap::new(), indexing: Duration::ZERO }),
             built: (0..shards).map(|_| AtomicBool::new(false)).collect(),
+            charged_bytes: Mutex::default(),
             is_dropped: AtomicBool::new(false),
             definition,
         }))
@@ -193,14 +196,16 @@ impl LiveIndex {
         (self.update_from(key, entry, data.time(unix_millis())), bytes)
     }
 
+    /// Whether the index has taken all of a shard's keys and changes.
+    pub fn is_current(&self, data: &Shard, shard: usize) -> bool {
+        data.is_tracked_by(self.tracker)
+            && data.pending_changes(self.tracker) == 0
+            && self.built[shard].load(Relaxed)
+    }
+
     /// Indexes some of a shard's changed or existing keys.
     pub fn follow_shard(&self, shards: &mut Shards<'_>, shard: usize) -> Step {
-        let is_current = |data: &Shard| {
-            data.is_tracked_by(self.tracker)
-                && data.pending_changes(self.tracker) == 0
-                && self.built[shard].load(Relaxed)
-        };
-        match shards.read(shard, LOCK_WAIT, is_current) {
+        match shards.read(shard, LOCK_WAIT, |data| self.is_current(data, shard)) {
             None => return Step::Blocked,
             Some(true) => return Step::Done,
             Some(false) => {}
@@ -301,6 +306,7 @@ impl LiveIndex {
         let began = Instant::now();
         let step = work(&mut state);
         state.indexing += began.elapsed();
+        *self.charged_bytes.lock() = None;
         RwLockWriteGuard::unlock_fair(state);
         step
     }
@@ -308,15 +314,22 @@ impl LiveIndex {
     /// Divides the index's memory among the shards, where it counts towards the limits.
     pub fn charge(&self, shards: &mut Shards<'_>) {
         let Some(state) = self.read() else { return };
+        let (bytes, mut charged_bytes) = (state.index.bytes(), self.charged_bytes.lock());
+        if charged_bytes.replace(bytes) == Some(bytes) {
+            return;
+        }
         let documents = |shard| state.index.documents_in(shard);
         let total: usize = (0..self.built.len()).map(documents).sum();
-        let document_bytes = state.index.bytes().checked_div(total).unwrap_or(0);
+        let document_bytes = bytes.checked_div(total).unwrap_or(0);
         for shard in 0..self.built.len() {
-            shards.write(shard, Duration::ZERO, |data| {
+            let charged = shards.write(shard, Duration::ZERO, |data| {
                 // With pending changes the shard's own count is more recent, but it lacks the keys that a build adds.
                 let is_current = data.pending_changes(self.tracker) == 0 || !self.built[shard].load(Relaxed);
                 data.charge_index(self.tracker, is_current.then(|| documents(shard)), document_bytes);
             });
+            if charged.is_none() {
+                *charged_bytes = None;
+            }
         }
     }
 

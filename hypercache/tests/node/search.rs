@@ -236,6 +236,21 @@ fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
 }
 
 #[test]
+fn an_index_among_many_idle_ones_follows_writes_without_a_search() {
+    let node = TestNode::configured("search: {timeout: 0}");
+    let client = &mut node.client();
+    for at in 0..40 {
+        assert_eq!(client.text(&format!("FT.CREATE i{at} PREFIX 1 {at}: SCHEMA n NUMERIC")), "OK");
+        assert_eq!(client.query(&format!("FT.SEARCH i{at} *")), "0");
+    }
+    for at in [0, 20, 39] {
+        assert_eq!(client.text(&format!("HSET {at}:key n 1")), "1");
+        let expected = format!("hypercache_search_index_documents{{store=\"default\",index=\"i{at}\"}} 1");
+        wait_until("the key is indexed", || node.metrics().lines().any(|line| line == expected));
+    }
+}
+
+#[test]
 fn the_nearest_distance_of_each_vector_query_is_counted() {
     let node = TestNode::start();
     let client = &mut node.client();
