@@ -391,9 +391,10 @@ fn a_target_that_no_node_reaches_changes_nothing() {
     let mut cluster = filled(3, PERIODIC);
     let target = flush_and_stop(&mut cluster, &[0, 1, 2]);
     start_at(&mut cluster, &[0, 1, 2], &target);
+    // The first node to stop may have left the in-sync sets. It then withholds nothing, and has no advice.
     wait_until("a node says what to do", || {
-        let mut messages = cluster[0].lines("node").into_iter().map(|line| line["error.message"].to_string());
-        messages.any(|message| message.contains("without --recover-to"))
+        let mut lines = cluster.running().flat_map(|node| node.lines("node"));
+        lines.any(|line| line["error.message"].to_string().contains("without --recover-to"))
     });
     cluster.kill_all();
     cluster.start_all();
