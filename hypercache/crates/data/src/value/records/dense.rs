@@ -20,8 +20,6 @@ const INDEXED_MIN: usize = 8;
 /// The records.
 #[derive(Debug, Clone)]
 pub struct Dense<L> {
-    /// A copy of `SEED`.
-    seed: u64,
     records: Vector,
     index: Option<Index>,
     record_bytes: usize,
@@ -30,7 +28,7 @@ pub struct Dense<L> {
 
 impl<L: Layout> Dense<L> {
     pub(super) fn new() -> Self {
-        Self { seed: *SEED, records: Vector::default(), index: None, record_bytes: 0, layout: PhantomData }
+        Self { records: Vector::default(), index: None, record_bytes: 0, layout: PhantomData }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -43,7 +41,7 @@ impl<L: Layout> Dense<L> {
 
     pub(super) fn find(&self, key: &[u8]) -> Option<Place> {
         let slot = match &self.index {
-            Some(index) => index.find(self.hash(key), |slot| L::key(self.record(slot)) == key)?,
+            Some(index) => index.find(Self::hash(key), |slot| L::key(self.record(slot)) == key)?,
             None => slot(self.iter().position(|record| L::key(record) == key)?),
         };
         Some(Place(slot))
@@ -59,7 +57,7 @@ impl<L: Layout> Dense<L> {
 
     pub(super) fn push(&mut self, record: Box<[u8]>) {
         let slot = slot(self.len());
-        let hash = self.hash(L::key(&record));
+        let hash = Self::hash(L::key(&record));
         self.record_bytes += record.len();
         self.records.push(record);
         if let Some(index) = &mut self.index {
@@ -76,7 +74,7 @@ impl<L: Layout> Dense<L> {
 
     pub(super) fn remove(&mut self, place: Place) {
         let (Place(at), last) = (place, slot(self.len() - 1));
-        let hashes = [at, last].map(|slot| self.hash(L::key(self.record(slot))));
+        let hashes = [at, last].map(|slot| Self::hash(L::key(self.record(slot))));
         if let Some(index) = &mut self.index {
             index.remove(hashes[0], at);
             if at != last {
@@ -131,14 +129,14 @@ impl<L: Layout> Dense<L> {
         self.records.get(slot as usize)
     }
 
-    fn hash(&self, key: &[u8]) -> Position {
-        (xxh3_64_with_seed(key, self.seed) >> 32) as Position
+    fn hash(key: &[u8]) -> Position {
+        (xxh3_64_with_seed(key, *SEED) >> 32) as Position
     }
 
     fn make_index(&mut self) {
         let mut index = Index::new();
         for (at, record) in self.iter().enumerate() {
-            index.insert(self.hash(L::key(record)), slot(at));
+            index.insert(Self::hash(L::key(record)), slot(at));
         }
         self.index = Some(index);
     }
