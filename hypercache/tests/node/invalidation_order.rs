@@ -84,13 +84,16 @@ fn assert_never_stale(reading: &TestNode, writing: &TestNode) {
     for mode in MODES {
         assert_eq!(writing.query("SET {k} 0"), "OK");
         let (mut reader, acknowledged) = (Reader::new(reading, mode), AtomicU64::new(0));
+        assert_eq!(reader.get(), 0);
         std::thread::scope(|scope| {
             let writer = scope.spawn(|| {
                 let mut client = writing.client();
                 (0..5 * ROUNDS)
                     .for_each(|_| acknowledged.store(client.text("INCR {k}").parse().unwrap(), SeqCst));
             });
-            while !writer.is_finished() {
+            let mut is_last = false;
+            while !is_last {
+                is_last = writer.is_finished();
                 let least = acknowledged.load(SeqCst);
                 reader.ask(&["PING"]);
                 assert!(reader.get() >= least, "{mode}");
