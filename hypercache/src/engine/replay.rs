@@ -3,11 +3,15 @@
 use hashbrown::HashMap;
 use thiserror::Error;
 
+use crate::budget::BYTES_MIN;
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::context::Locks;
 use crate::command::context::Stamp;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
 use crate::command::spec::Run;
+use crate::command::spec::Spec;
 use crate::command::table::table;
 use crate::engine::Reach;
 use crate::persistence::position::Notes;
@@ -52,7 +56,7 @@ pub enum Scope {
     Nothing,
     /// One shard, by store index and shard index.
     Shard(usize, usize),
-    /// Several shards, or shards that are not known in advance.
+    /// Several shards, shards that are not known in advance, or a write that must not overtake the deletions in others.
     Several,
 }
 
@@ -63,13 +67,19 @@ pub struct Replay<'a> {
     destinations: &'a HashMap<u64, Destination>,
     requests: Requests,
     reply: ReplyWriter,
+    large_write_bytes: u64,
 }
 
 impl<'a> Replay<'a> {
     /// `destinations` is keyed by each store's on-disk number. Records of other stores are skipped.
     pub fn new(registry: &'a Registry, destinations: &'a HashMap<u64, Destination>) -> Self {
         let reply = ReplyWriter::new(Protocol::Resp3);
-        Self { registry, destinations, requests: Requests::default(), reply }
+        Self { registry, destinations, requests: Requests::default(), reply, large_write_bytes: 0 }
+    }
+
+    /// The size of the large requests that add data, among those that `scope` has seen since the last call.
+    pub fn take_large_write_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.large_write_bytes)
     }
 
     /// Returns the shards that a record changes, or `Several` if it cannot be replayed. Its replication positions go to
@@ -81,11 +91,17 @@ impl<'a> Replay<'a> {
             let destination = destinations.get(&request.circumstances.store);
             let Some(destination) = destination.filter(|there| there.covered < sequence) else { return };
             let command = table().resolve(request.args);
+            if command.spec.flags.has(Flags::DENYOOM) && request.args.extent() >= BYTES_MIN {
+                self.large_write_bytes += request.args.extent() as u64;
+            }
             let Ok(Reach::Keys(places)) = Reach::of(registry, command, request.args, destination.index)
             else {
                 scope = Scope::Several;
                 return;
             };
+            if may_outgrow(command.spec, request.args) {
+                scope = Scope::Several;
+            }
             for place in places {
                 let shard = Scope::Shard(place.store, place.shard);
                 scope = if scope == Scope::Nothing || scope == shard { shard } else { Scope::Several };
@@ -121,6 +137,14 @@ impl<'a> Replay<'a> {
         })?;
         outcome.map(|()| done)
     }
+}
+
+/// Whether a request may add far more data than it contains: by an offset, by a capacity, or from another key.
+fn may_outgrow(spec: &Spec, args: Args<'_>) -> bool {
+    spec.flags.has(Flags::DENYOOM)
+        && (spec.flags.has(Flags::PADS)
+            || matches!(spec.group, Group::Bitmap | Group::Bloom | Group::Cuckoo | Group::Cms | Group::TopK)
+            || spec.keys.positions(args).nth(1).is_some())
 }
 
 /// Replays one request in the store at `index`.

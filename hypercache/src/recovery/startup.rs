@@ -374,9 +374,9 @@ impl OpenParams<'_> {
         let snapshot = Snapshot::open(&*self.disk, &path, repair)?;
         let threads = thread::available_parallelism().map_or(1, usize::from);
         let progress = Progress::default();
-        let (limits, make_room) = (self.registry.limits(), || overflow.admit());
+        let limits = self.registry.limits();
         let loaded =
-            snapshot::load_with(&snapshot, store.keyspace(), threads, limits, &progress, &make_room)?;
+            snapshot::load_with(&snapshot, store.keyspace(), threads, limits, &progress, Some(overflow))?;
         self.loading.advance(snapshot.bytes(), loaded.keys);
         Ok(())
     }

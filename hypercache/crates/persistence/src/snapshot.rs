@@ -19,6 +19,7 @@ mod write;
 pub use format::Head;
 pub use format::Sums;
 pub use format::VERSION;
+pub use load::Admission;
 pub use load::load;
 pub use load::load_with;
 pub use progress::Progress;

@@ -41,4 +41,13 @@ impl Window {
         let until = from.saturating_add(usize::try_from(length).map_err(io::Error::other)?);
         Ok(self.bytes.get(from..until.min(self.bytes.len())).unwrap_or_default())
     }
+
+    /// As `get`. More than the read-ahead is moved out of the window, so that it is neither copied nor retained.
+    pub(super) fn take(&mut self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+        let found = self.get(offset, length)?.len();
+        if length > AHEAD && found == self.bytes.len() {
+            return Ok(std::mem::take(&mut self.bytes));
+        }
+        self.get(offset, length).map(<[u8]>::to_vec)
+    }
 }

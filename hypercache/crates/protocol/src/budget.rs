@@ -168,6 +168,14 @@ impl Budget {
         Refused
     }
 
+    /// Returns unused allocator pages to the OS if `bytes` are not free, before an allocation that cannot be refused.
+    #[cold]
+    pub fn prepare(&self, bytes: usize) {
+        if bytes >= BYTES_MIN && bytes > self.free_bytes(Purpose::Write) {
+            self.reclaim();
+        }
+    }
+
     /// Returns unused allocator pages to the OS, after a large temporary allocation.
     pub fn reclaim(&self) {
         if let Some((_, process)) = self.limit.get() {

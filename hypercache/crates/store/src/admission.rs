@@ -98,15 +98,15 @@ impl Registry {
             // This leaves room for the node's threads, and for the code that has yet to run.
             Arrival::Recovered => self.compress_loaded(arrival, Step::Hot, 2 * changed),
         }
-        arrival != Arrival::Recovered || self.reclaim_for_recovery()
+        arrival != Arrival::Recovered || self.reclaim_for_recovery(0)
     }
 
-    /// Returns false if the process has no room to load more, whatever it compresses and reclaims.
-    pub fn reclaim_for_recovery(&self) -> bool {
+    /// Returns false if the process has no room to load `bytes` more, whatever it compresses and reclaims.
+    pub fn reclaim_for_recovery(&self, bytes: u64) -> bool {
         let limit = self.pressure().limit().bytes;
         let (least, most) = (limit / 100 * RECOVERY_PERCENT_MIN, limit / 100 * RECOVERY_PERCENT);
         let goal = limit.saturating_sub(RECOVERY_BLOCKS_BYTES).clamp(least, most);
-        self.reclaim(goal, Urgency::Full, Duration::MAX) == Relief::Enough
+        limit == 0 || self.reclaim(goal.saturating_sub(bytes), Urgency::Full, Duration::MAX) == Relief::Enough
     }
 
     /// Compresses loaded values as they arrive. If they first filled the limit, they would leave sparse pages behind.

@@ -47,7 +47,11 @@ impl Memory<'_> {
     /// Reserves memory for an intermediate result.
     #[inline]
     pub fn scratch(self, bytes: usize) -> Reserved {
-        Ok(BUDGET.reserve(Purpose::Reply, if self.budgeted { bytes } else { 0 })?)
+        if bytes >= BYTES_MIN && !self.budgeted {
+            BUDGET.prepare(bytes);
+            return Ok(Reservation::default());
+        }
+        Ok(BUDGET.reserve(Purpose::Reply, bytes)?)
     }
 
     /// Like `scratch` for at most `bound` bytes. Only if those do not fit easily, `count` finds a closer
@@ -61,7 +65,11 @@ impl Memory<'_> {
     /// Reserves memory for new data under `key`, here and on the replicas.
     #[inline]
     pub fn data(self, key: &[u8], bytes: usize) -> Reserved {
-        if bytes < WRITE_BYTES_MIN || !self.budgeted {
+        if bytes < WRITE_BYTES_MIN {
+            return Ok(Reservation::default());
+        }
+        if !self.budgeted {
+            BUDGET.prepare(bytes);
             return Ok(Reservation::default());
         }
         let reservation = BUDGET.charge(Purpose::Write, bytes)?;

@@ -42,7 +42,7 @@ pub const COMMANDS: &[Spec] = &[
         "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
         "O(N*M) where N and M are the lengths of the strings",
     ),
-    Spec::write("SETRANGE", 4, Group::String, setrange).with(Flags::DENYOOM).keys(Keys::ONE).access(Access::UPDATE).doc(
+    Spec::write("SETRANGE", 4, Group::String, setrange).with(Flags::DENYOOM.and(Flags::PADS)).keys(Keys::ONE).access(Access::UPDATE).doc(
         "2.2.0",
         "Overwrites a part of a string value with another by an offset. Creates the key if it doesn't exist.",
         "key offset value",

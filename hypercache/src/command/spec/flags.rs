@@ -65,6 +65,9 @@ impl Flags {
     /// A read that returns each result only once, so a node never sends it twice. Not reported by `COMMAND`.
     pub const CONSUMES: Self = Self(1 << 26);
 
+    /// Pads a value up to an offset, so its size says nothing about the memory that it takes. Not reported by `COMMAND`.
+    pub const PADS: Self = Self(1 << 27);
+
     /// Empties stores, which also drops their search indexes. Not reported by `COMMAND`.
     pub const FLUSHES: Self = Self(1 << 19);
 

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
 use crate::command::context::Place;
 use crate::command::table::table;
 use crate::config::PlacementGroup;
@@ -23,6 +25,7 @@ use crate::persistence::record;
 use crate::persistence::record::Circumstances;
 use crate::persistence::record::Request;
 use crate::persistence::record::Requests;
+use crate::recovery::startup::overflow::large_bytes;
 use crate::replication::backlog::Backlog;
 use crate::replication::positions::MARK_INTERVAL;
 use crate::replication::positions::Mark;
@@ -35,6 +38,8 @@ use crate::value::number;
 
 /// The number of records at the end of the WAL that are read.
 const RECORDS: u64 = 100_000;
+/// Copies of a record while it is added: the frame, the entry as it grows, and the backlog.
+const COPIES: u64 = 4;
 
 /// Reads the WAL in `directory`, whose next record is `next`. Returns none if it cannot be read.
 pub(super) fn read(
@@ -46,7 +51,9 @@ pub(super) fn read(
     let from = next.saturating_sub(RECORDS).max(segments.first()?.first);
     let mut reader = Reader::of(Arc::clone(disk), segments, Some(log_id), from).ok()?;
     let mut backlogs = Backlogs::new(registry);
-    while let Some(item) = reader.next_item().ok()? {
+    while let Some(item) =
+        reader.next_item_within(large_bytes(registry), |_, bytes| backlogs.admit(bytes)).ok()?
+    {
         match item {
             Item::Header(_) => {}
             Item::Damage(_) => return None,
@@ -66,6 +73,15 @@ struct Backlogs<'a> {
 impl<'a> Backlogs<'a> {
     fn new(registry: &'a Registry) -> Self {
         Self { registry, requests: Requests::default(), backlogs: BTreeMap::new(), no_op: verify::no_op() }
+    }
+
+    /// Whether there is memory for a large frame. If not, every backlog starts again after it.
+    fn admit(&mut self, bytes: u64) -> bool {
+        let fits = bytes <= BUDGET.free_bytes(Purpose::Write) as u64 / COPIES;
+        if !fits {
+            self.backlogs.clear();
+        }
+        fits
     }
 
     /// Takes the next record. Returns none if it is malformed.

@@ -10,6 +10,8 @@ use crate::keyspace::entry::UnixMillis;
 use crate::persistence::log::read::Item;
 use crate::persistence::log::read::Reader;
 use crate::persistence::record;
+use crate::persistence::snapshot::Admission as _;
+use crate::recovery::startup::overflow::Overflow;
 use crate::store::Registry;
 use crate::store::pressure::Level;
 use crate::store::recorder::Sequence;
@@ -27,17 +29,28 @@ pub(super) struct Lookahead<'a> {
 }
 
 impl<'a> Lookahead<'a> {
-    pub(super) fn new(registry: &'a Registry, open: impl FnOnce() -> Option<Reader> + 'a) -> Self {
-        Self { registry, times: LazyCell::new(Box::new(|| open().and_then(read_times).unwrap_or_default())) }
+    pub(super) fn new(
+        registry: &'a Registry,
+        overflow: &'a Overflow,
+        open: impl FnOnce() -> Option<Reader> + 'a,
+    ) -> Self {
+        Self {
+            registry,
+            times: LazyCell::new(Box::new(|| {
+                open().and_then(|reader| read_times(reader, overflow)).unwrap_or_default()
+            })),
+        }
     }
 
-    /// The time up to which keys may expire before this record is applied, if their memory is needed.
-    pub(super) fn expiry_before(&self, sequence: Sequence) -> Option<UnixMillis> {
+    /// The time up to which keys may expire before this record is applied, if their memory is needed. The record itself
+    /// needs `wanted` bytes.
+    pub(super) fn expiry_before(&self, sequence: Sequence, wanted: u64) -> Option<UnixMillis> {
         let (registry, limit) = (self.registry, self.registry.pressure().limit().bytes);
         let is_short = || {
             registry.held_bytes() > registry.data_limit_bytes() / 4 * 3
                 || limit != 0
-                    && process::footprint_bytes().is_some_and(|bytes| bytes >= Level::Elevated.mark(limit))
+                    && process::footprint_bytes()
+                        .is_some_and(|bytes| bytes + wanted >= Level::Elevated.mark(limit))
         };
         // In a cluster, expiry is recorded, and a leader may yet send a write with an earlier time.
         if registry.streams().is_some()
@@ -56,9 +69,11 @@ fn may_expire(census: Census) -> bool {
 }
 
 /// Returns `None` after an error, which the replay itself reports.
-fn read_times(mut reader: Reader) -> Option<Times> {
+fn read_times(mut reader: Reader, overflow: &Overflow) -> Option<Times> {
     let mut times = Times::new();
-    while let Some(item) = reader.next_item().ok()? {
+    while let Some(item) =
+        reader.next_item_within(overflow.large_bytes(), |_, bytes| overflow.make_room(bytes)).ok()?
+    {
         let Item::Block(block) = item else { continue };
         let records = block.records().map(|(sequence, record)| (sequence, record::time(record).unwrap_or(0)));
         times.extend(records.reduce(|(first, earliest), (_, time)| (first, earliest.min(time))));

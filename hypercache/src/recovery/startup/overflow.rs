@@ -19,6 +19,7 @@ use crate::command::context::Place;
 use crate::command::spec::Route;
 use crate::command::table::table;
 use crate::keyspace::departure::Departure;
+use crate::persistence::snapshot::Admission;
 use crate::recovery::startup::RecoveryError;
 use crate::resp::Args;
 use crate::store::Registry;
@@ -36,6 +37,9 @@ const EVICTION_DIVISOR: u64 = 16;
 /// and what a running node adds to that.
 const NEEDED_PERCENT: u64 = 125;
 const RUNNING_BYTES: u64 = 16 << 20;
+/// A block or a frame is large if it exceeds this fraction of the limit, and twice the size of an ordinary frame.
+const LARGE_DIVISOR: u64 = 256;
+const LARGE_BYTES_MIN: u64 = 512 << 10;
 /// These commands cannot remove a key's TTL and leave the key.
 const KEEP_TTL: [&str; 6] = ["DEL", "UNLINK", "EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT"];
 
@@ -47,6 +51,8 @@ pub(super) struct Overflow {
     evicted: Arc<Mutex<HashSet<u64>>>,
     /// The memory of the keys that were evicted or discarded.
     removed_bytes: AtomicU64,
+    /// The most that `make_room` was asked for.
+    buffer_bytes: AtomicU64,
     /// The resident size before the load.
     empty_bytes: u64,
     has_overflowed: AtomicBool,
@@ -63,6 +69,7 @@ impl Overflow {
             evictor: Mutex::new(Evictor::for_recovery(Arc::clone(registry), Box::new(note))),
             evicted,
             removed_bytes: AtomicU64::new(0),
+            buffer_bytes: AtomicU64::new(0),
             empty_bytes: process::footprint_bytes().unwrap_or(0),
             has_overflowed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
@@ -82,14 +89,25 @@ impl Overflow {
             return;
         }
         if !self.registry.admit(Arrival::Recovered) {
-            self.shrink();
+            self.shrink(0);
         }
+    }
+
+    /// Makes room before `bytes` are allocated in one piece. If it returns false, the caller leaves them out and `finish`
+    /// fails. The caller holds no lock.
+    pub(super) fn make_room(&self, bytes: u64) -> bool {
+        self.buffer_bytes.fetch_max(bytes, Relaxed);
+        let has_room = self.shrink(bytes);
+        if !has_room {
+            self.removed_bytes.fetch_add(bytes, Relaxed);
+        }
+        has_room
     }
 
     /// Ends the load. Fails if the data does not fit.
     pub(super) fn finish(&self) -> Result<(), RecoveryError> {
         if !self.has_failed.load(Relaxed) && !self.registry.finish_loading() {
-            self.shrink();
+            self.shrink(0);
         }
         if !self.has_failed.load(Relaxed) {
             // A cache that has lost keys anyway leaves room for the node's threads, its clients and the new snapshots.
@@ -98,20 +116,23 @@ impl Overflow {
             while self.has_overflowed() && is_short() && self.remove_keys() {}
             return Ok(());
         }
-        let (bytes, limit) =
-            (self.removed_bytes.load(Relaxed) + self.registry.used_bytes(), self.registry.pressure().limit());
+        let bytes =
+            self.removed_bytes.load(Relaxed) + self.registry.used_bytes() + self.buffer_bytes.load(Relaxed);
+        let limit = self.registry.pressure().limit();
         let needed = ((self.empty_bytes + bytes) / 100 * NEEDED_PERCENT).max(limit.bytes) + RUNNING_BYTES;
         Err(RecoveryError::Memory { needed_mb: needed.div_ceil(1 << 20), limit: limit.to_string() })
     }
 
-    fn shrink(&self) {
+    /// Returns false if `bytes` do not fit even into the empty process.
+    fn shrink(&self, bytes: u64) -> bool {
         // `DEBUG` reloads the files of a running node, whose limits apply afterwards.
-        while self.registry.recorder().is_none() && !self.registry.reclaim_for_recovery() {
+        while self.registry.recorder().is_none() && !self.registry.reclaim_for_recovery(bytes) {
             self.has_overflowed.store(true, Relaxed);
             if !self.remove_keys() && self.has_failed.swap(true, Relaxed) {
-                return;
+                return false;
             }
         }
+        true
     }
 
     /// Evicts keys, or discards all of them after a failure. Returns false if there are none to remove.
@@ -164,6 +185,35 @@ impl Overflow {
             self.removed_bytes.fetch_add(removed.map_or(0, |entry| entry.footprint() as u64), Relaxed);
         }
         !keys.is_empty()
+    }
+}
+
+impl Admission for Overflow {
+    fn large_bytes(&self) -> u64 {
+        large_bytes(&self.registry)
+    }
+
+    fn during_block(&self, done: u64, total: u64) -> bool {
+        let has_room = self.shrink(0);
+        if !has_room {
+            // A large value has filled the process by itself.
+            let filled = self.registry.pressure().limit().bytes.saturating_sub(self.empty_bytes);
+            let expansion = if done > LARGE_BYTES_MIN { filled as f64 / done as f64 } else { 1.0 };
+            self.removed_bytes.fetch_add((total as f64 * expansion.max(1.0)) as u64, Relaxed);
+        }
+        has_room
+    }
+
+    fn after_block(&self) {
+        self.admit();
+    }
+}
+
+/// The size above which a block of a snapshot or a frame of the WAL is loaded alone.
+pub(super) fn large_bytes(registry: &Registry) -> u64 {
+    match registry.pressure().limit().bytes {
+        0 => u64::MAX,
+        limit => (limit / LARGE_DIVISOR).max(LARGE_BYTES_MIN),
     }
 }
 

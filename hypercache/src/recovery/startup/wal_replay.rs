@@ -37,6 +37,7 @@ use crate::recovery::startup::RecoveryError;
 use crate::recovery::startup::expiry;
 use crate::recovery::startup::expiry::Lookahead;
 use crate::recovery::startup::overflow::Overflow;
+use crate::recovery::startup::overflow::large_bytes;
 use crate::store::recorder::Sequence;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
@@ -48,7 +49,7 @@ const RECORDS_MIN: usize = 1024;
 const BYTES_MIN: u64 = 256 << 10;
 /// The batches that may be queued for a thread. They must fit beside the data of a full node.
 const AHEAD: usize = 4;
-/// A smaller WAL is replayed on one thread, which is faster than starting more.
+/// A smaller WAL is applied by one thread, which is faster than starting more.
 const SERIAL_BYTES_MAX: u64 = 64 << 10;
 
 /// A batch of WAL records.
@@ -62,6 +63,39 @@ struct Batch {
     spans_shards: bool,
     /// The time up to which keys expire before the batch is applied.
     expiry: Option<UnixMillis>,
+    /// Dropped when every thread has applied the batch, and its blocks are freed.
+    applied: Option<Sender<()>>,
+}
+
+/// Collects records into batches, and sends each to all threads.
+struct Dispatcher<'a, 'l> {
+    threads: &'a [Sender<Arc<Batch>>],
+    lookahead: &'a Lookahead<'l>,
+    batch: Batch,
+}
+
+impl Dispatcher<'_, '_> {
+    fn dispatch(&mut self) {
+        let first = self.batch.blocks.first().map(|block| block.first);
+        self.batch.expiry = first.and_then(|first| self.lookahead.expiry_before(first, 0));
+        self.send();
+    }
+
+    /// Sends the batch with this expiry, and returns when the threads are idle.
+    fn drain(&mut self, expiry: Option<UnixMillis>) {
+        let (sender, applied) = crossbeam_channel::bounded(0);
+        (self.batch.expiry, self.batch.applied) = (expiry, Some(sender));
+        self.send();
+        _ = applied.recv();
+    }
+
+    fn send(&mut self) {
+        let batch = Arc::new(std::mem::take(&mut self.batch));
+        for thread in self.threads {
+            // The workers receive until the channel closes, even after an error.
+            drop(thread.send(Arc::clone(&batch)));
+        }
+    }
 }
 
 /// The thread that applies the records of a shard.
@@ -107,12 +141,11 @@ impl OpenParams<'_> {
         let from = needed.filter(|covered| *covered != Sequence::MAX).map_or(0, |covered| covered + 1);
         let bytes = segment::bytes_of(&segments);
         let open = || Reader::of(Arc::clone(&self.disk), segments.clone(), Some(manifest.log_id), from);
-        let (mut reader, lookahead) = (open()?, Lookahead::new(self.registry, || open().ok()));
-        let (read, counts) = if bytes < SERIAL_BYTES_MAX {
-            self.replay_serially((&mut reader, &lookahead), destinations, found)
-        } else {
-            self.replay_in_parallel((&mut reader, &lookahead), destinations, found)
-        };
+        let overflow = Arc::clone(&found.overflow);
+        let (mut reader, lookahead) = (open()?, Lookahead::new(self.registry, &overflow, || open().ok()));
+        let threads =
+            if bytes < SERIAL_BYTES_MAX { 1 } else { thread::available_parallelism().map_or(1, usize::from) };
+        let (read, counts) = self.replay_on(threads, (&mut reader, &lookahead), destinations, found);
         for counts in counts {
             let Counts { records, refused } = counts?;
             found.records += records;
@@ -120,8 +153,8 @@ impl OpenParams<'_> {
         }
         let past_target = read?;
         // A new directory may be opened while the node runs.
-        if !destinations.is_empty() {
-            found.overflow.finish()?;
+        if !destinations.is_empty() || overflow.has_overflowed() {
+            overflow.finish()?;
         }
         if let Some(past_target) = past_target {
             return Ok(past_target);
@@ -134,26 +167,14 @@ impl OpenParams<'_> {
         Ok(reader.next_sequence())
     }
 
-    /// Reads the whole WAL, then applies it on this thread.
-    fn replay_serially(
+    /// Applies the WAL on this many threads while it is read.
+    fn replay_on(
         &self,
+        threads: usize,
         reader: (&mut Reader, &Lookahead<'_>),
         destinations: &HashMap<u64, Destination>,
         found: &mut Found,
     ) -> Replayed {
-        let (sender, batches) = crossbeam_channel::unbounded();
-        let read = self.read_log(reader, &[sender], destinations, found);
-        (read, vec![self.apply_batches((0, 1), &batches, &Barrier::new(1), (destinations, &found.overflow))])
-    }
-
-    /// Applies the WAL on all cores while it is read.
-    fn replay_in_parallel(
-        &self,
-        reader: (&mut Reader, &Lookahead<'_>),
-        destinations: &HashMap<u64, Destination>,
-        found: &mut Found,
-    ) -> Replayed {
-        let threads = thread::available_parallelism().map_or(1, usize::from);
         let (barrier, overflow) = (Barrier::new(threads), Arc::clone(&found.overflow));
         thread::scope(|scope| {
             let start = |number| {
@@ -188,36 +209,43 @@ impl OpenParams<'_> {
         found: &mut Found,
     ) -> Result<Option<Sequence>, RecoveryError> {
         let mut replay = Replay::new(self.registry, destinations);
-        let mut batch = Batch::default();
-        let dispatch = |batch: &mut Batch| {
-            let first = batch.blocks.first().and_then(|block| block.records().next());
-            batch.expiry = first.and_then(|(sequence, _)| lookahead.expiry_before(sequence));
-            let batch = Arc::new(std::mem::take(batch));
-            for thread in threads {
-                // The workers receive until the channel closes, even after an error.
-                drop(thread.send(Arc::clone(&batch)));
-            }
-        };
-        let mut past_target = None;
-        while let Some(item) = reader.next_item()? {
-            match item {
-                Item::Header(_) => {}
-                Item::Damage(damage) => {
+        let mut dispatcher = Dispatcher { threads, lookahead, batch: Batch::default() };
+        let (large_bytes, mut past_target) = (large_bytes(self.registry), None);
+        while past_target.is_none() {
+            // A large frame is read and applied alone, so that it needs no more memory than when it was written.
+            let mut is_large = false;
+            let admit = |first, bytes: u64| {
+                is_large = true;
+                dispatcher.dispatch();
+                dispatcher.drain(lookahead.expiry_before(first, bytes.saturating_mul(2)));
+                found.overflow.make_room(bytes)
+            };
+            match reader.next_item_within(large_bytes, admit)? {
+                None => break,
+                Some(Item::Header(_)) => {}
+                Some(Item::Damage(damage)) => {
                     found.damages += 1;
                     self.log_wal_damage(damage)?;
                 }
-                Item::Block(block) => {
-                    past_target = self.add(block, &mut batch, (&mut replay, &mut found.notes), threads.len());
-                    if batch.is_full() {
-                        dispatch(&mut batch);
-                    }
-                    if past_target.is_some() {
-                        break;
+                Some(Item::Block(block)) => {
+                    past_target = self.add(
+                        block,
+                        &mut dispatcher.batch,
+                        (&mut replay, &mut found.notes),
+                        threads.len(),
+                    );
+                    let written = replay.take_large_write_bytes();
+                    if is_large && found.overflow.make_room(written) {
+                        dispatcher.drain(None);
+                    } else if is_large {
+                        dispatcher.batch = Batch::default();
+                    } else if dispatcher.batch.is_full() {
+                        dispatcher.dispatch();
                     }
                 }
             }
         }
-        dispatch(&mut batch);
+        dispatcher.dispatch();
         Ok(past_target)
     }
 

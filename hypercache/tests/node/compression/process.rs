@@ -1,5 +1,7 @@
 //! The process stays within `node.memory_limit` with compressed data, and starts again.
 
+mod large_values;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -178,20 +180,24 @@ fn files_below(directory: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) {
     }
 }
 
+/// Expects a start to fail without changing a file. Returns the limit that the node asks for.
+fn refused_start(cluster: &mut Cluster) -> u64 {
+    let (mut before, mut after) = Default::default();
+    files_below(&cluster.data_dir(0), &mut before);
+    let error = Outcome::of(&mut cluster.command(0)).failure();
+    files_below(&cluster.data_dir(0), &mut after);
+    assert!(before == after, "the files have changed");
+    let needed = error.split_once("needs about ").and_then(|(_, rest)| rest.split_once("MB"));
+    needed.unwrap_or_else(|| panic!("{error}")).0.parse::<u64>().unwrap() * MB
+}
+
 /// Under `volatile-lru`, no key here is evictable.
 #[test]
 fn a_store_that_cannot_evict_exits_with_the_size_that_it_needs() {
     for policy in ["none", "volatile-lru"] {
         let (mut cluster, count) = large_directory(policy);
-        let (mut before, mut after) = Default::default();
-        files_below(&cluster.data_dir(0), &mut before);
-        let error = Outcome::of(&mut cluster.command(0)).failure();
-        files_below(&cluster.data_dir(0), &mut after);
-        assert!(before == after, "the files have changed");
-
-        let needed = error.split_once("needs about ").and_then(|(_, rest)| rest.split_once("MB"));
-        let needed = needed.unwrap_or_else(|| panic!("{error}")).0.parse::<u64>().unwrap() * MB;
-        assert!(needed < *IDLE_BYTES + 4 * ROOM, "{error}");
+        let needed = refused_start(&mut cluster);
+        assert!(needed < *IDLE_BYTES + 4 * ROOM, "{needed}");
         cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, needed - *IDLE_BYTES))));
         cluster.start(0);
         assert_eq!(whole_hashes(&cluster[0], count), count);

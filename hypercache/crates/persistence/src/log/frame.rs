@@ -52,6 +52,11 @@ impl Header {
         self.first.saturating_add(u64::from(self.count))
     }
 
+    /// The memory that reading the frame takes.
+    pub fn memory_bytes(&self) -> u64 {
+        self.raw.saturating_add(if self.compression == Compression::None { 0 } else { self.stored })
+    }
+
     fn encode(&self, seed: u64) -> [u8; HEADER] {
         let mut bytes = [0; HEADER];
         let mut put = |at: usize, part: &[u8]| bytes[at..at + part.len()].copy_from_slice(part);

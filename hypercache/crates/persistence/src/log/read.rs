@@ -173,12 +173,32 @@ impl Reader {
     }
 
     pub fn next_item(&mut self) -> Result<Option<Item>, ReadError> {
+        self.next_item_within(u64::MAX, |_, _| true)
+    }
+
+    /// As `next_item`, for a caller that is short of memory. Before a frame that takes more than `large_bytes` is read,
+    /// `admit` gets its first record and that size. If it returns false, the frame is skipped without verification. So is
+    /// a large frame that ends before `from`.
+    pub fn next_item_within(
+        &mut self,
+        large_bytes: u64,
+        mut admit: impl FnMut(Sequence, u64) -> bool,
+    ) -> Result<Option<Item>, ReadError> {
         loop {
             if let Some(item) = self.pending.pop_front() {
                 return Ok(Some(item));
             }
             if self.ending.is_some() {
                 return Ok(None);
+            }
+            if let Some(header) = self.scan.peek_frame()?
+                && header.memory_bytes() > large_bytes
+                && self.next == Some(header.first)
+                && (header.next() <= self.from || !admit(header.first, header.memory_bytes()))
+            {
+                self.scan.skip_frame(&header);
+                self.next = Some(header.next());
+                continue;
             }
             match self.scan.next_piece()? {
                 Some(piece) => self.take(piece)?,

@@ -1,5 +1,7 @@
 //! Splits a WAL's files into segment headers, frames and invalid data.
 
+use std::borrow::Cow;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -112,15 +114,25 @@ impl Scan {
     }
 
     fn bytes(&mut self, part: usize, offset: u64, length: u64) -> Result<&[u8], ReadError> {
-        let Some(Segment { path, bytes: file_bytes, .. }) = self.parts.get(part) else { return Ok(&[]) };
+        self.read(part, |window| window.get(offset, length))
+    }
+
+    fn read<'s, T: Default>(
+        &'s mut self,
+        part: usize,
+        read: impl FnOnce(&'s mut Window) -> io::Result<T>,
+    ) -> Result<T, ReadError> {
+        let Some(Segment { path, bytes: file_bytes, .. }) = self.parts.get(part) else {
+            return Ok(T::default());
+        };
         let disk_error = |error| ReadError::Disk { path: path.clone(), error };
         if self.window.as_ref().is_none_or(|(open, _)| *open != part) {
             let file = self.disk.open_to_read(path).map_err(disk_error)?;
             self.window = Some((part, Window::new(file, *file_bytes)));
         }
         match &mut self.window {
-            Some((_, window)) => window.get(offset, length).map_err(disk_error),
-            None => Ok(&[]),
+            Some((_, window)) => read(window).map_err(disk_error),
+            None => Ok(T::default()),
         }
     }
 
@@ -135,6 +147,23 @@ impl Scan {
         }
     }
 
+    /// The header of the next piece, if that is a frame and is not truncated.
+    pub(super) fn peek_frame(&mut self) -> Result<Option<frame::Header>, ReadError> {
+        let (at, log_id) = (self.at, self.log_id);
+        let header = frame::Header::decode(self.bytes(at.part, at.offset, frame::HEADER as u64)?, log_id);
+        Ok(header.filter(|header| !self.is_truncated(at, header)))
+    }
+
+    /// Moves past the next frame, which has this header.
+    pub(super) fn skip_frame(&mut self, header: &frame::Header) {
+        self.at.offset += frame::HEADER as u64 + header.stored;
+    }
+
+    fn is_truncated(&self, at: Position, header: &frame::Header) -> bool {
+        let end = header.stored.saturating_add(at.offset + frame::HEADER as u64);
+        self.parts.get(at.part).is_none_or(|part| part.bytes < end)
+    }
+
     pub(super) fn next_piece(&mut self) -> Result<Option<Piece>, ReadError> {
         while let Some(part) = self.parts.get(self.at.part) {
             if self.at.offset < part.bytes || self.at.offset == 0 {
@@ -142,7 +171,7 @@ impl Scan {
                 let content = if at.offset == 0 { self.head(at)? } else { self.frame(at)? };
                 match &content {
                     Content::Header(header) => self.at.offset = header.length(),
-                    Content::Frame(header, _) => self.at.offset += frame::HEADER as u64 + header.stored,
+                    Content::Frame(header, _) => self.skip_frame(header),
                     Content::Bad(..) => {
                         let next = at.offset + 1;
                         self.at.offset = self.search(Position { offset: next, ..at })?.max(next);
@@ -191,13 +220,16 @@ impl Scan {
             };
             return Ok(Content::Bad("a frame header is corrupt".to_owned(), crash));
         };
-        let stored = self.bytes(at.part, at.offset + frame::HEADER as u64, header.stored)?;
+        let length = if self.is_truncated(at, &header) { 0 } else { header.stored };
+        let stored = self.read(at.part, |window| window.take(at.offset + frame::HEADER as u64, length))?;
         if (stored.len() as u64) < header.stored {
             return Ok(Content::Bad("the records of a frame are truncated".to_owned(), Crash::Can));
         }
-        match header.unpack(stored, log_id) {
-            Ok(raw) => Ok(Content::Frame(header, raw.into_owned())),
+        match header.unpack(&stored, log_id) {
+            Ok(Cow::Owned(raw)) => Ok(Content::Frame(header, raw)),
+            Ok(Cow::Borrowed(_)) => Ok(Content::Frame(header, stored)),
             Err(reason) => {
+                drop(stored);
                 let crash = self.lost(at, header.stored.saturating_add(frame::HEADER as u64))?;
                 Ok(Content::Bad(reason, crash))
             }

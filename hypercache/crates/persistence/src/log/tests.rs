@@ -124,6 +124,31 @@ fn records_round_trip() {
 }
 
 #[test]
+fn a_large_frame_is_read_only_if_it_is_needed_and_admitted() {
+    let (disk, large) = (FaultyDisk::default(), vec![7; 3 << 19]);
+    let log = open(&disk, 1).unwrap();
+    for record in [&large[..], b"small", &large, &large, b"small"] {
+        log.append(record, ALWAYS);
+        log.sync().unwrap();
+    }
+    let mut reader = Reader::open(Arc::new(disk), Path::new(DIRECTORY), Some(ID), 2).unwrap();
+    let (mut asked, mut found) = (Vec::new(), Vec::new());
+    let mut admit = |first, bytes| {
+        asked.push((first, bytes / large.len() as u64));
+        first == 4
+    };
+    while let Some(item) = reader.next_item_within(1000, &mut admit).unwrap() {
+        match item {
+            Item::Header(_) => {}
+            Item::Block(block) => found.extend(block.records().map(|(at, bytes)| (at, bytes == large))),
+            Item::Damage(damage) => panic!("{damage:?}"),
+        }
+    }
+    assert_eq!((asked, found), (vec![(3, 1), (4, 1)], vec![(2, false), (4, true), (5, false)]));
+    assert_eq!((reader.ending(), reader.next_sequence()), (Some(&Ending::Clean), 6));
+}
+
+#[test]
 fn a_wal_closed_right_after_a_rotation_reopens() {
     let disk = FaultyDisk::default();
     let log = open(&disk, 1).unwrap();

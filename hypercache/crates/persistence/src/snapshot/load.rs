@@ -1,5 +1,6 @@
 //! Loads a snapshot into a keyspace, on several threads.
 
+use std::cell::Cell;
 use std::panic;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
@@ -14,6 +15,7 @@ use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::capture::Captured;
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::value::limits::Limits;
+use parking_lot::Mutex;
 
 use crate::snapshot::format::Block;
 use crate::snapshot::progress::Progress;
@@ -37,6 +39,18 @@ pub struct Loaded {
     pub took: Duration,
 }
 
+/// Keeps a load within a memory limit. The inserting threads call it while they hold no shard lock.
+pub trait Admission: Sync {
+    /// Blocks of more than this size are decoded one at a time.
+    fn large_bytes(&self) -> u64;
+
+    /// Called while a large value is decoded, when `done` of its `total` bytes have been read. If it returns false, the
+    /// block is left out, and the caller must discard the load.
+    fn during_block(&self, done: u64, total: u64) -> bool;
+
+    fn after_block(&self);
+}
+
 /// A block for a loader thread.
 struct Work {
     block: Block,
@@ -49,7 +63,9 @@ struct Loader<'a> {
     keyspace: &'a Keyspace,
     limits: Limits,
     progress: &'a Progress,
-    after_block: &'a (dyn Fn() + Sync),
+    admission: Option<&'a dyn Admission>,
+    /// Locked while a large block is loaded, because nothing can evict its value yet.
+    large_block: Mutex<()>,
     /// Set after an error or a cancellation.
     is_over: AtomicBool,
     /// The first disk error of a thread that decodes.
@@ -69,10 +85,10 @@ pub fn load(
     limits: Limits,
     progress: &Progress,
 ) -> Result<Loaded, ReadError> {
-    load_with(snapshot, keyspace, threads, limits, progress, &|| {})
+    load_with(snapshot, keyspace, threads, limits, progress, None)
 }
 
-/// As `load`. The inserting threads call `after_block` after each block, while they hold no lock.
+/// As `load`, within a memory limit.
 ///
 /// # Errors
 /// As for `load`.
@@ -82,7 +98,7 @@ pub fn load_with(
     threads: usize,
     limits: Limits,
     progress: &Progress,
-    after_block: &(dyn Fn() + Sync),
+    admission: Option<&dyn Admission>,
 ) -> Result<Loaded, ReadError> {
     let began = Instant::now();
     let loader = Loader {
@@ -90,7 +106,8 @@ pub fn load_with(
         keyspace,
         limits,
         progress,
-        after_block,
+        admission,
+        large_block: Mutex::new(()),
         is_over: AtomicBool::new(false),
         error: OnceLock::new(),
     };
@@ -177,10 +194,20 @@ impl Loader<'_> {
             if self.is_over.load(Relaxed) {
                 continue;
             }
-            match self.snapshot.unpack(&block, offset, stored, &self.limits) {
+            let _turn =
+                self.admission.filter(|it| block.raw > it.large_bytes()).map(|_| self.large_block.lock());
+            let is_admitted = Cell::new(true);
+            let proceed = |done| {
+                is_admitted.set(
+                    is_admitted.get() && self.admission.is_none_or(|it| it.during_block(done, block.raw)),
+                );
+                is_admitted.get()
+            };
+            match self.snapshot.unpack(&block, offset, stored, &self.limits, &proceed) {
+                _ if !is_admitted.get() => {}
                 Ok(Ok(entries)) => {
                     let (all, put) = (entries.len(), self.put(entries));
-                    (self.after_block)();
+                    self.admission.inspect(|admission| admission.after_block());
                     keys += put as u64;
                     self.progress.add_keys(put as u64);
                     if put < all {

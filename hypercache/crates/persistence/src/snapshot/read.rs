@@ -149,19 +149,19 @@ impl Snapshot {
         Blocks::new(Arc::clone(&self.file), self.length, self.head.id, self.has_valid_header, self.sums)
     }
 
-    /// Decodes a block from `blocks`.
+    /// Decodes a block from `blocks`. If it is not `stored`, `proceed` gets the bytes decoded so far, and can stop that.
     pub(super) fn unpack(
         &self,
         block: &Block,
         offset: u64,
         stored: Stored,
         limits: &Limits,
+        proceed: &dyn Fn(u64) -> bool,
     ) -> Result<Unpacked, ReadError> {
         match stored {
             Some(stored) => Ok(unpack(block, stored, limits)),
-            None => {
-                streamed::unpack(&*self.file, block, offset, limits).map_err(|error| self.disk_error(error))
-            }
+            None => streamed::unpack(&*self.file, block, offset, limits, proceed)
+                .map_err(|error| self.disk_error(error)),
         }
     }
 
@@ -221,7 +221,7 @@ impl Iterator for Entries<'_> {
             }
             let damage = match self.blocks.as_mut()?.next_piece() {
                 Ok(Some(Piece::Block { block, offset, stored })) => {
-                    match self.snapshot.unpack(&block, offset, stored, &self.limits) {
+                    match self.snapshot.unpack(&block, offset, stored, &self.limits, &|_| true) {
                         Ok(Ok(entries)) => {
                             self.block = entries.into_iter();
                             continue;

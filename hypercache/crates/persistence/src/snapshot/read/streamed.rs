@@ -33,24 +33,47 @@ impl Read for FileSource<'_> {
     }
 }
 
+/// Asks before each read whether to proceed.
+struct Gated<'a, R> {
+    source: R,
+    done: u64,
+    proceed: &'a dyn Fn(u64) -> bool,
+}
+
+impl<R: Read> Read for Gated<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !(self.proceed)(self.done) {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        self.source.read(buffer).inspect(|count| self.done += *count as u64)
+    }
+}
+
 /// Decodes the block whose header is at `offset`. Its checksum has been verified.
 pub(super) fn unpack(
     file: &dyn DiskFile,
     block: &Block,
     offset: u64,
     limits: &Limits,
+    proceed: &dyn Fn(u64) -> bool,
 ) -> io::Result<Unpacked> {
     let mut source = FileSource { file, offset: offset + BLOCK as u64, has_failed: false };
-    match decode(&mut source, block, limits) {
+    match decode(&mut source, block, limits, proceed) {
         Err(error) if !source.has_failed => Ok(Err(error.to_string())),
         other => other,
     }
 }
 
-fn decode(source: impl Read, block: &Block, limits: &Limits) -> io::Result<Unpacked> {
+fn decode(
+    source: impl Read,
+    block: &Block,
+    limits: &Limits,
+    proceed: &dyn Fn(u64) -> bool,
+) -> io::Result<Unpacked> {
     let stored = BufReader::with_capacity(BUFFER_BYTES, source.take(block.stored));
+    let raw = Gated { source: block::reader(block.compression, stored)?, done: 0, proceed };
     // The extra byte reveals a block that is too long.
-    let raw = block::reader(block.compression, stored)?.take(block.raw.saturating_add(1));
+    let raw = raw.take(block.raw.saturating_add(1));
     let mut raw = BufReader::with_capacity(BUFFER_BYTES, raw);
     let entries: Unpacked = Reader::stream(&mut raw, |reader| {
         (0..block.entries).map(|_| entry::read(reader, limits).map_err(|error| error.to_string())).collect()

@@ -212,6 +212,11 @@ pub const LARGE_CASES: &[Case] = &[
         "cold-expand:leader@0+0",
     ),
     case(
+        "large-records",
+        "standalone,limit=256,persistence=aof_only,fsync=periodic,eviction=none,fill=90,value=28000,values=random,burst=0",
+        "large-values:leader@0+0",
+    ),
+    case(
         "lowered-limit-evicts",
         "standalone,limit=256,lowered=96,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=2,burst=0",
         "cold-transaction:leader@0+0",

@@ -353,6 +353,16 @@ pub const OPERATIONS: &[Operation] = &[
     .when(|it| it.shape.databases > 1 && !is_clustered(it))
     .with(&[RunsAlone])
     .weight(0),
+    Operation::new(
+        "large-values",
+        "Writes and deletes values of 1/20 of the limit",
+        Online,
+        memory::large_values,
+    )
+    // A cluster needs more free memory for such a write, and a cache would evict for it.
+    .when(|it| !is_clustered(it) && !it.shape.evicts() && it.shape.fill <= 90)
+    .with(&[RunsAlone])
+    .weight(0),
     Operation::new("idle", "Only the steady load, for the duration", Online, |run, _, duration| {
         hold(run, duration)
     })
@@ -411,3 +421,16 @@ pub const OPERATIONS: &[Operation] = &[
     .with(&[Erases, FollowsRedis])
     .weight(1),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_have_distinct_names() {
+        let mut names = std::collections::BTreeSet::new();
+        for operation in OPERATIONS {
+            assert!(names.insert(operation.name), "{}", operation.name);
+        }
+    }
+}

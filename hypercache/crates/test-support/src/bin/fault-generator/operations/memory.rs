@@ -34,6 +34,7 @@ end
 return replies";
 
 const BURST_VALUE_BYTES: u64 = 4000;
+const LARGE_VALUES: u64 = 20;
 
 pub fn cold_transaction(run: &Run<'_>, node: usize, _: Duration) {
     change_cold_keys(run, node, Change::Small, false);
@@ -139,6 +140,20 @@ pub fn expiring_burst(run: &Run<'_>, node: usize, duration: Duration) {
     }
     thread::sleep(duration);
     accepts_writes(&mut connection, "after the burst has expired");
+}
+
+/// The values exist one at a time, and add up to the memory limit. The final restart replays them.
+pub fn large_values(run: &Run<'_>, node: usize, _: Duration) {
+    let value = vec![b'x'; (run.scenario.shape.limit_mb * MB / LARGE_VALUES) as usize];
+    run.load.paused(|| {
+        for number in 0..LARGE_VALUES {
+            let (mut writes, key) = (Pipeline::default(), format!("large:{number}"));
+            writes.begin("SET", 2);
+            [key.as_bytes(), &value].into_iter().for_each(|word| writes.argument(word));
+            writes.push(&format!("DEL {key}"));
+            run.wait("operation", || run.connect(node).all_succeed(&writes));
+        }
+    });
 }
 
 /// Without writes, values expand only as far as they fit, so the data check allows no eviction.
