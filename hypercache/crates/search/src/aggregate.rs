@@ -167,7 +167,10 @@ impl<'a> Written<'a> {
                     max: if args.accept("MAX") { args.count("MAX", 0, usize::MAX)? } else { 0 },
                 }
             }
-            "LIMIT" => args.window(usize::MAX).map(|(offset, count)| Self::Limit { offset, count })?,
+            "LIMIT" => Self::Limit {
+                offset: args.count("LIMIT", 0, usize::MAX)?,
+                count: args.count("LIMIT", 0, usize::MAX)?,
+            },
             _ => return Err(arguments::refuse(option, UNSUPPORTED)),
         })
     }

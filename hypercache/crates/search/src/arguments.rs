@@ -33,14 +33,6 @@ impl<'a> Arguments<'a> {
             .ok_or_else(|| invalid!("Bad arguments for {option}: expected a number"))
     }
 
-    /// The offset and the count of `LIMIT`.
-    pub fn window(&mut self, max: usize) -> Result<(usize, usize), Error> {
-        match (self.count("LIMIT", 0, max)?, self.count("LIMIT", 0, max)?) {
-            (1.., 0) => Err(invalid!("The `offset` of the LIMIT must be 0 when `num` is 0")),
-            window => Ok(window),
-        }
-    }
-
     /// A count and that many arguments.
     pub fn list(&mut self, option: &'static str, max: usize) -> Result<&'a [&'a [u8]], Error> {
         let count = self.count(option, 0, max)?;

@@ -171,7 +171,8 @@ impl Request {
             // The total is always exact.
             "WITHCOUNT" => {}
             "LIMIT" => {
-                (self.offset, self.count) = args.window(RESULTS_MAX)?;
+                self.offset = args.count("LIMIT", 0, RESULTS_MAX)?;
+                self.count = args.count("LIMIT", 0, RESULTS_MAX)?;
                 Error::check_limit("LIMIT", self.offset + self.count, RESULTS_MAX)?;
             }
             "TIMEOUT" => self.timeout_ms = Some(args.count("TIMEOUT", 0, u32::MAX as usize)? as u64),

@@ -88,7 +88,6 @@ fn steps_load_group_sort_and_page() {
         ("* WITHSCHEMA", "ERR WITHSCHEMA is not supported"),
         ("* GROUPBY 0 REDUCE HLL 1 @n", "ERR The reducer HLL is not supported"),
         ("* GROUPBY 0 REDUCE SUM 0", "ERR Bad arguments for SUM"),
-        ("* LIMIT 5 0", "ERR The `offset` of the LIMIT must be 0"),
         ("* GROUPBY 1 city", "ERR Bad arguments for GROUPBY"),
         ("* GROUPBY 1 @city SORTBY 1 @n", "ERR Property `n` not loaded nor in pipeline"),
         ("* GROUPBY 1 @city LOAD 1 n", "ERR LOAD cannot be applied after"),

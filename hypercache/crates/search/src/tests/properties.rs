@@ -42,14 +42,13 @@ impl Search {
         let dialect = 1 + random.below(2);
         let knn = (dialect == 2 && random.below(2) == 0).then(|| (random.below(8), random.point()));
         let sort = random.pick(&[None, None, Some("t"), Some("u"), Some("g"), Some("n"), knn.map(|_| "d")]);
-        let count = random.pick(&[0, 3, 10, 1000]);
         Self {
             node: if random.below(8) == 0 { Node::All } else { Node::random(random, 2, dialect) },
             dialect,
             knn,
             sort: sort.map(|field| (field, random.below(2) == 0)),
-            offset: if count == 0 { 0 } else { random.pick(&[0, 0, 1, 5]) },
-            count,
+            offset: random.pick(&[0, 0, 1, 5]),
+            count: random.pick(&[0, 3, 10, 1000]),
             shards: random.pick(&[0b111, 0b111, 0b101, 0b101, 0b010]),
         }
     }

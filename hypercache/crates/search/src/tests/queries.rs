@@ -188,7 +188,6 @@ fn bad_options_are_refused_by_name() {
     for (options, error) in [
         ("SHINY", "ERR Unknown argument `SHINY`"),
         ("LIMIT 0", "ERR Bad arguments for LIMIT"),
-        ("LIMIT 5 0", "ERR The `offset` of the LIMIT must be 0"),
         ("LIMIT -1 1", "ERR Bad arguments for LIMIT"),
         ("LIMIT 1 1000000", "ERR LIMIT exceeds maximum of 1000000"),
         ("RETURN 2 a", "ERR Bad arguments for RETURN"),
