@@ -28,6 +28,7 @@ VARIANTS = {
 # pattern, and reaches its lowest sampling rate after 50 million; with this budget it does so while the keys are loaded.
 FULL_SPEED = {
     "cache": {"parameters": {"prefix-samples": 100}},
+    "network": {"max_queue_delay": "1m"},
     "telemetry": {"log": {"stdout": False, "command_budget": 6}, "tracing": {"span_budget": 10}},
 }
 FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
