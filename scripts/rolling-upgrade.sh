@@ -13,7 +13,8 @@ last one. Then all nodes are killed and restarted.
 
 After each step, the script checks every acknowledged write, a user from an ACL file and a function
 library. It also checks that the partitions keep their replicas, and that the feature level rises and
-the features that the release lacks are accepted only after the last upgrade.
+the features that the release lacks are accepted only after the last upgrade. Scans that began on the
+release must be complete when they end on the new build.
 
   --from COMMIT   start from this release instead; the first is a467455
   --old PROGRAM   a hypercache binary of the release. By default, the script builds one from Git

@@ -13,6 +13,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from local_cluster import Cluster, Loopback, Node
+from open_scans import OpenScans
 from resp_client import Connection, Refused
 from transfers import KINDS, Transfers
 from write_load import WriteLoad, read_versions
@@ -226,7 +227,7 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
     if old_level >= UNSHARDED_LEVEL:
         open_accounts(cluster, transfers)
         check_transfers(cluster, transfers, "unsharded store of the release")
-    original = placement(first)
+    original, scans = placement(first), OpenScans(first.resp)
     with WriteLoad([node.resp for node in cluster.nodes]) as load:
         load.wait_for(WRITES_PER_STEP)
         for node, binary in [(first, new), (second, new), (second, old), (second, new), (last, new)]:
@@ -239,6 +240,9 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
         level = wait_for_feature_level(cluster, new_level)
         load.wait_for(WRITES_PER_STEP)
         check(cluster, first, load, f"feature level {level}")
+        if incomplete := scans.finish(first.resp):
+            raise CheckFailed(f"scans that began on the release have missed elements: {incomplete}")
+        print("ok  scans that began on the release are complete", flush=True)
         if (current := placement(first)) != original:
             raise CheckFailed(f"the placement changed from {original} to {current}")
         print(f"ok  all {len(original)} partitions have kept their replicas", flush=True)
