@@ -62,7 +62,7 @@ each_suite() {
     'The commands in the documentation' \
     'python3 scripts/ci/documents_test.py'
   # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 instructions 3 shared 20m 'release python3 valgrind' \
+  $1 instructions 3 alone 20m 'release python3 valgrind' \
     'Instruction budgets per command' \
     'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
   $1 slow-unit 3 shared 60m '' \
