@@ -140,7 +140,7 @@ each_suite() {
     'Overlapping faults on a full cluster: the pinned cases and fixed seeds' \
     'scripts/fault-generator.sh --cases all --jobs 5
      scripts/fault-generator.sh --seeds 1-20 --jobs 5
-     scripts/fault-generator.sh --size large --cases full-of-records,replayed-transaction,many-databases,large-records --jobs 3'
+     scripts/fault-generator.sh --size large --cases full-of-records,replayed-transaction,many-databases --jobs 3'
   $1 generator-large 3 alone 120m 'release root git python3 redis-7.0' \
     'The fault generator where data outweighs overhead, in cgroups of 128 to 512 MB' \
     'scripts/fault-generator.sh --size large --cases all

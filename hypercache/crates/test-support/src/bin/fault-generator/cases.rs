@@ -213,7 +213,7 @@ pub const LARGE_CASES: &[Case] = &[
     ),
     case(
         "large-records",
-        "standalone,limit=256,persistence=aof_only,fsync=periodic,eviction=none,fill=90,value=28000,values=random,burst=0",
+        "standalone,limit=512,persistence=aof_only,fsync=periodic,eviction=none,fill=60,value=28000,values=random,burst=0",
         "large-values:leader@0+0",
     ),
     case(

@@ -355,12 +355,12 @@ pub const OPERATIONS: &[Operation] = &[
     .weight(0),
     Operation::new(
         "large-values",
-        "Writes and deletes values of 1/20 of the limit",
+        "Writes and deletes values of 1/12 of the limit",
         Online,
         memory::large_values,
     )
     // A cluster needs more free memory for such a write, and a cache would evict for it.
-    .when(|it| !is_clustered(it) && !it.shape.evicts() && it.shape.fill <= 90)
+    .when(|it| !is_clustered(it) && !it.shape.evicts() && it.shape.fill <= 60)
     .with(&[RunsAlone])
     .weight(0),
     Operation::new("idle", "Only the steady load, for the duration", Online, |run, _, duration| {

@@ -34,7 +34,7 @@ end
 return replies";
 
 const BURST_VALUE_BYTES: u64 = 4000;
-const LARGE_VALUES: u64 = 20;
+const LARGE_VALUES: u64 = 12;
 
 pub fn cold_transaction(run: &Run<'_>, node: usize, _: Duration) {
     change_cold_keys(run, node, Change::Small, false);
