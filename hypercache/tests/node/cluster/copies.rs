@@ -293,14 +293,13 @@ fn nodes_whose_seeds_are_all_gone_say_what_to_do() {
     cluster.configure(|options| options.seeds(&gone.seeds()));
     cluster.start_nodes(&[0, 1, new]);
     for node in cluster.running() {
-        wait_for_event(node, "cluster-not-found");
-        let line =
-            node.lines("node").into_iter().find(|line| line["event.action"] == "cluster-not-found").unwrap();
-        let message = line["error.message"].as_str().unwrap();
-        assert!(
-            message.contains(&gone.seeds()[0].to_string()) && message.contains("cluster.seeds"),
-            "{message}"
-        );
+        // A slow first start may have logged the same event, with other seeds.
+        wait_until("the node names a seed and the setting", || {
+            let lines =
+                node.lines("node").into_iter().filter(|line| line["event.action"] == "cluster-not-found");
+            let mut messages = lines.map(|line| line["error.message"].to_string());
+            messages.any(|it| it.contains(&gone.seeds()[0].to_string()) && it.contains("cluster.seeds"))
+        });
     }
     cluster.stop(new);
     cluster.configure(|options| options.seeds(&seeds[1..2]));
