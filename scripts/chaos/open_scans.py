@@ -1,5 +1,10 @@
 """Scans that pause halfway, while the cluster changes."""
 
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
 from resp_client import Connection
 
 ELEMENTS = frozenset(b"scanned:%d" % number for number in range(2000))
