@@ -328,6 +328,9 @@ fn a_slow_backup_does_not_delay_the_repair_of_the_wal() {
 fn full_syncs_of_many_partitions_and_continual_snapshots_all_end() {
     let mut cluster = Cluster::builder().factor(2).persistence("snapshot_only").start();
     fill(&cluster[0], 400);
+    // A node that stops after the others can be the only in-sync replica, which must not be wiped.
+    cluster.wait_until_in_sync();
+    cluster.stop(1);
     // The restart empties the backlogs, from which the node could otherwise catch up.
     cluster.stop_all();
     cluster.wipe(1);
