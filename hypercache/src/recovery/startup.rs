@@ -276,6 +276,8 @@ impl OpenParams<'_> {
                 self.record_rewind(manifest.log_id)?;
             }
         }
+        // The new files begin after the target, so that a start with the same flag cannot discard later writes.
+        let next = next + u64::from(self.settings.recover_to == Some(RecoverTo::Record(next - 1)));
         let storage = self.begin(manifest, next, needs_snapshots, (places, positions))?;
         if is_rewinding {
             self.remove_log(&directory)?;

@@ -42,9 +42,10 @@ fn the_writes_after_a_recovery_target_are_kept_and_a_repeated_start_is_refused()
     let mut node = restart_with(&home, &flags);
     assert_eq!([node.query("GET a"), node.query("EXISTS b")], ["1", "0"]);
     node.stop();
-    let repeated = format!("{PERSISTENT} --recover-to 1000ms");
-    let error = Outcome::of(node_command(home.path()).args(repeated.split(' '))).failure();
-    assert!(error.contains("remove --recover-to"), "{error}");
+    for repeated in [flags, format!("{PERSISTENT} --recover-to 1000ms")] {
+        let error = Outcome::of(node_command(home.path()).args(repeated.split(' '))).failure();
+        assert!(error.contains("remove --recover-to"), "{error}");
+    }
     assert_eq!(start(&home, PERSISTENT).query("EXISTS a c"), "2");
 }
 
