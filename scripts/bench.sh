@@ -85,7 +85,7 @@ These benchmarks have their own options and requirements; see bench.sh BENCHMARK
 
   expiry-storm    read latency while a million keys expire, beside Redis
   hit-ratio       hit ratios against Redis and Valkey, for the same traces and memory limit
-  memory-per-key  bytes per key for each data type, against Redis and Valkey
+  memory-per-key  bytes per key for everyday data and real applications, against Redis and Valkey
 HELP
 }
 
