@@ -8,7 +8,8 @@ import time
 from collections.abc import Callable, Iterator
 from random import Random
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib", "ci")]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "ci"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from application_processes import Applications, Process
 from local_server import Server
