@@ -59,6 +59,9 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   replicated    an unsharded store at its leader and at a replica, against a Valkey primary with
                 as many replicas, and the CPU use of three idle nodes. 6 min; requires
                 valkey-server and valkey-benchmark 9
+  forwarding    pipelined transactions, scripts and BullMQ with a 2 ms round trip between three
+                nodes, at the leader and at another node. --baseline PROGRAM compares another
+                build. 3 min; requires node, npm and root
   resync        the time until a restarted replica of 1 GB is in sync again under load, against a
                 Valkey replica. 10 min; requires valkey-server
   follower      a full sync of a million keys from a Valkey primary, and its stream under load,
@@ -123,6 +126,10 @@ case $what in
     ;;
   cluster) smoke=(--rounds 1 --requests 20000 --seconds 1 --node-timeout 3000) ;;
   replicated) smoke=(--rounds 1 --requests 20000 --idle 2) ;;
+  forwarding)
+    tools+=(node npm ip)
+    smoke=(--rounds 1 --pipelines 5)
+    ;;
   resync) smoke=(--rounds 1 --keys 50000) ;;
   follower) smoke=(--rounds 1 --requests 20000 --keys 20000) ;;
   sentinel) smoke=(--rounds 1) ;;
@@ -151,6 +158,11 @@ done
 cargo build --quiet --locked --profile dist -p hypercache -p loadgen --bin hypercache --bin loadgen "${examples[@]}"
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
+if [ "$what" = forwarding ]; then
+  source scripts/ci/install-libraries.sh
+  install_node hypercache/tests/clients/applications/node "$target/compat/applications-node"
+  export NODE_PATH=$target/compat/applications-node/node_modules
+fi
 if [ "$what" = allocators ]; then
   # Both have the same name.
   cargo build --quiet --locked --profile dist -p hypercache --bin hypercache --features system-allocator
@@ -161,7 +173,7 @@ case $what in
   speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | growth | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
+  families | follower | forwarding | growth | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
   persistence)
     program=persistence_bench.py
     options=(--loadgen "$target/dist/loadgen" --log-append "$target/dist/examples/log_append"
@@ -171,7 +183,8 @@ case $what in
   flames) program=flame_graph.py ;;
 esac
 # A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
-if [[ $what != instructions && $what != persistence ]]; then
+# The nodes of `forwarding` are in other networks, and could not reach the sink.
+if [[ $what != instructions && $what != forwarding && $what != persistence ]]; then
   coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$target/dist/examples/span_sink"; }
   # shellcheck disable=SC2064 # the process is the one that was started just now
   trap "kill $!" EXIT
