@@ -5,13 +5,14 @@ mod keys;
 mod tips;
 
 use std::iter::once;
+use std::sync::{LazyLock, OnceLock};
 
 use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Keys, Run, Secrets, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, Names, ReplyError, error};
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
 use hypercache_security::acl::categories::CATEGORIES;
 
 use crate::{Context, Handler, Outcome, module};
@@ -112,8 +113,24 @@ fn docs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(Flow::Continue)
 }
 
-/// Writes ten elements: name, arity, flags, first key, last key, step, categories, tips, key specs and subcommands.
+/// Writes a command's description, from a cache unless it has tips or subcommands. Tips depend on the connection.
 fn describe(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
+    type ByProtocol = [OnceLock<Box<[u8]>>; 2];
+    static CACHE: LazyLock<Vec<ByProtocol>> =
+        LazyLock::new(|| vec![ByProtocol::default(); table().all().len()]);
+    if !command.spec.tips.is_empty() || !command.spec.subcommands.is_empty() {
+        return write_description(cx, command, reply);
+    }
+    let protocol = reply.protocol();
+    reply.raw(CACHE[usize::from(command.id)][usize::from(protocol == Protocol::Resp3)].get_or_init(|| {
+        let mut encoded = ReplyWriter::new(protocol);
+        write_description(cx, command, &mut encoded);
+        encoded.bytes().into()
+    }));
+}
+
+/// Writes ten elements: name, arity, flags, first key, last key, step, categories, tips, key specs and subcommands.
+fn write_description(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
     let spec = command.spec;
     reply.array(10);
     reply.bulk(command.lower_name());

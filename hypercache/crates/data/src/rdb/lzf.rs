@@ -73,32 +73,37 @@ pub fn expand<'a>(
 
 /// Compresses `text`. Returns `None` if the result would exceed `bytes_max`.
 pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
+    u32::try_from(text.len()).ok()?;
     let bits = (usize::BITS - text.len().leading_zeros()).clamp(TABLE_BITS_MIN, TABLE_BITS_MAX);
-    // Maps the hash of three bytes to their last position plus 1.
+    // Maps the hash of three bytes to their last position.
     let mut seen = vec![0_u32; 1 << bits];
-    let (mut bytes, mut at, mut literals) = (Vec::with_capacity(bytes_max.min(text.len())), 0, 0);
-    let three_at = |at: usize| {
-        let three = &text[at..at + REPEAT_MIN];
-        u32::from_le_bytes([three[0], three[1], three[2], 0])
-    };
-    while at + REPEAT_MIN <= text.len() && bytes.len() <= bytes_max {
-        let three = three_at(at);
-        let slot = &mut seen[(three.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize];
-        let before = (*slot as usize).checked_sub(1);
-        *slot = u32::try_from(at + 1).ok()?;
-        let found = before.filter(|before| at - before <= DISTANCE_MAX && three_at(*before) == three);
-        let Some(before) = found else {
-            at += 1;
-            continue;
-        };
+    let (mut bytes, mut literals) = (Vec::with_capacity(bytes_max.min(text.len())), 0);
+    while bytes.len() <= bytes_max
+        && let Some((at, before)) = next_repetition(text, literals, &mut seen, bits)
+    {
         push_literals(&mut bytes, &text[literals..], at - literals);
         let repeat = in_common(&text[at..text.len().min(at + REPEAT_MAX)], &text[before..]);
         push_repetition(&mut bytes, repeat, at - before);
-        at += repeat;
-        literals = at;
+        literals = at + repeat;
     }
     push_literals(&mut bytes, &text[literals..], text.len() - literals);
     (bytes.len() <= bytes_max).then_some(bytes)
+}
+
+/// The first position from `start` on whose three bytes have occurred within reach, and that occurrence.
+#[inline]
+fn next_repetition(text: &[u8], start: usize, seen: &mut [u32], bits: u32) -> Option<(usize, usize)> {
+    let number =
+        |three: &[u8]| u32::from(u16::from_le_bytes([three[0], three[1]])) | u32::from(three[2]) << 16;
+    for (at, three) in (start..).zip(text[start..].windows(REPEAT_MIN).map(number)) {
+        let slot = &mut seen[(three.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize];
+        let before = std::mem::replace(slot, at as u32) as usize;
+        if number(&text[before..before + REPEAT_MIN]) == three && (1..=DISTANCE_MAX).contains(&(at - before))
+        {
+            return Some((at, before));
+        }
+    }
+    None
 }
 
 /// The length of the common prefix.
@@ -133,11 +138,10 @@ fn push_repetition(bytes: &mut Vec<u8>, repeat: usize, distance: usize) {
     let (length, distance) = (repeat - 2, distance - 1);
     let high = (distance >> 8) as u8;
     if length < 7 {
-        bytes.push((length as u8) << 5 | high);
+        bytes.extend_from_slice(&[(length as u8) << 5 | high, distance as u8]);
     } else {
-        bytes.extend_from_slice(&[7 << 5 | high, (length - 7) as u8]);
+        bytes.extend_from_slice(&[7 << 5 | high, (length - 7) as u8, distance as u8]);
     }
-    bytes.push(distance as u8);
 }
 
 #[cfg(test)]

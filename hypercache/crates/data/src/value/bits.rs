@@ -23,12 +23,33 @@ pub fn count(bytes: &[u8], first: u64, last: u64) -> u64 {
         return 0;
     }
     let touched = &bytes[(first / 8) as usize..=(last / 8) as usize];
-    let (words, rest) = touched.as_chunks::<8>();
-    let ones: u64 = words.iter().map(|word| u64::from(u64::from_ne_bytes(*word).count_ones())).sum::<u64>()
-        + rest.iter().map(|byte| u64::from(byte.count_ones())).sum::<u64>();
     let before = touched[0] & !from_mask(first);
     let after = touched[touched.len() - 1] & !to_mask(last);
-    ones - u64::from(before.count_ones()) - u64::from(after.count_ones())
+    ones(touched) - u64::from(before.count_ones()) - u64::from(after.count_ones())
+}
+
+/// Counts the set bits. Baseline x86-64 has no instruction for that, so the loop is also compiled for AVX2.
+fn ones(bytes: &[u8]) -> u64 {
+    #[inline(always)]
+    fn sum(bytes: &[u8]) -> u64 {
+        let (words, rest) = bytes.as_chunks::<8>();
+        let mut ones = rest.iter().map(|byte| u64::from(byte.count_ones())).sum();
+        for word in words {
+            ones += u64::from(u64::from_ne_bytes(*word).count_ones());
+        }
+        ones
+    }
+    #[cfg(target_arch = "x86_64")]
+    #[expect(unsafe_code, reason = "the CPU's features are known only at run time")]
+    if is_x86_feature_detected!("avx2") {
+        #[target_feature(enable = "avx2")]
+        fn sum_with_avx2(bytes: &[u8]) -> u64 {
+            sum(bytes)
+        }
+        // SAFETY: the CPU has AVX2.
+        return unsafe { sum_with_avx2(bytes) };
+    }
+    sum(bytes)
 }
 
 /// The position of the first bit equal to `bit` in `first..=last`, which must be in bounds.

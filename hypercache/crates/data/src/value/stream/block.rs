@@ -284,8 +284,21 @@ impl Block {
 
     /// Entries that are not deleted, from either end.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = Entry<'_>> {
-        self.raw()
-            .filter(|entry| !entry.deleted)
+        self.iter_from(Id::ZERO)
+    }
+
+    /// Like `iter`, but may skip entries before `id`. Consumers mostly read the newest entries, so an ID in the later half
+    /// of the block's range is searched from the end.
+    pub(super) fn iter_from(&self, id: Id) -> impl DoubleEndedIterator<Item = Entry<'_>> {
+        let number = |id: Id| u128::from(id.ms) << 64 | u128::from(id.seq);
+        let mut raw = self.raw();
+        if number(id) > number(self.first).midpoint(number(self.last))
+            && let Some(before) = self.raw().rfind(|entry| entry.id < id)
+        {
+            raw.at = before.at + before.width;
+            raw.rest = &raw.rest[raw.at..];
+        }
+        raw.filter(|entry| !entry.deleted)
             .map(|entry| Entry { id: entry.id, fields: self.fields(entry.body, entry.same_names) })
     }
 
@@ -343,7 +356,7 @@ impl<'a> RawEntries<'a> {
         let body = rest;
         let elements = if has(SAME_NAMES) { self.names } else { 2 * take_count(&mut rest) };
         for _ in 0..=elements {
-            take(&mut rest);
+            rest = &rest[entry::first_width(rest)..];
         }
         Raw {
             at: self.at + start,
@@ -381,7 +394,7 @@ impl DoubleEndedIterator for RawEntries<'_> {
         };
         let mut start = self.rest.len() - width;
         for _ in 0..count {
-            start -= entry::last(&self.rest[..start]).1;
+            start -= entry::last_width(&self.rest[..start]);
         }
         let entry = self.read(start);
         self.rest = &self.rest[..start];

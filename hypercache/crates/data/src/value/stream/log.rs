@@ -154,7 +154,11 @@ impl Log {
     pub fn range(&self, ids: RangeInclusive<Id>) -> impl DoubleEndedIterator<Item = Entry<'_>> {
         let end = self.blocks.partition_point(|block| block.first <= *ids.end());
         let start = self.blocks.partition_point(|block| block.last < *ids.start()).min(end);
-        self.blocks.range(start..end).flat_map(Block::iter).filter(move |entry| ids.contains(&entry.id))
+        let first = *ids.start();
+        self.blocks
+            .range(start..end)
+            .flat_map(move |block| block.iter_from(first))
+            .filter(move |entry| ids.contains(&entry.id))
     }
 
     /// Deletes an entry and updates the greatest deleted ID. Returns whether the entry existed.
