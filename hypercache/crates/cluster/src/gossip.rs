@@ -18,7 +18,7 @@ use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::net::lookup_host;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::NodeId;
 use crate::claim::{Claim, OTHER_LINEAGE};
@@ -120,6 +120,7 @@ impl Gossip {
             pacing: Pacing::default(),
             seeds: Seeds::new(setup.config.seeds.clone(), listen_addr),
             contacts: Contacts::new(own.claim().is_moved),
+            received: Notify::new(),
         });
         let key = Key::of(&setup.config);
         let transport = Datagrams { socket: Mutex::new(Some(setup.socket)), key, state: Arc::clone(&socket) };
@@ -216,7 +217,7 @@ impl Gossip {
                 }
             };
             self.handle.with_chitchat(note).await;
-            tokio::time::sleep(ROUND).await;
+            self.socket.received.notified().await;
         }
     }
 
@@ -308,6 +309,7 @@ impl Gossip {
                 let changed = **before != now;
                 if changed {
                     *before = Arc::new(now);
+                    self.socket.pacing.state_changed();
                 }
                 changed
             });

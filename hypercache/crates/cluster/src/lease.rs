@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 pub struct Terms {
     /// The longest lease.
     pub length: Duration,
-    /// The interval between renewals.
+    /// The longest interval between renewals. A Raft heartbeat in its last third brings the renewal forward.
     pub renewal: Duration,
     /// How long a node has to request its first lease from a new grantor.
     pub grace: Duration,
@@ -37,7 +37,7 @@ pub struct Terms {
 impl Terms {
     pub fn of(config: &config::Cluster) -> Self {
         let timeout = config.election_timeout;
-        Self { length: timeout * 9 / 10, renewal: timeout / 5, grace: timeout / 2 }
+        Self { length: timeout * 9 / 10, renewal: timeout / 4, grace: timeout / 2 }
     }
 }
 

@@ -73,8 +73,8 @@ use crate::raft::{ProposeError, RaftGroup, RaftGroupError};
 use crate::stores::FoundingConfig;
 use crate::wire::Wire;
 
-/// The worker threads of the cluster's runtime.
-const THREADS: usize = 2;
+/// The worker threads of the cluster's runtime. Its tasks are short, and a second thread would be woken for most of them.
+const THREADS: usize = 1;
 
 /// How long a stopping node waits for its peers to learn which requests it has not started.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);

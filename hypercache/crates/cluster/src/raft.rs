@@ -30,7 +30,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Config, EmptyNode, Instant as _, ServerState, SnapshotPolicy};
 use thiserror::Error;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::NodeId;
@@ -128,11 +128,11 @@ struct Running {
 
 impl Running {
     /// Publishes the metadata once it is current, and waits until Raft ends. Returns the reason if it failed.
-    async fn ended(&self, heartbeat: Duration) -> Option<String> {
+    async fn ended(&self, heartbeat: Duration, heartbeats: &Notify) -> Option<String> {
         if self.raft.wait_for_recovery(None).await.is_ok() {
             self.machine.publish();
         }
-        self.pause_ticks(heartbeat).await;
+        self.drive_timers(heartbeat, heartbeats).await;
         let metrics = self.raft.metrics().borrow_watched().clone();
         match metrics.running_state {
             Err(openraft::errors::Fatal::Stopped) => None,
@@ -141,22 +141,21 @@ impl Running {
         }
     }
 
-    /// Until Raft ends, stops its timer while this node is a follower and may not stand for election anyway. The timer
-    /// fires five times per heartbeat, which is much of an idle node's work.
-    async fn pause_ticks(&self, heartbeat: Duration) {
+    /// Replaces openraft's timer with deadlines until Raft ends. The timer fires five times per heartbeat, so it runs only
+    /// while this node may stand for election. A leader's heartbeats are triggered from here.
+    async fn drive_timers(&self, heartbeat: Duration, heartbeats: &Notify) {
         // This channel closes when Raft ends. Unlike the full metrics, it does not change on every tick.
         let mut server = self.raft.server_metrics();
         loop {
             let state = server.borrow_watched().state;
             let (now, end) = (Instant::now(), self.transport.vote_guard.end());
             let is_guarded = now < end && matches!(state, ServerState::Follower | ServerState::Learner);
-            self.raft.runtime_config().tick(!is_guarded);
-            let changed = tokio::select! {
-                biased;
-                changed = server.changed() => changed.is_ok(),
-                () = tokio::time::sleep_until(if is_guarded { end } else { now + heartbeat }), if state != ServerState::Leader => true,
-            };
-            if !changed {
+            self.raft.runtime_config().tick(!is_guarded && state != ServerState::Leader);
+            if state == ServerState::Leader && self.raft.trigger().heartbeat().await.is_ok() {
+                heartbeats.notify_waiters();
+            }
+            let due = if is_guarded { end } else { now + heartbeat };
+            if let Ok(Err(_)) = tokio::time::timeout_at(due, server.changed()).await {
                 return;
             }
         }
@@ -178,6 +177,7 @@ pub struct RaftGroup {
     metadata_updates: Arc<watch::Sender<Arc<ClusterMetadata>>>,
     /// Whether this node has received a leadership transfer request, for itself or another node.
     transferred: AtomicBool,
+    heartbeats: Notify,
 }
 
 impl RaftGroup {
@@ -185,8 +185,13 @@ impl RaftGroup {
         let metadata_updates = Arc::new(watch::Sender::new(Arc::default()));
         let running = open(&setup, &metadata_updates).await?;
         let running = ArcSwap::from_pointee(running);
-        let raft_group =
-            Arc::new(Self { setup, running, metadata_updates, transferred: AtomicBool::default() });
+        let raft_group = Arc::new(Self {
+            setup,
+            running,
+            metadata_updates,
+            transferred: AtomicBool::default(),
+            heartbeats: Notify::new(),
+        });
         tokio::spawn(Arc::clone(&raft_group).supervise());
         Ok(raft_group)
     }
@@ -196,13 +201,19 @@ impl RaftGroup {
         self.metadata_updates.subscribe()
     }
 
+    /// Waits until this node sends heartbeats or receives a Raft message. Periodic work that runs then needs no wake-up of
+    /// its own.
+    pub async fn next_heartbeat(&self) {
+        self.heartbeats.notified().await;
+    }
+
+    pub fn heartbeat_interval(&self) -> Duration {
+        self.setup.config.heartbeat
+    }
+
     pub fn view(&self) -> View {
-        let metrics = {
-            let running = self.running.load();
-            let watched = running.raft.metrics();
-            // Clone, so that the borrow does not block openraft's updates.
-            watched.borrow_watched().clone()
-        };
+        let watched = self.running.load().raft.metrics();
+        let metrics = watched.borrow_watched();
         // Read the clock first, so that `acked` errs on the early side.
         let now = Instant::now();
         let (me, leader) = (self.me(), metrics.current_leader.map(node_id));
@@ -364,6 +375,7 @@ impl RaftGroup {
     /// Handles a Raft message from another node.
     pub async fn read(&self, body: &[u8]) -> Result<Bytes, String> {
         let running = self.running.load_full();
+        self.heartbeats.notify_waiters();
         network::read(&running.raft, &running.transport, body, || self.transferred.store(true, Relaxed)).await
     }
 
@@ -411,7 +423,7 @@ impl RaftGroup {
             let running = self.running.load_full();
             let later = tokio::select! {
                 biased;
-                failure = running.ended(self.setup.config.heartbeat) => {
+                failure = running.ended(self.heartbeat_interval(), &self.heartbeats) => {
                     let Some(reason) = failure else { return };
                     ConsensusFailed { message: &reason }.emit();
                     None

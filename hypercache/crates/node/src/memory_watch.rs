@@ -21,6 +21,9 @@ use crate::stoppable::{Stop, StoppableThread};
 
 /// How often memory is checked. Fast writers add little in this time, compared with the gap between two levels.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The same without a limit, or at least `AMPLE_BYTES` below the first level.
+const AMPLE_INTERVAL: Duration = Duration::from_millis(500);
+const AMPLE_BYTES: u64 = 2 << 30;
 /// The CPU time for defragmentation at each check, from the level `high` on.
 const RECLAIM_TIME: Duration = Duration::from_millis(30);
 /// The minimum time between purges, so that each has enough to release.
@@ -73,6 +76,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
         checked: Duration::ZERO,
         purged: None,
         evicted_clients: 0,
+        is_ample: false,
     };
     StoppableThread::start("memory", move |stop| watch.run(&stop))
 }
@@ -85,15 +89,18 @@ struct Watch {
     checked: Duration,
     purged: Option<Duration>,
     evicted_clients: u64,
+    is_ample: bool,
 }
 
 impl Watch {
     fn run(mut self, stop: &Stop) {
         // Recovery may have left the process near its limit.
         self.check();
-        while stop.sleep(INTERVAL) {
+        let mut interval = INTERVAL;
+        while stop.sleep(interval) {
             self.state.accounting.settle();
             self.check();
+            interval = if self.is_ample { AMPLE_INTERVAL } else { INTERVAL };
         }
     }
 
@@ -101,6 +108,7 @@ impl Watch {
         BUDGET.expire();
         let limit = self.state.registry.pressure().limit().bytes;
         let Some(mut usage) = self.usage(limit) else { return };
+        self.is_ample = limit == 0 || !self.is_near(usage.resident_bytes + AMPLE_BYTES, limit);
         if limit != 0 && self.wants_purge(&usage, limit) {
             usage = self.purge(usage);
         }

@@ -18,10 +18,10 @@ use hypercache_store::clock::unix_millis;
 use crate::first_import::is_persistent;
 use crate::{NodeError, stoppable};
 
-/// How often the thread checks for snapshots that clients have requested.
+/// The delay before each attempt at a requested snapshot. Requests within it share a round.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Automatic snapshots are checked once per this many polls, because that sums the counters of all threads.
-const POLLS_PER_SCHEDULE_CHECK: u32 = 10;
+/// How often the thread checks for automatic snapshots. A request wakes it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads the manifest of a data directory. Returns none if there is none, or if persistence is disabled.
 pub fn find(config: &Config, directory: &Path) -> Result<Option<Manifest>, RecoveryError> {
@@ -64,18 +64,14 @@ impl SnapshotThread {
         let (stop, stopped) = mpsc::channel();
         let (state, captures) = (Arc::clone(state), state.registry.captures().clone());
         let run = move || {
-            let mut polls = 0_u32;
             let positions = loop {
-                match stopped.recv_timeout(POLL_INTERVAL) {
+                match wait(&state, &stopped) {
                     Ok(positions) => break positions,
                     // The node was dropped without a stop.
                     Err(mpsc::RecvTimeoutError::Disconnected) => break Vec::new(),
                     Err(mpsc::RecvTimeoutError::Timeout) => {}
                 }
-                polls = polls.wrapping_add(1);
-                if let Some(storage) = state.durability.storage()
-                    && (polls.is_multiple_of(POLLS_PER_SCHEDULE_CHECK) || !storage.scheduled().is_empty())
-                {
+                if let Some(storage) = state.durability.storage() {
                     // Errors are logged where they occur, and panics by the hook. The work is retried.
                     drop(catch_unwind(AssertUnwindSafe(|| storage.take_due_snapshots(unix_millis()))));
                     state.durability.set_snapshots_failing(storage.fails_on_disk());
@@ -95,9 +91,24 @@ impl SnapshotThread {
         self.captures.close();
         // The send fails only if the thread has panicked.
         drop(self.stop.send(positions));
+        self.thread.thread().unpark();
         // The panic hook has already logged any panic.
         drop(self.thread.join());
     }
+}
+
+/// Waits until a snapshot may be due. Returns the positions if the node is stopping.
+fn wait(
+    state: &NodeState,
+    stopped: &mpsc::Receiver<Vec<Place>>,
+) -> Result<Vec<Place>, mpsc::RecvTimeoutError> {
+    stopped.try_recv().or_else(|_| {
+        let storage = state.durability.storage().inspect(|storage| storage.unpark_on_schedule());
+        if storage.is_some_and(|storage| storage.scheduled().is_empty()) {
+            std::thread::park_timeout(CHECK_INTERVAL - POLL_INTERVAL);
+        }
+        stopped.recv_timeout(POLL_INTERVAL)
+    })
 }
 
 /// Writes the final snapshots and closes the WAL.

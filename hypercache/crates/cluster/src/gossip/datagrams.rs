@@ -26,6 +26,7 @@ use chitchat::{ChitchatMessage, Deserializable, Serializable};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::ForeignDatagramDropped;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::gossip::contacts::Contacts;
@@ -69,6 +70,8 @@ pub struct SocketState {
     pub pacing: Pacing,
     pub seeds: Seeds,
     pub contacts: Contacts,
+    /// Notified for each message that chitchat receives.
+    pub received: Notify,
 }
 
 #[async_trait::async_trait]
@@ -129,6 +132,7 @@ impl Socket for Sealed {
                         continue;
                     }
                     self.state.pacing.received(from);
+                    self.state.received.notify_one();
                     return Ok((from, message));
                 }
                 Err(reason) => {

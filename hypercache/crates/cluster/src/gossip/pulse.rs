@@ -31,13 +31,13 @@ struct NodeHeartbeats {
 pub struct Heartbeats(Mutex<BTreeMap<NodeId, NodeHeartbeats>>);
 
 impl Heartbeats {
-    /// Records a node's latest heartbeat, unless it is already known.
+    /// Records a node's latest heartbeat, unless it is already known or an earlier process's.
     pub fn note(&self, node: NodeId, latest: Beat) {
         let (mut heartbeats, at) = (self.0.lock(), Instant::now());
         let (expected, weight) = EXPECTED;
         let new = || NodeHeartbeats { latest, at, sum: expected.as_secs_f64() * weight, count: weight };
         let stats = heartbeats.entry(node).or_insert_with(new);
-        if stats.latest == latest {
+        if stats.latest >= latest {
             return;
         }
         if stats.count >= INTERVALS_MAX {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::lease::{Grant, LeaseRequest, Terms};
@@ -15,10 +16,10 @@ use crate::raft::{ProposeError, RaftGroup};
 use crate::survey::encode;
 use crate::{NodeId, map_events, raft};
 
-/// The interval between checks for expired leases.
+/// The interval between checks while a lease is about to expire.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// A gap of this length between two checks means that this node was stalled.
-const LATE: Duration = Duration::from_millis(200);
+/// A check that is this late means that this node was stalled.
+const LATE: Duration = Duration::from_millis(150);
 /// The longest time between two checks on a node that is not the Raft leader. An election ends the wait.
 const FOLLOWER_CHECK: Duration = Duration::from_secs(1);
 /// The timeout for a metadata change.
@@ -37,6 +38,8 @@ pub struct Grantor {
     state: Mutex<Leases>,
     /// The process of each node that has released its lease, and when. Followers note it too, for a later term.
     stops: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
+    /// Notified when a node releases its lease or returns.
+    check_wanted: Notify,
 }
 
 /// The lease state of one Raft term.
@@ -57,6 +60,11 @@ struct Leases {
 }
 
 impl Leases {
+    /// Until then, one check per heartbeat is enough. A stall that lasts from then until a lease ends is noticed.
+    fn safe_until(&self) -> Option<Instant> {
+        self.leases.values().map(|(_, end)| *end).min()?.checked_sub(LATE)
+    }
+
     /// The nodes whose leases have expired.
     fn overdue(&mut self, metadata: &ClusterMetadata, terms: &Terms, now: Instant) -> Vec<NodeId> {
         self.leases.retain(|node, _| metadata.map.is_live(*node));
@@ -74,7 +82,15 @@ impl Leases {
 impl Grantor {
     pub fn new(me: NodeId, raft_group: Arc<RaftGroup>, terms: Terms) -> Self {
         let earliest_expiry = Instant::now() + raft_group.guard_period();
-        Self { me, raft_group, terms, earliest_expiry, state: Mutex::default(), stops: Mutex::default() }
+        Self {
+            me,
+            raft_group,
+            terms,
+            earliest_expiry,
+            state: Mutex::default(),
+            stops: Mutex::default(),
+            check_wanted: Notify::new(),
+        }
     }
 
     fn note_stop(&self, from: NodeId, ask: LeaseRequest) {
@@ -104,6 +120,7 @@ impl Grantor {
                 && *process == ask.process
             {
                 *end = now;
+                self.check_wanted.notify_one();
             }
             return Ok(Grant { nanos: 0, map: metadata.map.version });
         }
@@ -115,6 +132,7 @@ impl Grantor {
         }
         if !metadata.map.is_live(from) {
             state.returning.insert(from);
+            self.check_wanted.notify_one();
             return Err("the node is marked down until the cluster metadata records its return".to_owned());
         }
         let left = (acked + self.terms.length).saturating_duration_since(now);
@@ -131,11 +149,12 @@ impl Grantor {
     pub async fn run(self: Arc<Self>) {
         let mut interval = tokio::time::interval(CHECK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut last = Instant::now();
+        let mut metadata_updates = self.raft_group.metadata_updates();
+        let mut due = Instant::now();
         loop {
             interval.tick().await;
             let now = Instant::now();
-            if now.duration_since(std::mem::replace(&mut last, now)) >= LATE {
+            if now.duration_since(std::mem::replace(&mut due, now + CHECK_INTERVAL)) >= LATE {
                 self.postpone_expiry(now);
             }
             let view = self.raft_group.view();
@@ -149,7 +168,7 @@ impl Grantor {
             if !self.governs(&view).await {
                 continue;
             }
-            let metadata = Arc::clone(&self.raft_group.metadata_updates().borrow());
+            let metadata = Arc::clone(&metadata_updates.borrow_and_update());
             if metadata.map.has_formed() {
                 let before = self.state.lock().seen.replace(Arc::clone(&metadata));
                 if let Some(before) = before.filter(|before| before.map.version < metadata.map.version) {
@@ -157,6 +176,15 @@ impl Grantor {
                 }
                 self.mark_up(&metadata).await;
                 self.mark_down(&metadata, view.term).await;
+            }
+            let Some(until) = self.state.lock().safe_until().filter(|until| *until > due) else { continue };
+            due = until.min(now + self.raft_group.heartbeat_interval()).max(due);
+            tokio::select! {
+                biased;
+                () = self.raft_group.next_heartbeat() => {}
+                () = self.check_wanted.notified() => {}
+                _ = metadata_updates.changed() => {}
+                () = tokio::time::sleep_until(until) => {}
             }
         }
     }

@@ -92,10 +92,11 @@ impl Holder {
         let renewal = || {
             self.terms.renewal.min(Duration::from_nanos(self.renew_after.load(Relaxed))).max(POLL_INTERVAL)
         };
+        let mut is_heartbeat = false;
         while !self.is_released.load(Relaxed) {
+            let pause = if std::mem::take(&mut is_heartbeat) { renewal() * 2 / 3 } else { renewal() };
             let leader = self.raft_group.view().leader;
-            let is_due =
-                |(grantor, at): (NodeId, Instant)| leader != Some(grantor) || at.elapsed() >= renewal();
+            let is_due = |(grantor, at): (NodeId, Instant)| leader != Some(grantor) || at.elapsed() >= pause;
             if let Some(leader) = leader.filter(|_| asked.is_none_or(is_due)) {
                 if asked.is_some_and(|(grantor, _)| grantor != leader) {
                     // This node has heard from the winner of an election, which grants leases only later.
@@ -108,6 +109,7 @@ impl Holder {
             let since = asked.filter(|_| leader.is_some()).map_or_else(Instant::now, |(_, at)| at);
             tokio::select! {
                 biased;
+                () = self.raft_group.next_heartbeat() => is_heartbeat = true,
                 () = self.answered.notified() => {}
                 () = self.raft_group.leader_may_differ_from(leader) => {}
                 () = self.view.renewal_wanted.notified() => self.renew_after.store(0, Relaxed),
@@ -156,7 +158,7 @@ impl Holder {
         let sent = Instant::now();
         let asked = self.ask(leader, false).await;
         // Retry soon after a refusal: once the node is marked up, it has little time to get a lease.
-        self.renew_after.store(asked.as_ref().map_or(RETRY_NANOS, |grant| grant.nanos / 4), Relaxed);
+        self.renew_after.store(asked.as_ref().map_or(RETRY_NANOS, |grant| grant.nanos / 3), Relaxed);
         self.answered.notify_one();
         let Ok(grant) = asked else { return };
         let until = sent + Duration::from_nanos(grant.nanos);

@@ -152,6 +152,8 @@ pub(super) struct Snapshots {
     /// The rounds that clients have requested, each with the time of its last request, since a client may ask again
     /// while the round runs.
     scheduled: Mutex<Vec<(Reason, Instant)>>,
+    /// The thread that a request wakes.
+    waiter: Mutex<Option<thread::Thread>>,
     succeeded_at: Mutex<Option<u64>>,
     cancelled: AtomicBool,
 }

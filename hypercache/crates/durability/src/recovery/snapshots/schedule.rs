@@ -19,6 +19,12 @@ impl Storage {
         let mut scheduled = self.snapshots.scheduled.lock();
         scheduled.retain(|(earlier, _)| *earlier != reason);
         scheduled.push((reason, Instant::now()));
+        self.snapshots.waiter.lock().iter().for_each(std::thread::Thread::unpark);
+    }
+
+    /// Makes each later request unpark the calling thread.
+    pub fn unpark_on_schedule(&self) {
+        *self.snapshots.waiter.lock() = Some(std::thread::current());
     }
 
     /// The requested rounds that have not finished, in order.
@@ -27,7 +33,7 @@ impl Storage {
     }
 
     /// Takes the snapshots that are due at `now`: those requested, those whose interval has passed, and those that the
-    /// WAL needs. Call it several times per second, on a thread that may block. A failed round is retried after
+    /// WAL needs. Call it once per second and after a request, on a thread that may block. A failed round is retried after
     /// `RETRY`.
     pub fn take_due_snapshots(&self, now: UnixMillis) -> Result<(), SnapshotError> {
         let asked = self.snapshots.scheduled.lock().first().copied();
