@@ -19,8 +19,9 @@ use crate::assignments::Assignments;
 
 /// The sampling interval. Linux reports idle time in steps of a tenth of it.
 const WINDOW: Duration = Duration::from_millis(100);
-/// The interval after a window in which no I/O thread ran.
-const IDLE_WINDOW: Duration = Duration::from_millis(300);
+/// When a load begins, connections are grouped in this many short samples. They are too short to measure idle time.
+const ONSET_SAMPLES: usize = 2;
+const ONSET_WINDOW: Duration = Duration::from_millis(10);
 
 /// Rebalances connections among these threads until it is dropped. Does nothing if the system has no scheduler
 /// statistics.
@@ -32,12 +33,17 @@ pub(super) async fn watch(assignments: Arc<Assignments>, threads: Vec<ThreadId>)
         assignments.set_active(active);
         ThreadsAdjusted { active, reason }.emit();
     };
-    let mut window = WINDOW;
+    let mut short_samples = 0;
     loop {
-        tokio::time::sleep(window).await;
-        let (usage, reports) = (meter.read(), assignments.take_reports());
-        let is_idle = usage.running == 0.0 && assignments.active() == threads.len();
-        window = if is_idle { IDLE_WINDOW } else { WINDOW };
+        tokio::time::sleep(if short_samples > 0 { ONSET_WINDOW } else { WINDOW }).await;
+        let (mut usage, reports) = (meter.read(), assignments.take_reports());
+        if short_samples > 0 {
+            (short_samples, usage.idle) = (short_samples - 1, None);
+        } else if usage.running == 0.0 && crowding.is_calm() {
+            assignments.next_activity().await;
+            meter.read();
+            short_samples = ONSET_SAMPLES;
+        }
         if let Some((active, reason)) = crowding.step(usage) {
             affinity.forget_swaps();
             adjust(active, reason);

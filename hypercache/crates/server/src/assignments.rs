@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use hypercache_admin::io_threads::IoThreads;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 /// The most connections that report their incoming CPU after a revision. Each report costs a system call.
 const REPORTS_MAX: usize = 1024;
@@ -23,6 +24,8 @@ pub struct Assignments {
     revision: AtomicU64,
     reports_wanted: AtomicUsize,
     plan: Mutex<Plan>,
+    /// Notified when an assignment is made or renewed.
+    consulted: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -55,12 +58,19 @@ pub(super) struct CpuReport {
 impl Assignments {
     /// There must be at least one thread.
     pub fn new(threads: Arc<IoThreads>) -> Self {
-        Self { threads, revision: 0.into(), reports_wanted: 0.into(), plan: Mutex::default() }
+        Self {
+            threads,
+            revision: 0.into(),
+            reports_wanted: 0.into(),
+            plan: Mutex::default(),
+            consulted: Notify::new(),
+        }
     }
 
     /// The assignment of the connection with this number.
     pub(super) fn assign(&self, number: usize) -> Assignment {
         let _plan = self.plan.lock();
+        self.consulted.notify_waiters();
         Assignment { thread: self.round_robin(number), number, revision: self.revision.load(Relaxed) }
     }
 
@@ -94,7 +104,16 @@ impl Assignments {
         }
         plan.reports.extend(cpu.map(|cpu| CpuReport { connection: assignment.number, thread, cpu }));
         (assignment.thread, assignment.revision) = (thread, self.revision.load(Relaxed));
+        drop(plan);
+        self.consulted.notify_waiters();
         moves
+    }
+
+    /// Waits until a client connects or completes a batch.
+    pub(super) async fn next_activity(&self) {
+        let consulted = self.consulted.notified();
+        self.revise(Moves::new());
+        consulted.await;
     }
 
     /// The number of active threads.
@@ -159,6 +178,23 @@ mod tests {
         assignments.set_active(2);
         assert_eq!(after(Moves::new()), (true, 0));
         assert_eq!(assignments.threads.moved_connections(), 2);
+    }
+
+    #[test]
+    fn a_batch_or_a_new_connection_ends_the_wait_for_activity() {
+        let assignments = Assignments::new(Arc::new(IoThreads::new(2)));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        for connects in [false, true] {
+            let (mut assignment, mut activity) =
+                (assignments.assign(0), std::pin::pin!(assignments.next_activity()));
+            assert!(activity.as_mut().poll(&mut context).is_pending() && assignments.is_revised(&assignment));
+            if connects {
+                assignments.assign(1);
+            } else {
+                assignments.renew(&mut assignment, || None);
+            }
+            assert!(activity.poll(&mut context).is_ready());
+        }
     }
 
     #[test]

@@ -18,6 +18,7 @@ const WASTED: Range<f64> = 0.15..0.6;
 /// CPU is idle.
 const SATURATED: (f64, f64) = (0.9, 0.3);
 /// A change needs this many consecutive samples in favor, because the scheduler takes a moment to place the threads.
+/// A load's first sample is enough by itself, because the onset samples have given it that moment.
 const STREAK_MAX: u32 = 2;
 /// The state is reset after this many consecutive samples with little load.
 const CALM_SAMPLES: u32 = 10;
@@ -47,12 +48,17 @@ impl Crowding {
         Self { threads, cpus, ..Self::default() }
     }
 
+    /// Whether the load has been light for a while. All threads are then active.
+    pub(super) fn is_calm(&self) -> bool {
+        self.calm >= CALM_SAMPLES
+    }
+
     /// Processes a sample. Returns the new number of active threads and the reason, if it changes.
     pub(super) fn step(&mut self, usage: Usage) -> Option<(usize, &'static str)> {
         self.samples = self.samples.saturating_add(1);
         self.calm = if usage.idle.is_some_and(|idle| idle < 1.0) { 0 } else { self.calm.saturating_add(1) };
-        if self.calm >= CALM_SAMPLES {
-            (self.backoff, self.streak) = (0, 0);
+        if self.is_calm() {
+            (self.backoff, self.streak) = (0, STREAK_MAX - 1);
             return self.fewer.take().map(|_| (self.threads, "calm"));
         }
         let (idle, waits) = (usage.idle?, usage.waiting >= WAITING * usage.running);
@@ -116,6 +122,16 @@ mod tests {
                 assert_eq!(changes(&mut policy, 5, RELIEVED), []);
             }
             assert_eq!(changes(&mut policy, CALM_SAMPLES, found)[0], (2, reason));
+        }
+    }
+
+    #[test]
+    fn only_the_first_sample_of_a_load_decides_alone() {
+        for (uncrowded, expected) in [(0, &[(1, "crowded")][..]), (1, &[])] {
+            let mut policy = Crowding::new(2, 2);
+            (0..CALM_SAMPLES).for_each(|_| assert_eq!(policy.step(Usage::default()), None));
+            changes(&mut policy, uncrowded, RELIEVED);
+            assert_eq!(changes(&mut policy, 1, CROWDED), expected);
         }
     }
 
