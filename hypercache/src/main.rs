@@ -17,7 +17,7 @@ use hypercache::node::{
 use hypercache::security::acl;
 use hypercache::telemetry::events::config::ConfigWarned;
 use hypercache::telemetry::{Event, Telemetry, is_for_people};
-use hypercache::{cli, import_export, os, repair};
+use hypercache::{allocator, cli, import_export, os, repair};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// jemalloc limits fragmentation under churn, and provides memory statistics.
@@ -163,6 +163,7 @@ fn report(done: &Transfer) {
 fn run(loaded: Loaded) -> ExitCode {
     let Loaded { mut config, mut warnings, source, redis_files } = loaded;
     os::prepare_process(config.node.disable_thp);
+    allocator::release_temporary_memory();
     config.persistence.retains_files = redis_files.is_some();
     warnings.extend(fall_back_to_stdout(&mut config));
     let (terminal, console) = match is_for_people(&config.telemetry.log).then(Terminal::open).transpose() {
@@ -253,6 +254,9 @@ async fn serve(
     };
     let mut node = started?;
     service.iter().for_each(|(directory, files)| first_import::receipt::note_start(directory, files));
+    // This thread only waits from here on, so it releases the temporary memory of the startup.
+    allocator::disable_thread_cache();
+    allocator::purge();
     greeting.print(&node, &id, unix_socket.as_deref());
     let reason = loop {
         tokio::select! {

@@ -252,7 +252,7 @@ fn memory_areas_add_up_to_the_allocated_bytes() {
         "{difference} of {allocated} bytes: {shown}"
     );
     assert!(area("data") > 5 << 20 && area("tables") > 0 && area("scripts") > 0, "{shown}");
-    assert!(area("clients") > 101 * 500 && area("telemetry") > 400 << 10 && area("program") > 0, "{shown}");
+    assert!(area("clients") > 101 * 500 && area("telemetry") > 16 << 10 && area("program") > 0, "{shown}");
     assert_eq!(memory["process"]["limit_source"], "none");
     assert_eq!(memory["allocator"]["allocated"].as_u64().unwrap().abs_diff(allocated) >> 20, 0);
     let metrics = node.metrics();

@@ -197,7 +197,7 @@ impl Diagnoser {
     }
 
     fn latency_totals(&self) -> (u64, u64) {
-        let (totals, commands) = (self.sources.telemetry.meters().totals(), table().all());
+        let (totals, commands) = (self.sources.telemetry.meters().store_totals(), table().all());
         let is_data = |id: usize| {
             commands.get(id).is_some_and(|it| matches!(it.spec.run, Run::Data(_) | Run::Script(_)))
         };

@@ -4,7 +4,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use hypercache_diagnosis::Diagnoser;
-use hypercache_system::background;
+use hypercache_system::{allocator, background};
 use tokio::sync::oneshot;
 
 use crate::{NodeError, stoppable};
@@ -25,10 +25,14 @@ impl HistoryThreads {
         let (jobs, queued) = mpsc::sync_channel(JOBS_MAX);
         let ((stop, stopped), (end, ended)) = (oneshot::channel(), oneshot::channel::<()>());
         // Its own runtime keeps decoding the nodes' evidence away from the threads that serve clients.
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_time().thread_name("history").build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .thread_name("history")
+            .on_thread_start(allocator::disable_thread_cache)
+            .build();
         let (runtime, recording) = (runtime.map_err(NodeError::Thread)?, Arc::clone(diagnoser).record(jobs));
         let record = move || {
+            allocator::disable_thread_cache();
             runtime.block_on(async {
                 tokio::select! {
                     () = recording => {}
@@ -40,6 +44,7 @@ impl HistoryThreads {
         stoppable::spawn("history", Box::new(record))?;
         let diagnoser = Arc::clone(diagnoser);
         let persist = move || {
+            allocator::disable_thread_cache();
             diagnoser.persist(&queued);
             drop((diagnoser, end));
         };

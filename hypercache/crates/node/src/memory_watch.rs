@@ -10,6 +10,7 @@ use hypercache_store::compression::Relief;
 use hypercache_store::pressure::{Change, Ladder, Level, Reading, ResidentTarget};
 use hypercache_store::reclaim::Urgency;
 use hypercache_store::{Store, reclaim};
+use hypercache_system::allocator;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::memory::{
     ClientsShed, MemoryLimitFound, PressureCritical, PressureEased, PressureRaised,
@@ -94,6 +95,7 @@ struct Watch {
 
 impl Watch {
     fn run(mut self, stop: &Stop) {
+        allocator::disable_thread_cache();
         // Recovery may have left the process near its limit.
         self.check();
         let mut interval = INTERVAL;

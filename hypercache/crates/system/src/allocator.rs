@@ -113,6 +113,15 @@ pub fn disable_thread_cache() {
     Access::write("thread.tcache.enabled\0".name(), false).unwrap_or_default();
 }
 
+/// Returns the calling thread's cached blocks and all unused pages to the OS. A slab that reused such pages would be wholly
+/// resident from its first block.
+pub fn release_temporary_memory() {
+    let cache = "thread.tcache.enabled\0".name();
+    let had_cache = Access::update(cache, false).unwrap_or(false);
+    purge();
+    Access::write(cache, had_cache).unwrap_or_default();
+}
+
 /// The size of the unused resident pages, or 0 if it is unavailable.
 fn dirty_bytes() -> usize {
     let pages: usize = epoch::advance().and_then(|_| Access::read(DIRTY_PAGES.name())).unwrap_or(0);

@@ -102,7 +102,8 @@ impl<'a> Builder<'a> {
         let meters = Meters::new(self.commands, self.stores);
         let (plan, slow) = (plan(config, spans.is_some()), config.slow_command);
         let sampler = Sampler::new(meters.command_names().len(), plan);
-        let (sender, receiver) = crossbeam_channel::bounded(QUEUE_RECORDS);
+        // `Inbox` enforces the limit. A bounded channel would make its whole capacity resident.
+        let (sender, receiver) = crossbeam_channel::unbounded();
         let inbox = Arc::new(Inbox::new(sender, own.clone()));
         let lines = Arc::new(LineBuffers::new(&context, &meters, &own, &writer));
         let shared = (inbox.clone(), lines.clone(), Redaction::new(config.log.keys));

@@ -246,9 +246,9 @@ impl Inbox {
         self.waiting.load(Relaxed)
     }
 
-    /// The size of the preallocated queue, without the records' heap data.
+    /// The size of the queue, without the records' heap data.
     pub(super) fn held_bytes(&self) -> usize {
-        self.sender.capacity().unwrap_or(0) * size_of::<Record>()
+        self.sender.len() * size_of::<Record>()
     }
 }
 

@@ -337,7 +337,12 @@ impl Meters {
 
     /// The sums over all threads.
     pub fn totals(&self) -> Totals {
-        Totals::gather(self)
+        Totals::gather(self, self.command_names())
+    }
+
+    /// Like `totals`, but `by_command` and `errors` are empty. They take most of its time and memory.
+    pub fn store_totals(&self) -> Totals {
+        Totals::gather(self, &[])
     }
 
     /// Node-wide sums, which are much cheaper than `totals`.

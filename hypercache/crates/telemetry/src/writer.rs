@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use hypercache_system::background;
+use hypercache_system::{allocator, background};
 
 use crate::emitter::Emitter;
 use crate::events::telemetry::{TelemetryDegraded, TelemetryRecovered};
@@ -102,7 +102,8 @@ impl LogWriter {
             let length = bytes.len();
             let waiting = queue.waiting.fetch_add(length, Relaxed);
             let chunk = Message::Chunk(Chunk { stream, lines, bytes: bytes.clone() });
-            if waiting + length > BYTES_MAX || queue.sender.try_send(chunk).is_err() {
+            let is_full = waiting + length > BYTES_MAX || queue.sender.len() >= CHUNKS_MAX;
+            if is_full || queue.sender.try_send(chunk).is_err() {
                 queue.waiting.fetch_sub(length, Relaxed);
                 self.own.lines_dropped(stream, queue.sink, Loss::QueueFull, lines);
             }
@@ -120,7 +121,7 @@ impl LogWriter {
         let asked = self
             .queues
             .iter()
-            .filter(|queue| queue.sender.send_deadline(Message::Flush(done.clone()), until).is_ok())
+            .filter(|queue| queue.sender.send(Message::Flush(done.clone())).is_ok())
             .count();
         let answered = (0..asked).take_while(|_| all_done.recv_deadline(until).is_ok()).count();
         answered == self.queues.len()
@@ -190,7 +191,8 @@ fn spawn(
     own: &Arc<OwnMeters>,
     emitter: &Arc<Emitter>,
 ) -> io::Result<Queue> {
-    let (sender, receiver) = crossbeam_channel::bounded(CHUNKS_MAX);
+    // `LogWriter::write` enforces the limits. A bounded channel would make its whole capacity resident.
+    let (sender, receiver) = crossbeam_channel::unbounded();
     let waiting = Arc::new(AtomicUsize::new(0));
     let mut thread = Thread {
         sink,
@@ -215,6 +217,7 @@ struct Thread {
 
 impl Thread {
     fn run(&mut self, receiver: &Receiver<Message>, output: &mut impl Output) {
+        allocator::disable_thread_cache();
         let mut checked = Instant::now();
         loop {
             match background::receive(receiver, CHECK_EVERY) {

@@ -73,7 +73,7 @@ impl Collector {
             totals.count(Labels { store, pattern: exact(text), ..Labels::default() }, &[evictions, memory]);
         }
         for store in
-            diagnoser.sources.telemetry.meters().totals().stores.iter().filter(|it| !it.name.is_empty())
+            diagnoser.sources.telemetry.meters().store_totals().stores.iter().filter(|it| !it.name.is_empty())
         {
             let expirations =
                 growth(Measure::Expirations, &store.name, "", store.expired_keys.iter().sum::<u64>() as f64);

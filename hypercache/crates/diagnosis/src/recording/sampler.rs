@@ -86,7 +86,7 @@ impl Sampler {
 }
 
 fn counters(diagnoser: &Diagnoser) -> Vec<(Measure, u64)> {
-    let totals = diagnoser.sources.telemetry.meters().totals();
+    let totals = diagnoser.sources.telemetry.meters().store_totals();
     let mut counters = vec![
         (Measure::Commands, totals.commands),
         (Measure::Errors, totals.failed),

@@ -5,11 +5,17 @@ use std::ffi::CStr;
 /// The value for `_rjem_malloc_conf`.
 pub const OPTIONS: &CStr = options(std::env::consts::ARCH, option_env!("JEMALLOC_SYS_WITH_LG_PAGE"));
 
+/// One arena per CPU instead of four, because each has its own metadata and partly filled slabs. A thread caches at most
+/// 64 blocks of each size instead of 200, and eight of each size above 1 KB.
+const COMMON: &CStr = c"narenas_ratio:1,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8";
+
+/// `COMMON`, and slab sizes.
+///
 /// With 4 KB pages, these size classes have slabs of less than 16 KB by default. The metadata of such a slab adds up to
 /// 3%. Free slabs of that size are also not coalesced as they are freed, but all together at the first purge, which
 /// takes milliseconds after a flush.
-const LARGER_SLABS: &CStr =
-    c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|\
+const LARGER_SLABS: &CStr = c"narenas_ratio:1,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8,\
+    slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|\
     512-512:4|768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|\
     12288-12288:6";
 
@@ -20,7 +26,7 @@ const fn options(architecture: &str, page_bits: Option<&str>) -> &'static CStr {
         Some(bits) => matches!(bits.as_bytes(), b"12"),
         None => matches!(architecture.as_bytes(), b"x86_64" | b"x86" | b"arm" | b"riscv64" | b"s390x"),
     };
-    if has_small_pages { LARGER_SLABS } else { c"" }
+    if has_small_pages { LARGER_SLABS } else { COMMON }
 }
 
 #[cfg(test)]
@@ -36,9 +42,10 @@ mod tests {
     #[test]
     fn large_pages_keep_the_default_slabs() {
         for (architecture, bits) in [("aarch64", None), ("powerpc64", None), ("x86_64", Some("16"))] {
-            assert_eq!(options(architecture, bits), c"", "{architecture}");
+            assert_eq!(options(architecture, bits), COMMON, "{architecture}");
         }
         assert_eq!([options("x86_64", None), options("aarch64", Some("12"))], [LARGER_SLABS; 2]);
+        assert!(LARGER_SLABS.to_bytes().starts_with(COMMON.to_bytes()));
     }
 
     /// By default, a slab is the fewest pages that its size class divides.

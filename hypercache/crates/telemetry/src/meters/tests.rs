@@ -34,6 +34,7 @@ fn sums_join_all_threads_and_outlive_them() {
     assert_eq!(totals.by_command[1].failed, 4);
     assert_eq!(totals.series.len(), 2);
     assert_eq!(totals.series[1].service.sum_ns, 28_000_000);
+    assert_eq!(meters.store_totals(), Totals { by_command: Vec::new(), ..totals });
 }
 
 #[test]

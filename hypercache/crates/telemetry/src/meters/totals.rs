@@ -177,11 +177,11 @@ impl Totals {
         self.all.misses_by_reason
     }
 
-    pub(super) fn gather(meters: &Meters) -> Self {
+    pub(super) fn gather(meters: &Meters, commands: &[String]) -> Self {
         let named = |name: &String| CommandTotals { name: name.clone(), ..CommandTotals::default() };
         let mut totals = Self {
             stores: vec![StoreTotals::default(); STORES_MAX],
-            by_command: meters.command_names().iter().map(named).collect(),
+            by_command: commands.iter().map(named).collect(),
             ..Self::default()
         };
         let names = Arc::clone(&meters.stores.lock());
@@ -194,9 +194,9 @@ impl Totals {
             for (store, cells) in shard.stores.iter().enumerate() {
                 add_series(&mut series, store, cells);
             }
-            for (command, cells) in shard.errors.iter().enumerate() {
+            for (total, cells) in errors.iter_mut().zip(&shard.errors) {
                 let counts = cells.get().into_iter().flat_map(|cells| cells.iter());
-                accumulate(&mut errors[command], counts);
+                accumulate(total, counts);
             }
             accumulate(totals.by_command.iter_mut().map(|total| &mut total.slow), &shard.slow);
             accumulate(totals.by_command.iter_mut().map(|total| &mut total.refused), &shard.refused);
@@ -273,16 +273,15 @@ impl Totals {
     fn add_up_series(&mut self) {
         for series in &self.series {
             let calls = series.service.count();
-            let command = &mut self.by_command[series.command];
+            let failed = if series.failed { calls } else { 0 };
+            self.commands += calls;
+            self.failed += failed;
+            let Some(command) = self.by_command.get_mut(series.command) else { continue };
             command.calls += calls;
             command.client_calls += if series.store == SCRIPTS { 0 } else { calls };
             command.service.merge(&series.service);
             command.execution.merge(&series.execution);
-            self.commands += calls;
-            if series.failed {
-                command.failed += calls;
-                self.failed += calls;
-            }
+            command.failed += failed;
         }
     }
 }
