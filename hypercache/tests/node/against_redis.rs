@@ -6,6 +6,7 @@
 pub mod command_table;
 mod differences;
 mod dump;
+pub mod encodings;
 pub mod events;
 mod files;
 pub mod scripts;
@@ -53,16 +54,16 @@ const UNORDERED: &[&str] = &["SMEMBERS", "SINTER", "SUNION", "SDIFF", "KEYS", "H
 fn ordered_deep(reply: &mut Frame) {
     if let Frame::Array(frames) | Frame::Set(frames) = reply {
         frames.iter_mut().for_each(ordered_deep);
-        frames.sort_by_key(|frame| format!("{frame:?}"));
+        frames.sort_by_cached_key(|frame| format!("{frame:?}"));
     } else if let Frame::Map(pairs) = reply {
-        pairs.sort_by_key(|pair| format!("{pair:?}"));
+        pairs.sort_by_cached_key(|pair| format!("{pair:?}"));
     }
 }
 
 /// Sorts the parts of a reply whose order the command leaves undefined.
 fn ordered(name: &str, reply: Frame) -> Frame {
     let name = name.to_ascii_uppercase();
-    let sort = |frames: &mut Vec<Frame>| frames.sort_by_key(|frame| format!("{frame:?}"));
+    let sort = |frames: &mut Vec<Frame>| frames.sort_by_cached_key(|frame| format!("{frame:?}"));
     match reply {
         Frame::Array(mut replies) if name == "EXEC" => {
             replies.iter_mut().for_each(ordered_deep);
@@ -77,12 +78,12 @@ fn ordered(name: &str, reply: Frame) -> Frame {
             Frame::Set(frames)
         }
         Frame::Map(mut pairs) => {
-            pairs.sort_by_key(|pair| format!("{pair:?}"));
+            pairs.sort_by_cached_key(|pair| format!("{pair:?}"));
             Frame::Map(pairs)
         }
         Frame::Array(frames) if name == "HGETALL" && frames.len().is_multiple_of(2) => {
             let mut pairs: Vec<Vec<Frame>> = frames.chunks(2).map(<[Frame]>::to_vec).collect();
-            pairs.sort_by_key(|pair| format!("{pair:?}"));
+            pairs.sort_by_cached_key(|pair| format!("{pair:?}"));
             Frame::Array(pairs.concat())
         }
         other => other,
@@ -316,10 +317,14 @@ fn replies_to_random_commands_match() {
     compare_conversations(REDIS_7, &standalone(), CONVERSATION);
 }
 
+/// A fixed seed, so that only a code change causes a failure. `TEST_SEED` selects another.
+fn seed() -> u64 {
+    std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap())
+}
+
 pub fn compare_conversations(peer: RedisKind, node: &TestNode, commands: usize) {
     let redis = start_peer(peer);
-    // A fixed seed, so that only a code change causes a failure. `TEST_SEED` selects another.
-    let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = seed();
     let mut random = StdRng::seed_from_u64(seed);
     let shapes: Vec<&str> = SHAPES.lines().filter(|line| !line.starts_with('#')).collect();
     for hello in ["HELLO 2", "HELLO 3"] {

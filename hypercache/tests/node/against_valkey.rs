@@ -3,7 +3,8 @@
 use hypercache_test_support::VALKEY;
 
 use crate::against_redis::{
-    CONVERSATION, command_table, compare_conversations, compare_families, events, scripts, standalone,
+    CONVERSATION, command_table, compare_conversations, compare_families, encodings, events, scripts,
+    standalone,
 };
 
 #[test]
@@ -14,6 +15,11 @@ fn replies_match() {
 #[test]
 fn replies_to_random_commands_match() {
     compare_conversations(VALKEY, &standalone(), CONVERSATION);
+}
+
+#[test]
+fn numeric_and_same_shaped_data_matches() {
+    encodings::compare(VALKEY, &standalone());
 }
 
 #[test]

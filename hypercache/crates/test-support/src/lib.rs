@@ -56,6 +56,7 @@
 #![expect(clippy::unwrap_used, reason = "a failure in the harness fails the test that called it")]
 
 mod cluster;
+pub mod edge_values;
 mod emitted;
 mod failure_report;
 mod faults;

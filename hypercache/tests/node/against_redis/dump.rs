@@ -2,6 +2,7 @@
 
 use hypercache::rdb::payload;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::edge_values::{FORMS, boundary_integers, near_integers};
 use hypercache_test_support::{REDIS_7, TestNode};
 
 use super::{Pair, start_peer, words};
@@ -22,7 +23,13 @@ pub(super) fn keys() -> Vec<TestKey> {
         .map(|n| char::from(b'!' + (n.wrapping_mul(n).wrapping_mul(7919) % 89) as u8))
         .filter(|c| *c != '"' && *c != '\\')
         .collect();
+    let integers = boundary_integers().join(" ");
+    let ids = FORMS.iter().flat_map(|(_, form)| (0..5).map(form));
+    let ids = near_integers().into_iter().chain(ids).collect::<Vec<_>>().join(" ");
     vec![
+        ("list:edges", "LRANGE list:edges 0 -1", vec![words(&format!("RPUSH list:edges {integers} {ids}"))]),
+        ("set:edges", "SMEMBERS set:edges", vec![words(&format!("SADD set:edges {integers}"))]),
+        ("hash:edges", "HGETALL hash:edges", vec![words(&format!("HSET hash:edges {ids} 1 {ids} 2"))]),
         ("text", "GET text", vec![words("SET text bar")]),
         ("text:empty", "GET text:empty", vec![words("SET text:empty \"\"")]),
         ("text:long", "GET text:long", vec![words(&format!("SET text:long \"{long}\""))]),

@@ -244,7 +244,7 @@ pub fn monitor(run: &Run<'_>) {
         if let Some(keys) = keys.and_then(Result::ok) {
             // The allowance covers the small keys, which large ones replace.
             let full = *full.get_or_insert(keys);
-            if keys + 15 < full * 9 / 10 {
+            if keys + 15 + run.fill().evictable_samples < full * 9 / 10 {
                 run.fail("eviction", &format!("the full cache shrank from {full} to {keys} keys"));
             }
         }
@@ -343,7 +343,7 @@ fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -
     for lane in run.load.lanes.lock().iter() {
         let connection = if lane.store == "orders" { &mut orders } else { &mut default };
         let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
-        history.verify(lane, &(lane.kind.decode)(&leaves(&reply)), shape.evicts_any_key())?;
+        history.verify(lane, &lane.decode(run.scenario.seed, leaves(&reply)), shape.evicts_any_key())?;
     }
     run.fill().verify(run.scenario, history, &mut default)
 }

@@ -4,13 +4,14 @@ use hypercache_protocol::resp::frame::Frame;
 
 use crate::checks;
 use crate::cold::ColdKeys;
+use crate::compact_samples::COMPACT_SAMPLES;
 use crate::connection::{Connection, Pipeline, code};
-use crate::data_types::{SAMPLES, Sample};
+use crate::data_types::{self, Sample};
 use crate::ledger::{Expected, History, Outcome, Span, Write};
 use crate::operations::Trait;
 use crate::run::{Run, ensure};
 use crate::scenario::Scenario;
-use crate::shape::{MB, Size};
+use crate::shape::{MB, Shape, Size};
 use crate::strings::{OVERWRITTEN, Strings, chunks};
 
 /// The room that the fill leaves for the dictionaries and tables of each further database.
@@ -21,6 +22,8 @@ pub struct Fill {
     /// The number of strings that were written.
     pub count: u64,
     pub cold: ColdKeys,
+    /// The number of compact samples that the fill has left, and that the load may evict.
+    pub evictable_samples: u64,
     samples: Vec<(&'static Sample, Frame)>,
     /// `EXISTS` for the strings that never change. Encoding it takes longer than running it.
     counting: Vec<Pipeline>,
@@ -32,7 +35,9 @@ impl Fill {
         let (scenario, shape, start) = (run.scenario, &run.scenario.shape, run.now());
         let mut connection = run.connect(run.leader().unwrap_or(0));
         let mut samples = Vec::new();
-        for sample in SAMPLES.iter().filter(|sample| sample.is_core || !scenario.has(Trait::NeedsCoreTypes)) {
+        for sample in
+            data_types::samples().filter(|sample| sample.is_core || !scenario.has(Trait::NeedsCoreTypes))
+        {
             let [write, read] = [sample.write, sample.read].map(|command| command.replace("KEY", sample.key));
             let reply = run.wait("fill", || connection.run(&format!("DEL {}; {write}; {read}", sample.key)));
             samples.push((sample, reply.ok_or("a sample was not written")?));
@@ -64,7 +69,19 @@ impl Fill {
         run.note(&format!("filled with {count} strings and {} cold keys", cold.count));
         let counting = chunks(OVERWRITTEN..count, 100 * strings.block());
         let counting = counting.map(|numbers| strings.command("EXISTS", numbers)).collect();
-        Ok(Self { strings, count, cold, samples, counting, span: Span { start, end: run.now() } })
+        let evictable = COMPACT_SAMPLES.iter().filter(|sample| is_evictable(shape, sample));
+        let exists = Pipeline::of(evictable.map(|sample| format!("EXISTS {}", sample.key)));
+        let evictable_samples =
+            run.wait("fill", || connection.sum(&exists)).ok_or("the samples were not counted")?;
+        Ok(Self {
+            strings,
+            count,
+            cold,
+            evictable_samples,
+            samples,
+            counting,
+            span: Span { start, end: run.now() },
+        })
     }
 
     pub fn verify(
@@ -83,8 +100,7 @@ impl Fill {
         for (sample, reply) in &self.samples {
             let key = sample.key;
             let exists = connection.sum(&Pipeline::of([format!("EXISTS {key}")]))?;
-            let is_evictable = shape.evicts_any_key() || shape.evicts() && key == "ttl";
-            ensure(allows(exists, 1, is_evictable), || {
+            ensure(allows(exists, 1, is_evictable(shape, sample)), || {
                 format!("EXISTS {key} is {exists}, not {expected:?}")
             })?;
             // A crash may leave a sample with only some of its commands.
@@ -109,6 +125,10 @@ impl Fill {
         }
         Ok(())
     }
+}
+
+fn is_evictable(shape: &Shape, sample: &Sample) -> bool {
+    shape.evicts_any_key() || shape.evicts() && sample.key.starts_with("ttl")
 }
 
 /// Returns how many strings the store has accepted. It must accept the `fitting` ones, or nearly all if they fill it.

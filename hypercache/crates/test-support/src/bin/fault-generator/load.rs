@@ -128,7 +128,7 @@ fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
     for index in (0..lanes.len()).cycle().take_while(|_| !run.load.is_stopped()) {
         thread::sleep(WRITE_INTERVAL);
         let lane = &mut lanes[index];
-        let command = lane.kind.write.replace("ID", &lane.writes.len().to_string()).replace("KEY", &lane.key);
+        let command = lane.next_command(run.scenario.seed);
         let Some((start, reply, end)) =
             run.load.unless_paused(|| (run.now(), connection.run(&command), run.now()))
         else {

@@ -9,7 +9,7 @@ use hypercache_protocol::resp::frame::Frame;
 use hypercache_test_support::{Outcome, Process};
 
 use crate::connection::Pipeline;
-use crate::data_types::SAMPLES;
+use crate::data_types::samples;
 use crate::operations::{Trait, processes};
 use crate::run::{Run, ensure};
 use crate::shape::{MB, default_memory_mb};
@@ -28,7 +28,7 @@ pub fn restart(run: &Run<'_>) {
 fn evicts(run: &Run<'_>) -> Result<(), String> {
     let (shape, fill) = (&run.scenario.shape, run.fill());
     let data_bytes = || checks::info_field(&mut run.connect(NODE), "memory", "used_memory_dataset");
-    let mut keys: Vec<_> = SAMPLES.iter().map(|sample| sample.key.to_owned()).collect();
+    let mut keys: Vec<_> = samples().map(|sample| sample.key.to_owned()).collect();
     keys.extend(run.load.lanes.lock().iter().map(|lane| lane.key.clone()));
     keys.extend((0..fill.cold.count).flat_map(cold::names));
     let digests = || {

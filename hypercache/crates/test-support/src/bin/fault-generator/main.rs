@@ -6,6 +6,7 @@ mod campaign;
 mod cases;
 mod checks;
 mod cold;
+mod compact_samples;
 mod connection;
 mod data_types;
 mod documents;
