@@ -585,7 +585,12 @@ impl<'a> Context<'a> {
             match entry.plain().and_then(ValueRef::as_hash).filter(|hash| hash.lapsed(now)) {
                 Some(hash) => {
                     self.effects.expired_fields += u32::try_from(hash.len()).unwrap_or(u32::MAX);
-                    self.note_fields_expired(store, key.bytes, hash.iter().map(|pair| pair.field), true);
+                    self.note_fields_expired(
+                        store,
+                        key.bytes,
+                        hash.iter().map(|pair| pair.field.bytes()),
+                        true,
+                    );
                 }
                 None => {
                     self.effects.expired += 1;

@@ -116,7 +116,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
             // Redis and Valkey encode field TTLs differently, but have the same commands.
             ValueRef::Hash(hash) if hash.earliest().is_some() => {
                 out.push([b"DEL", key]);
-                hash.iter().for_each(|pair| out.field(key, hash, pair.field));
+                hash.iter().for_each(|pair| out.field(key, hash, &pair.field.bytes()));
                 deadline.into_iter().for_each(|_| out.push([b"PEXPIREAT", key, time.as_bytes()]));
             }
             _ => {
@@ -166,7 +166,7 @@ impl Out<'_> {
 
     fn field(&mut self, key: &[u8], hash: &Hash, field: &[u8]) {
         let Some(pair) = hash.pair(field) else { return self.push([b"HDEL", key, field]) };
-        self.push([b"HSET", key, field, pair.value]);
+        self.push([b"HSET", key, field, &pair.value.bytes()]);
         if let Some(deadline) = pair.deadline {
             self.batch.require(Need::FieldTtls, self.database, key);
             self.push([b"HPEXPIREAT", key, deadline.to_string().as_bytes(), b"FIELDS", b"1", field]);

@@ -15,8 +15,9 @@ use hypercache_data::keyspace::journal::{Author, Via};
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::keyspace::shard::Swept;
+use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::set::Set;
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
@@ -214,7 +215,7 @@ impl Bench {
         let hashed = store.keyspace().hashed(key.as_bytes());
         let shard = store.keyspace().shard_of(hashed.hash);
         let mut set = Set::new();
-        set.insert(Member::Bytes(b"member"), &Limits::DEFAULT);
+        set.insert(Element::Bytes(b"member"), &Limits::DEFAULT);
         store.keyspace().lock(shard).set(hashed, set.into(), None, self.stamp.now);
     }
 

@@ -89,6 +89,7 @@ fn read_hash(field: &Field, hash: &Hash, now: UnixMillis) -> Option<Content> {
     let Some(Pair { value, .. }) = hash.pair(&field.identifier).filter(|pair| is_live(pair, now)) else {
         return Some(Content::Missing);
     };
+    let value = &*value.bytes();
     Some(match field.kind {
         Kind::Text { .. } | Kind::Tag { .. } => Content::Strings(smallvec![value.into()]),
         Kind::Numeric => Content::Numbers(smallvec![number::float(value)?]),

@@ -1,6 +1,7 @@
 //! The reply of `FT.SEARCH`.
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::json;
 use hypercache_data::value::json::Node;
 use hypercache_data::value::view::ValueRef;
@@ -47,7 +48,7 @@ impl Layout {
 
 /// The value of a returned field.
 pub enum Shown<'a> {
-    Bytes(&'a [u8]),
+    Bytes(Element<'a>),
     Distance(f32),
     Node(&'a Node),
     Nodes(SmallVec<[&'a Node; 1]>),
@@ -85,7 +86,7 @@ impl Request {
             let fields = self.fields(hit, value, now);
             reply.map(fields.len());
             for (name, shown) in fields {
-                reply.bulk(name);
+                write_element(reply, name);
                 shown.write(reply);
             }
         }
@@ -100,15 +101,22 @@ impl Request {
         self.returned.as_ref().is_none_or(|returned| !returned.is_empty())
     }
 
-    fn fields<'a>(&'a self, hit: &Hit, value: ValueRef<'a>, now: UnixMillis) -> Vec<(&'a [u8], Shown<'a>)> {
+    fn fields<'a>(
+        &'a self,
+        hit: &Hit,
+        value: ValueRef<'a>,
+        now: UnixMillis,
+    ) -> Vec<(Element<'a>, Shown<'a>)> {
         if let Some(returned) = &self.returned {
-            let fields =
-                returned.iter().map(|field| Some((&*field.name, self.show(&field.source, hit, value, now)?)));
+            let fields = returned
+                .iter()
+                .map(|field| Some((Element::Bytes(&field.name), self.show(&field.source, hit, value, now)?)));
             return fields.flatten().collect();
         }
         let distances = self.query.vectors.iter().zip(&hit.distances);
-        let distances =
-            distances.map(|(query, distance)| Some((query.alias.as_deref()?, Shown::Distance((*distance)?))));
+        let distances = distances.map(|(query, distance)| {
+            Some((Element::Bytes(query.alias.as_deref()?), Shown::Distance((*distance)?)))
+        });
         let mut fields: Vec<_> = distances.flatten().collect();
         let aliases = fields.len();
         for pair in value.as_hash().into_iter().flat_map(|hash| hash.iter()) {
@@ -118,7 +126,7 @@ impl Request {
         }
         if let Some(root) = value.as_json().map(|json| json.root()) {
             fields.push((
-                b"$",
+                Element::Bytes(b"$"),
                 if self.returns_arrays() { Shown::Nodes([root].into()) } else { Shown::Node(root) },
             ));
         }
@@ -127,7 +135,7 @@ impl Request {
 
     pub(crate) fn show<'a>(
         &self,
-        source: &Source,
+        source: &'a Source,
         hit: &Hit,
         value: ValueRef<'a>,
         now: UnixMillis,
@@ -152,7 +160,7 @@ impl Request {
 impl Shown<'_> {
     fn write(self, reply: &mut ReplyWriter) {
         match self {
-            Self::Bytes(bytes) => reply.bulk(bytes),
+            Self::Bytes(bytes) => write_element(reply, bytes),
             Self::Distance(distance) => reply.bulk(number_text(distance.into())),
             Self::Node(Node::Null) => reply.null(),
             Self::Node(Node::Bool(truth)) => reply.bulk_integer(i64::from(*truth)),

@@ -112,7 +112,7 @@ fn blob(vector: &[f32]) -> Vec<u8> {
 fn hash<'a>(fields: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Value {
     let mut hash = Hash::new();
     for (field, value) in fields {
-        hash.set(Pair { field: field.as_bytes(), value, deadline: None }, &Limits::DEFAULT);
+        hash.set(Pair::new(field.as_bytes(), value, None), &Limits::DEFAULT);
     }
     hash.into()
 }

@@ -302,7 +302,7 @@ mod tests {
         }
         let mut hash = Hash::new();
         for (field, deadline) in [(b"a", Some(1100)), (b"b", Some(40_000)), (b"c", None)] {
-            hash.set(Pair { field, value: b"", deadline }, &Limits::DEFAULT);
+            hash.set(Pair::new(field, b"", deadline), &Limits::DEFAULT);
         }
         let key = keyspace.hashed(b"hash");
         keyspace.lock(keyspace.shard_of(key.hash)).set(key, hash.into(), None, 0);

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::Value;
+use hypercache_data::value::element::Element;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::list::{End, List};
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::set::Set;
 use hypercache_data::value::string::Str;
 use hypercache_data::value::zset::ZSet;
 use hypercache_protocol::resp::OwnedArgs;
@@ -158,7 +159,7 @@ fn extend(server: &mut Peer, key: &[u8], value: &mut Value, elements: &[Bytes]) 
     let (limits, pairs) = (&Limits::DEFAULT, elements.as_chunks::<2>().0);
     match value {
         Value::List(list) => elements.iter().for_each(|element| list.push(End::Right, element, limits)),
-        Value::Set(set) => elements.iter().for_each(|member| _ = set.insert(Member::Bytes(member), limits)),
+        Value::Set(set) => elements.iter().for_each(|member| _ = set.insert(Element::Bytes(member), limits)),
         Value::ZSet(zset) => {
             for [member, score] in pairs {
                 let score =
@@ -178,7 +179,7 @@ fn extend(server: &mut Peer, key: &[u8], value: &mut Value, elements: &[Bytes]) 
                     Some(Frame::Integer(time)) => u64::try_from(*time).ok(),
                     _ => None,
                 };
-                hash.set(Pair { field, value, deadline: None }, limits);
+                hash.set(Pair::new(field, value, None), limits);
                 if deadline.is_some() {
                     hash.set_deadline(field, deadline);
                 }

@@ -86,7 +86,7 @@ fn digest_of(dumped: &Dumped, now: u64, precision: Precision) -> Option<Digest> 
         // Redis's compact encoding has no negative zero.
         ValueRef::ZSet(zset) => {
             for pair in zset.iter() {
-                all.mix(pair.member);
+                all.mix(&pair.member.bytes());
                 all.mix(&(pair.score + 0.0).to_le_bytes());
             }
         }
@@ -94,7 +94,7 @@ fn digest_of(dumped: &Dumped, now: u64, precision: Precision) -> Option<Digest> 
             all = digest::of_content(value.view(), now);
             for pair in hash.iter().filter(|pair| pair.deadline > Some(now)) {
                 let mut one = Digest::default();
-                one.mix(pair.field);
+                one.mix(&pair.field.bytes());
                 one.mix(&pair.deadline.unwrap_or(0).to_le_bytes());
                 all.join(one);
             }

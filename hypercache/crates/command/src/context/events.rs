@@ -89,11 +89,11 @@ impl Context<'_> {
 
     /// Emits `hexpired` for these fields of `key`. `lapsed` means that the key was removed with its last
     /// field, which also emits `del`.
-    pub(super) fn note_fields_expired<'f>(
+    pub(super) fn note_fields_expired(
         &mut self,
         store: usize,
         key: &[u8],
-        fields: impl Iterator<Item = &'f [u8]>,
+        fields: impl Iterator<Item: AsRef<[u8]>>,
         lapsed: bool,
     ) {
         if self.interest.is_none() {

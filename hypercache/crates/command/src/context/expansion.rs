@@ -5,6 +5,7 @@
 
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::key::HashedKey;
+use hypercache_data::value::hash::Hash;
 use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
@@ -83,9 +84,22 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// For a command that a full store accepts, but after which a hash may need its own copy of shared field names.
+    /// It may use the memory that other writes leave for reads.
+    pub fn charge_field_names(&self, key: &[u8]) -> Result<(), ReplyError> {
+        if self.budgeted
+            && self.registry.pressure_limit().is_some()
+            && self.seen(key).and_then(|entry| entry.plain()?.as_hash()).is_some_and(Hash::shares_names)
+        {
+            drop(BUDGET.reserve(Purpose::Reply, BYTES_MIN)?);
+        }
+        Ok(())
+    }
+
     /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
     /// `key` is compressed and the data is over its limit.
     pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
+        self.charge_field_names(key)?;
         let expands = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
         match expands.then(|| self.registry.expansion_limit(self.store)).flatten() {
             Some(reached) => Err(refuse_write(self.store, reached)),

@@ -164,7 +164,7 @@ impl Locks<'_> {
     pub fn value_bytes(&mut self, store: &Store, key: &[u8]) -> usize {
         let place = Place::within(store, key);
         let entry = self.shard(place).and_then(|shard| shard.get(HashedKey { bytes: key, hash: place.hash }));
-        entry.map_or(0, |entry| entry.plain_bytes())
+        entry.map_or(0, |entry| entry.unpacked_bytes())
     }
 
     /// Reserves memory for recording whole values of `bytes`, until the commit.

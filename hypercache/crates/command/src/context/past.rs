@@ -43,7 +43,7 @@ impl Context<'_> {
         let (hashed, at) = self.locate(self.store.index(), key);
         let present = self.is_live(hashed, at);
         let data = &mut self.locks[at].data;
-        let facts: Vec<KeyEvent> = data.journal().about(hashed.hash).take(FACTS_MAX).copied().collect();
+        let facts: Vec<KeyEvent> = data.journal().about(hashed.hash).take(FACTS_MAX).collect();
         let flush = data.journal().flush();
         let departure = if present { None } else { data.departure(hashed.hash) };
         Past { departure: departure.or_else(|| (!present).then(|| recorded(&facts, flush))?), facts, flush }

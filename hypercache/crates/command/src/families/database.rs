@@ -169,7 +169,11 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         Some(bytes) if options.replace || cx.peek_in(there, destination).is_none() => {
             let _reserved = cx.memory().data(destination, bytes)?;
             if options.store.is_some() {
-                cx.reserve_record(there, destination, bytes)?;
+                cx.reserve_record(
+                    there,
+                    destination,
+                    cx.seen(source).map_or(0, |entry| entry.unpacked_bytes()),
+                )?;
             }
             let value = cx.seen(source).ok_or(error::NO_SUCH_KEY)?.with_value(unshared_copy)?;
             cx.move_in(there, destination, value, deadline);
@@ -213,7 +217,7 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
             cx.require_room_to_expand(key)?;
         }
         if cx.is_recorded(there) {
-            cx.reserve_record(there, key, cx.seen(key).map_or(0, |entry| entry.plain_bytes()))?;
+            cx.reserve_record(there, key, cx.seen(key).map_or(0, |entry| entry.unpacked_bytes()))?;
         }
         cx.take(key)?
     } else {

@@ -76,7 +76,7 @@ fn dump(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     match cx.read(&args[1]) {
         Some(entry) => {
             // The payload, and a copy while it grows or is compressed.
-            let reserved = memory.scratch(2 * entry.plain_bytes())?;
+            let reserved = memory.scratch(2 * entry.unpacked_bytes())?;
             let payload = payload::of_value(entry.value()?);
             drop(reserved);
             reply.bulk(payload);
@@ -103,7 +103,7 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     cx.require_level(value.view().feature_level())?;
     let recodes = payload::needs_recoding(&args[3]) || payload::has_empty_blocks(&args[3], value.view());
     if recodes {
-        cx.reserve_record(cx.store().index(), key, value.heap_bytes())?;
+        cx.reserve_record(cx.store().index(), key, value.view().unpacked_bytes())?;
     }
     let base = if options.absolute { 0 } else { cx.now() };
     let deadline = (ttl > 0).then(|| base.saturating_add(ttl).min(i64::MAX.unsigned_abs()));

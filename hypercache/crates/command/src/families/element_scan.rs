@@ -1,5 +1,6 @@
 //! The parts that `HSCAN`, `SSCAN` and `ZSCAN` share.
 
+use hypercache_data::value::element::Element;
 use hypercache_data::value::glob;
 use hypercache_data::value::records::Position;
 use hypercache_data::value::records::cursor::{cursor_at, position_of};
@@ -55,8 +56,9 @@ impl<'a> ElementScan<'a> {
     }
 
     /// Whether an element's name matches the pattern.
-    pub fn wants(&self, name: &[u8]) -> bool {
-        self.pattern.is_none_or(|pattern| glob::matches(pattern, name))
+    #[inline]
+    pub fn wants(&self, name: Element<'_>) -> bool {
+        self.pattern.is_none_or(|pattern| glob::matches(pattern, &name.bytes()))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Geospatial commands. A location is a sorted set member whose score is its geohash.
 
+use hypercache_data::value::element::Element;
 use hypercache_data::value::geo::{Place, unit_metres};
 use hypercache_data::value::number;
 use hypercache_data::value::zset::{Pair, ZSet};
@@ -96,7 +97,7 @@ fn geoadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let mut pairs = Vec::with_capacity(count);
     while cursor.remaining() > 0 {
         let place = place(cursor.required()?, cursor.required()?)?;
-        pairs.push(Pair { member: cursor.required()?, score: place.score() });
+        pairs.push(Pair { member: Element::Bytes(cursor.required()?), score: place.score() });
     }
     reply.count(zset_add::write(cx, &args[1], options, &pairs)?.reply_count(options));
     Ok(())

@@ -1,5 +1,6 @@
 //! Commands that search for locations within a shape.
 
+use hypercache_data::value::element::write_element;
 use hypercache_data::value::geo::Place;
 use hypercache_data::value::geo::polygon::Polygon;
 use hypercache_data::value::geo::shape::{Extent, Shape};
@@ -356,7 +357,7 @@ impl<'a> Query<'a> {
             if parts > 0 {
                 reply.array(parts + 1);
             }
-            reply.bulk(pair.member);
+            write_element(reply, pair.member);
             if self.with_distance {
                 geo::write_distance(reply, *distance, self.unit);
             }
@@ -388,10 +389,10 @@ fn search(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, form: F
     let Some(destination) = query.destination else {
         return memory.reply(reply, |reply| query.write(&found, reply));
     };
-    let reserved = memory.scratch(found.iter().map(|one| element_bytes(one.pair.member.len())).sum())?;
+    let reserved = memory.scratch(found.iter().map(|one| element_bytes(one.pair.member.text_len())).sum())?;
     for Found { pair, distance, .. } in found {
         let score = if query.stores_distances { distance / query.unit } else { pair.score };
-        stored.set(pair.member, score, &limits);
+        stored.set(&pair.member.bytes(), score, &limits);
     }
     let event = if form.searches() { "geosearchstore" } else { "georadiusstore" };
     drop(reserved);

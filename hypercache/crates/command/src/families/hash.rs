@@ -1,5 +1,6 @@
 //! Commands on hashes. Field TTLs are in `hash_expiry`.
 
+use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
@@ -114,6 +115,7 @@ const fn setter(name: &'static str, arity: i16, handler: Handler) -> Spec {
 }
 
 fn hdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.charge_field_names(&args[1])?;
     reply.count(cx.change_fields("hdel", &args[1], args.from(2), Hash::remove)?.unwrap_or(0));
     Ok(())
 }
@@ -126,7 +128,7 @@ fn hexists(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 
 fn hget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.optional(hash.and_then(|hash| hash.get(&args[2])), ReplyWriter::bulk);
+    reply.optional(hash.and_then(|hash| hash.get(&args[2])), write_element);
     Ok(())
 }
 
@@ -134,7 +136,7 @@ fn hmget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     reply.array(args.len() - 2);
     for field in args.from(2).iter() {
-        reply.optional(hash.and_then(|hash| hash.get(field)), ReplyWriter::bulk);
+        reply.optional(hash.and_then(|hash| hash.get(field)), write_element);
     }
     Ok(())
 }
@@ -143,8 +145,8 @@ fn hgetall(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     reply.map(hash.map_or(0, Hash::len));
     for pair in hash.into_iter().flat_map(Hash::iter) {
-        reply.bulk(pair.field);
-        reply.bulk(pair.value);
+        write_element(reply, pair.field);
+        write_element(reply, pair.value);
     }
     Ok(())
 }
@@ -161,11 +163,11 @@ fn write_parts(
     cx: &mut Context<'_>,
     args: Args<'_>,
     reply: &mut ReplyWriter,
-    part: impl for<'p> Fn(Pair<'p>) -> &'p [u8],
+    part: impl for<'p> Fn(Pair<'p>) -> Element<'p>,
 ) -> Outcome {
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     reply.array(hash.map_or(0, Hash::len));
-    hash.into_iter().flat_map(Hash::iter).for_each(|pair| reply.bulk(part(pair)));
+    hash.into_iter().flat_map(Hash::iter).for_each(|pair| write_element(reply, part(pair)));
     Ok(())
 }
 
@@ -176,7 +178,7 @@ fn hlen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 
 fn hstrlen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.count(hash.and_then(|hash| hash.get(&args[2])).map_or(0, <[u8]>::len));
+    reply.count(hash.and_then(|hash| hash.get(&args[2])).map_or(0, Element::text_len));
     Ok(())
 }
 
@@ -200,7 +202,7 @@ fn write_fields(cx: &mut Context<'_>, args: Args<'_>, command: &str) -> Result<u
     let added = cx.change_collection(&args[1], |hash: &mut Hash| {
         hash.expect(fields, &limits);
         let pairs = pairs(args.from(2));
-        pairs.filter(|(field, value)| hash.set(Pair { field, value, deadline: None }, &limits)).count()
+        pairs.filter(|(field, value)| hash.set(Pair::new(field, value, None), &limits)).count()
     })?;
     cx.changed(fields);
     cx.notify_fields("hset", &args[1], (1..=fields).map(|number| &args[2 * number]));
@@ -217,9 +219,7 @@ fn hsetnx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let free = cx.peek_collection(key)?.is_none_or(|hash: &Hash| hash.get(field).is_none());
     if free {
         let limits = cx.limits();
-        cx.change_collection(key, |hash: &mut Hash| {
-            hash.set(Pair { field, value, deadline: None }, &limits)
-        })?;
+        cx.change_collection(key, |hash: &mut Hash| hash.set(Pair::new(field, value, None), &limits))?;
         cx.changed(1);
         cx.notify_fields("hset", key, [field]);
     }
@@ -233,7 +233,7 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         let len = cx.read_collection(key)?.map_or(0, Hash::len);
         let number = sampling::numbers(cx, len, -1).pop();
         let hash = cx.seen_collection::<Hash>(key);
-        reply.optional(hash.zip(number).map(|(hash, number)| hash.nth(number).field), ReplyWriter::bulk);
+        reply.optional(hash.zip(number).map(|(hash, number)| hash.nth(number).field), write_element);
         return Ok(());
     }
     let (count, with_values) = sampling::count_with_option(args, "WITHVALUES")?;
@@ -247,9 +247,9 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         if with_values && !flat {
             reply.array(2);
         }
-        reply.bulk(pair.field);
+        write_element(reply, pair.field);
         if with_values {
-            reply.bulk(pair.value);
+            write_element(reply, pair.value);
         }
     }
     Ok(())
@@ -268,9 +268,9 @@ fn hscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
             if !scan.wants(pair.field) {
                 return;
             }
-            found.bulk(pair.field);
+            write_element(&mut found, pair.field);
             if !scan.no_values {
-                found.bulk(pair.value);
+                write_element(&mut found, pair.value);
             }
             parts += if scan.no_values { 1 } else { 2 };
         })

@@ -1,5 +1,6 @@
 //! Counter commands on hash fields.
 
+use hypercache_data::value::element::Element;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::number;
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -36,11 +37,11 @@ const fn counter(name: &'static str, handler: Handler) -> Spec {
 fn hincrby(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let amount = integer(&args[3])?;
     let old = match cx.peek_collection(&args[1])?.and_then(|hash: &Hash| hash.get(&args[2])) {
-        Some(value) => number::decimal(value).ok_or(NO_INTEGER)?,
+        Some(value) => value.number().ok_or(NO_INTEGER)?,
         None => 0,
     };
     let sum = old.checked_add(amount).ok_or(error::OVERFLOW)?;
-    write(cx, args, itoa::Buffer::new().format(sum), "hincrby")?;
+    write(cx, args, Element::Int(sum), "hincrby")?;
     reply.integer(sum);
     Ok(())
 }
@@ -50,20 +51,21 @@ fn hincrbyfloat(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
     if !float(amount)?.is_finite() {
         return Err(NOT_FINITE_AMOUNT);
     }
-    let old = cx.peek_collection(&args[1])?.and_then(|hash: &Hash| hash.get(&args[2])).unwrap_or(b"0");
+    let old = cx.peek_collection(&args[1])?.and_then(|hash: &Hash| hash.get(&args[2]));
+    let old = &old.unwrap_or(Element::Int(0)).bytes();
     number::float(old).ok_or(NO_FLOAT)?;
     let sum = number::add_decimal(old, amount).ok_or(NOT_FINITE)?;
-    write(cx, args, &sum, "hincrbyfloat")?;
+    write(cx, args, Element::Bytes(sum.as_bytes()), "hincrbyfloat")?;
     reply.bulk(sum);
     Ok(())
 }
 
 /// Sets the field's value and keeps its deadline.
-fn write(cx: &mut Context<'_>, args: Args<'_>, value: &str, event: &'static str) -> Outcome {
-    let (field, value, limits) = (&args[2], value.as_bytes(), cx.limits());
+fn write(cx: &mut Context<'_>, args: Args<'_>, value: Element<'_>, event: &'static str) -> Outcome {
+    let (field, limits) = (&args[2], cx.limits());
     cx.change_collection(&args[1], |hash: &mut Hash| {
-        let deadline = hash.pair(field).and_then(|pair| pair.deadline);
-        hash.set(Pair { field, value, deadline }, &limits)
+        let deadline = hash.earliest().and_then(|_| hash.pair(field)?.deadline);
+        hash.set(Pair { field: Element::Bytes(field), value, deadline }, &limits)
     })?;
     cx.changed(1);
     cx.notify_fields(event, &args[1], [field]);

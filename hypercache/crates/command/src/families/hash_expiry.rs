@@ -3,6 +3,7 @@
 mod options;
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
@@ -225,11 +226,13 @@ fn take_fields(cx: &mut Context<'_>, key: &[u8], fields: Args<'_>, reply: &mut R
         write_nulls(reply, fields.len());
         return Ok(());
     };
-    cx.memory().reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(<[u8]>::len).sum())?;
+    cx.charge_field_names(key)?;
+    cx.memory()
+        .reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(Element::text_len).sum())?;
     reply.array(fields.len());
     // One at a time, so a field that is named twice is missing the second time.
     cx.change_fields("hdel", key, fields, |hash, field| {
-        reply.optional(hash.get(field), ReplyWriter::bulk);
+        reply.optional(hash.get(field), write_element);
         hash.remove(field)
     })?;
     Ok(())
@@ -255,7 +258,7 @@ fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     }
     reply.array(fields.len());
     memory.reply(reply, |reply| {
-        fields.iter().for_each(|field| reply.optional(hash.get(field), ReplyWriter::bulk))
+        fields.iter().for_each(|field| reply.optional(hash.get(field), write_element))
     })?;
     let (event, deadline) = match expiry {
         Expiry::At(deadline) => {
@@ -290,7 +293,7 @@ fn hsetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
                 Expiry::Keep => hash.pair(field).and_then(|pair| pair.deadline),
                 Expiry::At(_) | Expiry::Unspecified | Expiry::Never => None,
             };
-            hash.set(Pair { field, value, deadline }, &limits);
+            hash.set(Pair::new(field, value, deadline), &limits);
         }
     })?;
     cx.changed(rest.len() / 2);

@@ -1,6 +1,6 @@
 //! Commands that push and pop at the ends of a list.
 
-use hypercache_data::value::list::entry::Element;
+use hypercache_data::value::element::write_element;
 use hypercache_data::value::list::{End, List};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
@@ -66,13 +66,6 @@ const fn pusher(name: &'static str, arity: i16, handler: Handler) -> Spec {
         .with(Flags::DENYOOM.and(Flags::FAST))
         .access(Access::INSERT)
         .usage(Usage::Push)
-}
-
-pub(super) fn write_element(reply: &mut ReplyWriter, element: Element<'_>) {
-    match element {
-        Element::Int(number) => reply.bulk_integer(number),
-        Element::Bytes(bytes) => reply.bulk(bytes),
-    }
 }
 
 fn llen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

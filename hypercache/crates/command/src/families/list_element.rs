@@ -1,12 +1,11 @@
 //! Commands that access list elements by index, value or range.
 
-use hypercache_data::value::list::entry::Element;
+use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::list::{End, List};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::args::{Cursor, element_range, integer, integer_in, keyword};
 use crate::context::{EventClass, QueueEvent};
-use crate::families::list::write_element;
 use crate::spec::{Access, Flags, Group, Spec, Usage};
 use crate::{Context, Outcome, ReplyError, error};
 

@@ -64,7 +64,7 @@ pub(super) fn move_element(
     // A temporary copy, and the one in the destination.
     let _reserved = memory.scratch(2 * element.len())?;
     memory.reply_of(reply, element.len())?;
-    let element = element.into_owned();
+    let element = element.to_vec();
     let push = |list: &mut List| {
         list.expect(std::iter::once(element.as_slice()), &limits);
         list.push(to, &element, &limits);

@@ -1,6 +1,7 @@
 //! Commands on one set, and `SMOVE`.
 
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::element::{Element, write_element};
+use hypercache_data::value::set::Set;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
@@ -74,18 +75,11 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-pub(super) fn write_member(reply: &mut ReplyWriter, member: Member<'_>) {
-    match member {
-        Member::Int(number) => reply.bulk_integer(number),
-        Member::Bytes(bytes) => reply.bulk(bytes),
-    }
-}
-
 fn sadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (limits, members) = (cx.limits(), args.from(2));
     let added = cx.change_collection(&args[1], |set: &mut Set| {
         set.expect(members.len(), &limits);
-        members.iter().filter(|member| set.insert(Member::Bytes(member), &limits)).count()
+        members.iter().filter(|member| set.insert(Element::Bytes(member), &limits)).count()
     })?;
     cx.changed(added);
     if added > 0 {
@@ -97,7 +91,7 @@ fn sadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 
 fn srem(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let removed = cx.change_present_collection(&args[1], |set: &mut Set| {
-        args.from(2).iter().filter(|member| set.remove(Member::Bytes(member))).count()
+        args.from(2).iter().filter(|member| set.remove(Element::Bytes(member))).count()
     })?;
     let removed = removed.unwrap_or(0);
     cx.changed(removed);
@@ -115,7 +109,7 @@ fn scard(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 
 fn sismember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let set: Option<&Set> = cx.read_collection(&args[1])?;
-    reply.integer(set.is_some_and(|set| set.contains(Member::Bytes(&args[2]))).into());
+    reply.integer(set.is_some_and(|set| set.contains(Element::Bytes(&args[2]))).into());
     Ok(())
 }
 
@@ -123,7 +117,7 @@ fn smismember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     let set: Option<&Set> = cx.read_collection(&args[1])?;
     reply.array(args.len() - 2);
     for member in args.from(2).iter() {
-        reply.integer(set.is_some_and(|set| set.contains(Member::Bytes(member))).into());
+        reply.integer(set.is_some_and(|set| set.contains(Element::Bytes(member))).into());
     }
     Ok(())
 }
@@ -131,12 +125,12 @@ fn smismember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
 fn smembers(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let set: Option<&Set> = cx.read_collection(&args[1])?;
     reply.set(set.map_or(0, Set::len));
-    set.into_iter().flat_map(Set::iter).for_each(|member| write_member(reply, member));
+    set.into_iter().flat_map(Set::iter).for_each(|member| write_element(reply, member));
     Ok(())
 }
 
 fn smove(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (source, destination, member) = (&args[1], &args[2], Member::Bytes(&args[3]));
+    let (source, destination, member) = (&args[1], &args[2], Element::Bytes(&args[3]));
     let Some(from) = cx.peek_collection::<Set>(source)? else {
         reply.integer(0);
         return Ok(());
@@ -174,7 +168,7 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     if popped == len {
         // Removing the key counts as the remaining change.
         let members = cx.seen_collection::<Set>(key).into_iter().flat_map(Set::iter);
-        cx.memory().reply(reply, |reply| members.for_each(|member| write_member(reply, member)))?;
+        cx.memory().reply(reply, |reply| members.for_each(|member| write_element(reply, member)))?;
         cx.changed(popped.saturating_sub(1));
         if len > 0 {
             cx.remove(key);
@@ -189,7 +183,7 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let mark = reply.len();
     if let Some(set) = cx.seen_collection::<Set>(key) {
         cx.memory()
-            .reply(reply, |reply| numbers.iter().for_each(|number| write_member(reply, set.nth(*number))))?;
+            .reply(reply, |reply| numbers.iter().for_each(|number| write_element(reply, set.nth(*number))))?;
     }
     if cx.is_recorded(cx.store().index()) {
         cx.reserve_record(cx.store().index(), key, reply.len() - mark)?;
@@ -201,7 +195,7 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let mut kept = cx.is_recorded(cx.store().index()).then(|| vec![b"SREM".to_vec(), key.to_vec()]);
     cx.change_present_collection(key, |set: &mut Set| {
         for number in numbers {
-            kept.iter_mut().for_each(|kept| kept.push(set.nth(number).bytes().into_owned()));
+            kept.iter_mut().for_each(|kept| kept.push(set.nth(number).to_vec()));
             set.remove_nth(number);
         }
     })?;
@@ -230,7 +224,7 @@ fn srandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
         None if chosen.is_empty() => reply.null(),
         None => {}
     }
-    chosen.into_iter().for_each(|member| write_member(reply, member));
+    chosen.into_iter().for_each(|member| write_element(reply, member));
     Ok(())
 }
 
@@ -244,8 +238,8 @@ fn sscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         set.scan(from, scan.count, |member| {
-            if scan.wants(&member.bytes()) {
-                write_member(&mut found, member);
+            if scan.wants(member) {
+                write_element(&mut found, member);
                 parts += 1;
             }
         })

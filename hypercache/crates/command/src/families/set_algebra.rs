@@ -3,13 +3,14 @@
 use std::collections::HashSet;
 
 use hypercache_data::value::DataType;
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::element::{Element, write_element};
+use hypercache_data::value::set::Set;
+use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::args::{Cursor, integer_in};
 use crate::context::EventClass;
 use crate::context::memory::{ELEMENT_BYTES, element_bytes};
-use crate::families::set::write_member;
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Tip, bind};
 use crate::{Context, Outcome, ReplyError, error};
 
@@ -85,44 +86,44 @@ fn read_sets<'c>(cx: &'c mut Context<'_>, keys: Args<'_>) -> Result<Vec<Option<&
 }
 
 /// Combines several sets, and passes each resulting member to the callback.
-type Combine = fn(&[Option<&Set>], &mut dyn FnMut(Member<'_>));
+type Combine = fn(&[Option<&Set>], &mut dyn FnMut(Element<'_>));
 
 /// The members that are in all sets, in the order of the smallest set.
-fn intersection<'s>(sets: &[Option<&'s Set>]) -> impl Iterator<Item = Member<'s>> {
+fn intersection<'s>(sets: &[Option<&'s Set>]) -> impl Iterator<Item = Element<'s>> {
     let mut sets = sets.iter().copied().collect::<Option<Vec<&Set>>>().unwrap_or_default();
     sets.sort_by_key(|set| set.len());
     let smallest = sets.first().copied();
-    let in_all = move |member: &Member<'_>| sets.iter().skip(1).all(|set| set.contains(*member));
+    let in_all = move |member: &Element<'_>| sets.iter().skip(1).all(|set| set.contains(*member));
     smallest.into_iter().flat_map(Set::iter).filter(in_all)
 }
 
-fn intersect(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+fn intersect(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
     intersection(sets).for_each(found);
 }
 
 /// The members of the first set that are in no other, in that set's order.
-fn subtract(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+fn subtract(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
     let Some((Some(first), others)) = sets.split_first() else { return };
     first.iter().filter(|member| !others.iter().flatten().any(|set| set.contains(*member))).for_each(found);
 }
 
 /// All members. One that is in several sets is repeated.
-fn chain(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+fn chain(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
     sets.iter().flatten().flat_map(|set| set.iter()).for_each(found);
 }
 
 /// All members, each once. As in Redis, a union of intsets is in ascending order.
-fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Element<'_>)) {
     let sets = || sets.iter().flatten();
     let members = sets().flat_map(|set| set.iter());
     if sets().all(|set| set.encoding() == "intset") {
-        let mut integers: Vec<_> = members.collect();
+        let mut integers: Vec<_> = members.filter_map(Element::number).collect();
         integers.sort();
         integers.dedup();
-        return integers.into_iter().for_each(found);
+        return integers.into_iter().map(Element::Int).for_each(found);
     }
     let mut seen = HashSet::with_capacity(sets().map(|set| set.len()).max().unwrap_or(0));
-    members.filter(|member| seen.insert(member.bytes())).for_each(found);
+    members.filter(|member| seen.insert(*member)).for_each(found);
 }
 
 fn collect(cx: &mut Context<'_>, keys: Args<'_>, combine: Combine) -> Result<Set, ReplyError> {
@@ -131,7 +132,7 @@ fn collect(cx: &mut Context<'_>, keys: Args<'_>, combine: Combine) -> Result<Set
     let bound = sets.iter().flatten().map(|set| set.heap_bytes() + set.len() * ELEMENT_BYTES).sum();
     let _reserved = memory.scratch_within(bound, || {
         let mut bytes = 0;
-        combine(&sets, &mut |member| bytes += element_bytes(member.bytes().len()));
+        combine(&sets, &mut |member| bytes += element_bytes(member.text_len()));
         bytes
     })?;
     combine(&sets, &mut |member| {
@@ -148,7 +149,7 @@ fn store(
     event: &'static str,
 ) -> Outcome {
     let (destination, set) = (&args[1], collect(cx, args.from(2), combine)?);
-    cx.reserve_result(destination, set.heap_bytes())?;
+    cx.reserve_result(destination, ValueRef::Set(&set).unpacked_bytes())?;
     reply.count(set.len());
     if !set.is_empty() {
         cx.set(destination, set, None);
@@ -163,7 +164,7 @@ fn store(
 fn write(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, combine: Combine) -> Outcome {
     let (mut found, mut count) = (reply.part(), 0);
     combine(&read_sets(cx, args.from(1))?, &mut |member| {
-        write_member(&mut found, member);
+        write_element(&mut found, member);
         count += 1;
     });
     reply.set(count);

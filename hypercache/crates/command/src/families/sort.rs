@@ -5,6 +5,7 @@ mod query;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+use hypercache_data::value::element::Element;
 use hypercache_data::value::list::{End, List};
 use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -66,8 +67,8 @@ struct Sorted {
 }
 
 impl Sorted {
-    fn new(bytes: impl AsRef<[u8]>) -> Self {
-        Self { element: bytes.as_ref().to_vec(), score: 0.0, text: None }
+    fn new(element: Element<'_>) -> Self {
+        Self { element: element.to_vec(), score: 0.0, text: None }
     }
 }
 
@@ -149,13 +150,10 @@ fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<S
     let order_matters = query.destination.is_some() || cx.in_script();
     let Some(entry) = cx.read(key) else { return Ok(Vec::new()) };
     Ok(match entry.plain().ok_or(error::WRONG_TYPE)? {
-        ValueRef::List(list) if query.sorts => {
-            list.iter().map(|element| Sorted::new(element.bytes())).collect()
-        }
+        ValueRef::List(list) if query.sorts => list.iter().map(Sorted::new).collect(),
         ValueRef::List(list) => {
             let range = query.range(list.len());
-            let wanted =
-                |element: hypercache_data::value::list::entry::Element<'_>| Sorted::new(element.bytes());
+            let wanted = Sorted::new;
             if query.descending {
                 list.iter().rev().skip(range.start).take(range.len()).map(wanted).collect()
             } else {
@@ -168,7 +166,7 @@ fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<S
             }
             let range = if query.sorts { 0..set.len() } else { query.range(set.len()) };
             let members = set.iter().skip(range.start).take(range.len());
-            members.map(|member| Sorted::new(member.bytes())).collect()
+            members.map(Sorted::new).collect()
         }
         ValueRef::ZSet(zset) if query.sorts => zset.iter().map(|pair| Sorted::new(pair.member)).collect(),
         ValueRef::ZSet(zset) => {
@@ -274,7 +272,7 @@ fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved
             Some(ValueRef::List(list)) => {
                 list.iter_from(range.start).take(range.len()).map(|element| bytes(&element.bytes())).sum()
             }
-            Some(ValueRef::ZSet(zset)) => zset.range(range).map(|pair| bytes(pair.member)).sum(),
+            Some(ValueRef::ZSet(zset)) => zset.range(range).map(|pair| bytes(&pair.member.bytes())).sum(),
             _ => bound,
         }
     })
@@ -294,7 +292,7 @@ fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p
 
 fn part_of<'a>(value: ValueRef<'a>, field: Option<&[u8]>) -> Option<Cow<'a, [u8]>> {
     match field {
-        Some(field) => value.as_hash()?.get(field).map(Cow::Borrowed),
+        Some(field) => value.as_hash()?.get(field).map(Cow::from),
         None => value.as_str().map(|string| string.bytes()),
     }
 }

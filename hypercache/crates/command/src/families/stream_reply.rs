@@ -1,12 +1,11 @@
 //! Replies and errors that the stream commands share.
 
-use hypercache_data::value::list::entry::Element;
+use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::stream::block::Entry;
 use hypercache_data::value::stream::id::Id;
 use hypercache_protocol::resp::ReplyWriter;
 
 use crate::ReplyError;
-use crate::families::list::write_element;
 
 /// Writes an ID.
 pub(super) fn write_id(reply: &mut ReplyWriter, id: Id) {
@@ -81,7 +80,7 @@ pub(super) const ID_BYTES: usize = 128;
 pub(super) fn entry_bytes(entry: Entry<'_>) -> usize {
     let bytes = |element| match element {
         Element::Int(_) => 28,
-        Element::Bytes(bytes) => bytes.len() + 14,
+        other => other.text_len() + 14,
     };
     ID_BYTES + entry.fields.map(|(name, value)| bytes(name) + bytes(value)).sum::<usize>()
 }

@@ -1,5 +1,6 @@
 //! Commands on the members of one sorted set.
 
+use hypercache_data::value::element::write_element;
 use hypercache_data::value::zset::{Pair, ZSet};
 use hypercache_protocol::resp::{Args, Protocol, ReplyWriter, double_text};
 
@@ -92,7 +93,7 @@ pub(super) fn write_pairs<'p>(
         if nested {
             reply.array(2);
         }
-        reply.bulk(pair.member);
+        write_element(reply, pair.member);
         if with_scores {
             reply.double(pair.score);
         }
@@ -188,7 +189,7 @@ fn zrandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
         let len = cx.read_collection(key)?.map_or(0, ZSet::len);
         let ranks = sampling::numbers(cx, len, -1);
         let chosen = cx.seen_collection::<ZSet>(key).map(|zset| zset.pick(&ranks)).unwrap_or_default();
-        reply.optional(chosen.first(), |reply, pair| reply.bulk(pair.member));
+        reply.optional(chosen.first(), |reply, pair| write_element(reply, pair.member));
         return Ok(());
     }
     let (count, with_scores) = sampling::count_with_option(args, "WITHSCORES")?;
@@ -212,7 +213,7 @@ fn zscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let next = scan.from.and_then(|from| {
         zset.scan(from, scan.count, |pair| {
             if scan.wants(pair.member) {
-                found.bulk(pair.member);
+                write_element(&mut found, pair.member);
                 if !scan.no_values {
                     double_text(pair.score, |score| found.bulk(score));
                 }

@@ -1,5 +1,6 @@
 //! `ZADD` and `ZINCRBY`.
 
+use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::zset::{Pair, ZSet};
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -71,6 +72,10 @@ impl Options {
         }
     }
 
+    fn is_unconditional(self) -> bool {
+        !(self.only_new || self.only_present || self.only_greater || self.only_less || self.increment)
+    }
+
     fn check(self, pairs: usize) -> Result<Self, ReplyError> {
         if self.only_new && self.only_present {
             return Err(NX_AND_XX);
@@ -140,7 +145,10 @@ fn zincrby(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 fn parse_pairs(pairs: Args<'_>) -> Result<SmallVec<[Pair<'_>; 1]>, ReplyError> {
     let scores = pairs.iter().step_by(2).map(|score| zset_bounds::score(score).ok_or(error::NOT_A_FLOAT));
     let members = pairs.iter().skip(1).step_by(2);
-    scores.zip(members).map(|(score, member)| Ok(Pair { member, score: score? })).collect()
+    scores
+        .zip(members)
+        .map(|(score, member)| Ok(Pair { member: Element::Bytes(member), score: score? }))
+        .collect()
 }
 
 /// Sets the scores of members. `pairs` must not be empty.
@@ -156,7 +164,7 @@ pub(super) fn write(
             None if options.only_present => return Ok(Written::default()),
             // Only an increment can fail, and it has a single pair. Check it before anything is written.
             Some(zset) if options.increment => {
-                options.score(zset.score(pairs[0].member), pairs[0].score)?;
+                options.score(zset.score_of(pairs[0].member), pairs[0].score)?;
             }
             _ => {}
         }
@@ -183,16 +191,21 @@ fn write_all(
 ) -> Result<Written, ReplyError> {
     // Redis considers only the first member's length, and only when it creates the sorted set.
     let first = if zset.is_empty() { pairs.first() } else { None };
-    zset.expect(pairs.len(), first.map_or(0, |pair| pair.member.len()), limits);
+    zset.expect(pairs.len(), first.map_or(0, |pair| pair.member.text_len()), limits);
     let mut written = Written::default();
     for pair in pairs {
-        let (member, old) = (pair.member, zset.score(pair.member));
+        let member = &pair.member.bytes();
+        // An unconditional write needs only one lookup.
+        let old = if options.is_unconditional() {
+            zset.set(member, pair.score, limits)
+        } else {
+            zset.score(member)
+        };
         written.score = options.score(old, pair.score)?;
-        let Some(score) = written.score else { continue };
-        if old == Some(score) {
-            continue;
+        let Some(score) = written.score.filter(|score| old != Some(*score)) else { continue };
+        if !options.is_unconditional() {
+            zset.set(member, score, limits);
         }
-        zset.set(member, score, limits);
         match old {
             None => written.added += 1,
             Some(_) => written.updated += 1,

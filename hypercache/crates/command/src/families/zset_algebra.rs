@@ -1,13 +1,12 @@
 //! Sorted set union, intersection and difference. Plain sets are valid inputs; their members have the score
 //! 1.
 
-use std::borrow::Cow;
-
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use hypercache_data::value::DataType;
+use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::set::Set;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::zset::{Pair, ZSet};
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -105,7 +104,7 @@ enum Source<'c> {
 }
 
 /// A member with the score it has in a source.
-type Scored<'c> = (Cow<'c, [u8]>, f64);
+type Scored<'c> = (Element<'c>, f64);
 
 impl<'c> Source<'c> {
     /// Returns `None` unless the value is a set or a sorted set.
@@ -129,19 +128,19 @@ impl<'c> Source<'c> {
         }
     }
 
-    fn score(self, member: &[u8]) -> Option<f64> {
+    fn score(self, member: Element<'_>) -> Option<f64> {
         match self {
             Self::Nothing => None,
-            Self::Set(set) => set.contains(Member::Bytes(member)).then_some(1.0),
-            Self::ZSet(zset) => zset.score(member),
+            Self::Set(set) => set.contains(member).then_some(1.0),
+            Self::ZSet(zset) => zset.score_of(member),
         }
     }
 
     fn iter(self) -> Box<dyn Iterator<Item = Scored<'c>> + 'c> {
         match self {
             Self::Nothing => Box::new(std::iter::empty()),
-            Self::Set(set) => Box::new(set.iter().map(|member| (member.bytes(), 1.0))),
-            Self::ZSet(zset) => Box::new(zset.iter().map(|pair| (Cow::Borrowed(pair.member), pair.score))),
+            Self::Set(set) => Box::new(set.iter().map(|member| (member, 1.0))),
+            Self::ZSet(zset) => Box::new(zset.iter().map(|pair| (pair.member, pair.score))),
         }
     }
 }
@@ -278,7 +277,7 @@ impl<'c> Inputs<'c> {
             .iter()
             .map(|(source, _)| source.heap_bytes() + 2 * ELEMENT_BYTES * source.len())
             .sum();
-        let bytes = |(member, _): Scored<'_>| ELEMENT_BYTES + element_bytes(member.len());
+        let bytes = |(member, _): Scored<'_>| ELEMENT_BYTES + element_bytes(member.text_len());
         let _reserved = memory.scratch_within(bound, || match operation {
             Operation::Intersect => self.intersection().map(bytes).sum(),
             Operation::Subtract => self.difference().map(bytes).sum(),
@@ -289,10 +288,7 @@ impl<'c> Inputs<'c> {
             Operation::Subtract => self.difference().collect(),
             Operation::Unite => self.union(),
         };
-        Ok(ZSet::of(
-            found.iter().map(|(member, score)| Pair { member, score: *score }).collect(),
-            &self.limits,
-        ))
+        Ok(ZSet::of(found.into_iter().map(|(member, score)| Pair { member, score }).collect(), &self.limits))
     }
 
     /// The sources in ascending order of size, as in Redis. The order affects the rounding of a sum.
@@ -312,7 +308,7 @@ impl<'c> Inputs<'c> {
                 let score = number_or_zero(self.aggregate.weighted(score, weight));
                 match places.entry(member) {
                     Entry::Vacant(new) => {
-                        found.push((Cow::clone(new.key()), score));
+                        found.push((member, score));
                         new.insert(found.len() - 1);
                     }
                     Entry::Occupied(place) => {
@@ -339,7 +335,7 @@ impl<'c> Inputs<'c> {
             // sum 0, and leaves a minimum or maximum unchanged.
             let others = sources.iter().skip(1);
             let score = others.into_iter().try_fold(score, |so_far, (source, weight)| {
-                Some(self.aggregate.of(so_far, self.aggregate.weighted(source.score(&member)?, *weight)))
+                Some(self.aggregate.of(so_far, self.aggregate.weighted(source.score(member)?, *weight)))
             });
             Some((member, score?))
         })
@@ -347,9 +343,9 @@ impl<'c> Inputs<'c> {
 
     fn difference(&self) -> impl Iterator<Item = Scored<'c>> {
         let first = self.sources.first().map_or(Source::Nothing, |(first, _)| *first);
-        first
-            .iter()
-            .filter(|(member, _)| self.sources.iter().skip(1).all(|(other, _)| other.score(member).is_none()))
+        first.iter().filter(|(member, _)| {
+            self.sources.iter().skip(1).all(|(other, _)| other.score(*member).is_none())
+        })
     }
 }
 

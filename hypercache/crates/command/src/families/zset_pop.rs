@@ -1,5 +1,6 @@
 //! Commands that pop the members with the lowest or highest scores.
 
+use hypercache_data::value::element::write_element;
 use hypercache_data::value::zset::ZSet;
 use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
 
@@ -84,7 +85,7 @@ pub(super) fn take(
                 if nested {
                     reply.array(2);
                 }
-                reply.bulk(pair.member);
+                write_element(reply, pair.member);
                 reply.double(pair.score);
             }
         })?;

@@ -247,10 +247,10 @@ fn zrangestore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     let (mut stored, limits, memory) = (ZSet::new(), cx.limits(), cx.memory());
     if let Some(zset) = cx.read_collection::<ZSet>(&args[2])? {
         let mut bytes = 0;
-        query.for_each(zset, query.ranks(zset), |pair| bytes += element_bytes(pair.member.len()));
+        query.for_each(zset, query.ranks(zset), |pair| bytes += element_bytes(pair.member.text_len()));
         let _reserved = memory.scratch(bytes)?;
         query.for_each(zset, query.ranks(zset), |pair| {
-            stored.set(pair.member, pair.score, &limits);
+            stored.set(&pair.member.bytes(), pair.score, &limits);
         });
     }
     store(cx, &args[1], stored, reply, "zrangestore")

@@ -84,8 +84,8 @@ pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
         ValueRef::Hash(hash) => {
             hash.iter().filter(|pair| pair.deadline.is_none_or(|at| at > now)).for_each(|pair| {
                 let mut one = Digest::default();
-                one.mix(pair.field);
-                one.mix(pair.value);
+                one.mix(&pair.field.bytes());
+                one.mix(&pair.value.bytes());
                 if pair.deadline.is_some() {
                     one.add(DEADLINE);
                 }
@@ -95,7 +95,7 @@ pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
         ValueRef::Stream(stream) => mix_stream(&mut digest, stream, now),
         ValueRef::ZSet(zset) => zset.iter().for_each(|pair| {
             let mut one = Digest::default();
-            one.mix(pair.member);
+            one.mix(&pair.member.bytes());
             one.mix(&pair.score.to_be_bytes());
             digest.join(one);
         }),

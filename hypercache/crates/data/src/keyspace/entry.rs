@@ -12,7 +12,7 @@ pub use layout::Access;
 use crate::keyspace::entry::layout::{Content, Piece};
 use crate::keyspace::key_stats;
 use crate::keyspace::relocation::IsSparse;
-use crate::value::hash::Hash;
+use crate::value::hash::{Hash, Shapes};
 use crate::value::size_class::size_class;
 use crate::value::string::{Str, StrRef};
 use crate::value::view::ValueRef;
@@ -224,6 +224,14 @@ impl Entry {
         change(&mut changing.value)
     }
 
+    /// Lets a hash share its field names. `key` is the hash value of the key.
+    #[inline(always)]
+    pub fn share_names(&mut self, shapes: &mut Shapes, key: u64) {
+        if let Some(hash) = self.0.hash_mut() {
+            shapes.offer(hash, key);
+        }
+    }
+
     /// Replaces the value with a string, preserving the deadline and access metadata.
     pub(super) fn replace(&mut self, string: StrRef<'_>) {
         let deadline = self.deadline();
@@ -289,8 +297,8 @@ struct Changing<'a> {
 impl Drop for Changing<'_> {
     fn drop(&mut self) {
         let value = std::mem::replace(&mut self.value, Value::Str(Str::Int(0)));
-        let deadline = self.entry.deadline();
-        NewValue::Value(value).with_content(|content: Content<'_>| self.entry.0.put(deadline, content));
+
+        NewValue::Value(value).with_content(|content: Content<'_>| self.entry.0.put_back(content));
     }
 }
 

@@ -1,21 +1,24 @@
 //! An exact index of expiration times, so that active expiry visits only keys that are due.
 //!
-//! Each table segment keeps its deadlines sorted, each with enough hash bits to find the entry: eight bytes
-//! per key. A tournament tree over the segments yields the earliest deadline.
+//! Each table segment lists its earliest deadlines, each with the tag that finds its entry, and reads its entries
+//! again when that list runs out. A tournament tree over the segments yields the earliest deadline.
 
 mod earliest;
 mod fields;
 
 pub use earliest::Earliest;
 pub use fields::FieldDeadlines;
+use smallvec::SmallVec;
 
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::relocation::{IsSparse, relocate_list};
 use crate::value::size_class::size_class;
 
 /// Low hash bits stored with a deadline. They locate the entry within its segment.
-const MARK_BITS: u32 = 20;
-/// Later deadlines, beyond the year 2500, are clamped to this.
+const MARK_BITS: u32 = u16::BITS;
+/// The deadlines that a segment lists.
+const LISTED_MAX: usize = 12;
+/// Later deadlines, beyond the year 10000, are clamped to this.
 const DEADLINE_MAX: UnixMillis = (u64::MAX >> MARK_BITS) - 1;
 
 /// A deadline packed with the low bits of its key's hash. Ordered by deadline.
@@ -47,10 +50,13 @@ impl Due {
     }
 }
 
-/// A sorted list of deadlines that allows duplicates.
+/// The deadlines of a segment, which may have duplicates.
 #[derive(Debug, Default)]
 pub struct Timed {
+    /// The earliest ones, in descending order.
     ordered: Vec<Due>,
+    /// How many others there are.
+    unlisted: usize,
 }
 
 impl Timed {
@@ -60,63 +66,66 @@ impl Timed {
     }
 
     /// Inserts a deadline.
+    #[inline]
     pub fn insert(&mut self, due: Due) {
+        let is_full = self.ordered.len() == LISTED_MAX;
         // Deadlines mostly arrive in order, because successive writes use the same TTL.
-        let at = match self.ordered.last() {
-            Some(last) if *last > due => self.ordered.partition_point(|other| *other <= due),
-            _ => self.ordered.len(),
-        };
-        self.make_room();
-        self.ordered.insert(at, due);
+        if (is_full || self.unlisted > 0) && self.ordered.first().is_none_or(|latest| due >= *latest) {
+            self.unlisted += 1;
+        } else {
+            self.list(due);
+        }
     }
 
-    /// Removes one occurrence of a deadline.
+    fn list(&mut self, due: Due) {
+        let at = self.ordered.partition_point(|other| *other > due);
+        if self.ordered.len() == LISTED_MAX {
+            self.ordered.copy_within(1..at, 0);
+            self.ordered[at - 1] = due;
+            self.unlisted += 1;
+        } else {
+            self.ordered.reserve_exact(4 - self.ordered.len() % 4);
+            self.ordered.insert(at, due);
+        }
+    }
+
+    /// Removes one occurrence of a deadline that was inserted.
+    #[inline]
     pub fn remove(&mut self, due: Due) {
-        if let Ok(at) = self.ordered.binary_search(&due) {
-            self.ordered.remove(at);
+        let is_early = self.ordered.first().is_some_and(|latest| due <= *latest);
+        match is_early.then(|| self.ordered.iter().rposition(|other| *other == due)).flatten() {
+            Some(at) => _ = self.ordered.remove(at),
+            None => self.unlisted -= 1,
         }
-        if self.ordered.capacity() > 2 * self.ordered.len() + 8 {
-            self.ordered.shrink_to_fit();
+    }
+
+    /// Must follow changes. If no deadline is listed any more, lists the earliest of `all`.
+    #[inline]
+    pub fn refill<I: Iterator<Item = Due>>(&mut self, all: impl FnOnce() -> I) {
+        if self.ordered.is_empty() {
+            *self = if self.unlisted > 0 { Self::of(all()) } else { Self::default() };
         }
+    }
+
+    #[inline(never)]
+    pub fn of(all: impl Iterator<Item = Due>) -> Self {
+        let mut all: SmallVec<[Due; 96]> = all.collect();
+        let listed = all.len().min(LISTED_MAX);
+        if listed < all.len() {
+            all.select_nth_unstable(listed);
+        }
+        all[..listed].sort_unstable_by(|left, right| right.cmp(left));
+        Self { ordered: all[..listed].to_vec(), unlisted: all.len() - listed }
     }
 
     /// The earliest.
     pub fn first(&self) -> Option<Due> {
-        self.ordered.first().copied()
-    }
-
-    /// Appends a deadline, if any, without sorting. Call `sorted` afterwards.
-    pub fn add(&mut self, due: Option<Due>) {
-        if let Some(due) = due {
-            self.make_room();
-            self.ordered.push(due);
-        }
-    }
-
-    /// Sorts the deadlines.
-    pub fn sorted(mut self) -> Self {
-        self.ordered.sort_unstable();
-        self
-    }
-
-    /// Merges in the deadlines of `other`.
-    pub fn append(&mut self, other: Self) {
-        self.ordered.extend(other.ordered);
-        self.ordered.sort_unstable();
+        self.ordered.last().copied()
     }
 
     /// Allocated bytes.
     pub fn bytes(&self) -> usize {
         size_class(self.ordered.capacity() * size_of::<Due>())
-    }
-
-    /// Reserves one more element, rounded up to a size class. Size classes grow by at most 25%.
-    fn make_room(&mut self) {
-        let len = self.ordered.len();
-        if len == self.ordered.capacity() {
-            let room = size_class((len + 1) * size_of::<Due>()) / size_of::<Due>();
-            self.ordered.reserve_exact(room.max(len + 1) - len);
-        }
     }
 }
 

@@ -4,16 +4,14 @@
 //! same 64-bit hash are indistinguishable. User and client names are interned (`store::names`), so an event
 //! is a plain `Copy` record.
 
+mod ring;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use hypercache_protocol::named_enum;
 
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::{Entry, UnixMillis};
-use crate::prefetch::prefetch;
-
-/// Initial capacity of the ring.
-const FACTS_MIN: usize = 4;
+use crate::keyspace::journal::ring::Ring;
 
 /// The kind of key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +58,6 @@ named_enum! {
 }
 
 /// The client that caused an event.
-// Packed, so that a `KeyEvent` is 96 bytes and fits in two cache lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(Rust, packed(4))]
 pub struct Author {
@@ -164,28 +161,24 @@ pub struct Flush {
 /// The journal of one shard. It grows on demand, up to its limit.
 #[derive(Debug, Default)]
 pub struct Journal {
-    ring: Vec<KeyEvent>,
-    /// The next write position once the ring is full.
-    next: usize,
-    facts_max: usize,
+    ring: Ring,
     flush: Option<Flush>,
 }
 
 impl Journal {
     /// Creates a journal that retains `facts` events; 0 disables it.
     pub fn new(facts: usize) -> Self {
-        Self { facts_max: facts, ..Self::default() }
+        Self { ring: Ring::new(facts), flush: None }
     }
 
     /// Memory usage in bytes.
     pub fn bytes(&self) -> usize {
-        self.ring.capacity() * size_of::<KeyEvent>()
+        self.ring.bytes()
     }
 
     /// The events for a key hash, newest first.
-    pub fn about(&self, hash: u64) -> impl Iterator<Item = &KeyEvent> {
-        let (later, earlier) = self.ring.split_at(self.next);
-        later.iter().rev().chain(earlier.iter().rev()).filter(move |fact| fact.hash == hash)
+    pub fn about(&self, hash: u64) -> impl Iterator<Item = KeyEvent> {
+        self.ring.events(move |other| other == hash)
     }
 
     /// The most recent flush.
@@ -204,29 +197,28 @@ impl Journal {
         at: UnixMillis,
     ) {
         let what = if is_new { EventKind::Created } else { EventKind::Overwritten };
-        self.add(KeyEvent::new(hash, what, at, bytes, deadline));
+        self.ring.add(KeyEvent::new(hash, what, at, bytes, deadline));
     }
 
     /// Records an in-place change. It is merged into an immediately preceding change of the same key, or into
     /// a write of that key by the same command.
     pub fn changed(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>, at: UnixMillis) {
-        if let Some(newest) = self.newest_mut().filter(|newest| newest.hash == hash)
-            && (newest.what == EventKind::Changed || newest.what.is_write() && newest.author.is_none())
+        if let Some((what, is_signed)) = self.ring.newest_about(hash)
+            && (what == EventKind::Changed || what.is_write() && !is_signed)
         {
-            *newest = KeyEvent::new(hash, newest.what, at, bytes, deadline);
-            return;
+            return self.ring.replace_newest(KeyEvent::new(hash, what, at, bytes, deadline));
         }
-        self.add(KeyEvent::new(hash, EventKind::Changed, at, bytes, deadline));
+        self.ring.add(KeyEvent::new(hash, EventKind::Changed, at, bytes, deadline));
     }
 
     /// Records a TTL change.
     pub fn retimed(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>, at: UnixMillis) {
-        self.add(KeyEvent::new(hash, EventKind::Retimed, at, bytes, deadline));
+        self.ring.add(KeyEvent::new(hash, EventKind::Retimed, at, bytes, deadline));
     }
 
     /// Records a removal.
     pub fn left(&mut self, hash: u64, entry: &Entry, why: Departure, at: UnixMillis) {
-        if self.facts_max == 0 {
+        if self.ring.events_max == 0 {
             return;
         }
         let life = AccessSummary {
@@ -235,12 +227,12 @@ impl Journal {
             hits: entry.hits(),
         };
         let fact = KeyEvent::new(hash, EventKind::Left(why), at, entry.footprint(), entry.deadline());
-        self.add(KeyEvent { life, ..fact });
+        self.ring.add(KeyEvent { life, ..fact });
     }
 
     /// Records a flush.
     pub fn flushed(&mut self, at: UnixMillis, author: Option<Author>) {
-        if self.facts_max != 0 {
+        if self.ring.events_max != 0 {
             self.flush = Some(Flush { at, author });
         }
     }
@@ -248,56 +240,32 @@ impl Journal {
     /// Sets the author of the newest event, if that event is for this key hash.
     #[inline]
     pub fn sign(&mut self, hash: u64, author: Option<&Author>) {
-        if let (Some(newest), Some(author)) = (self.newest_mut(), author)
-            && newest.hash == hash
+        if let Some(author) = author
+            && self.ring.newest_about(hash).is_some()
         {
-            newest.author = Some(*author);
+            self.ring.sign_newest(author);
         }
     }
 
     /// Sets the number of events to retain, dropping the oldest if necessary.
     pub fn limit(&mut self, facts: usize) {
-        if facts != self.facts_max {
-            self.ring.rotate_left(self.next);
-            self.ring.drain(..self.ring.len().saturating_sub(facts));
-            self.ring.shrink_to_fit();
-            (self.next, self.facts_max) = (0, facts);
+        if facts != self.ring.events_max {
+            let kept: Vec<_> = self.ring.events(|_| true).take(facts).collect();
+            self.ring = Ring::new(facts);
+            kept.into_iter().rev().for_each(|event| self.ring.add(event));
         }
     }
 
     /// Drops all events.
     pub fn clear(&mut self) {
-        *self = Self::new(self.facts_max);
+        *self = Self::new(self.ring.events_max);
     }
 
     /// Swaps the limits back after two journals were swapped.
     pub fn exchange_limits(&mut self, other: &mut Self) {
-        let (mine, others) = (self.facts_max, other.facts_max);
+        let (mine, others) = (self.ring.events_max, other.ring.events_max);
         self.limit(others);
         other.limit(mine);
-    }
-
-    #[inline]
-    fn newest_mut(&mut self) -> Option<&mut KeyEvent> {
-        let at = self.next.checked_sub(1).or(self.ring.len().checked_sub(1))?;
-        self.ring.get_mut(at)
-    }
-
-    #[inline(always)]
-    fn add(&mut self, fact: KeyEvent) {
-        if self.ring.len() < self.facts_max {
-            // `next` is 0 until the ring is full: its end is the newest.
-            if self.ring.len() == self.ring.capacity() {
-                let more = self.ring.len().max(FACTS_MIN).min(self.facts_max - self.ring.len());
-                self.ring.reserve_exact(more);
-            }
-            self.ring.push(fact);
-        } else if let Some(oldest) = self.ring.get_mut(self.next) {
-            *oldest = fact;
-            self.next = if self.next + 1 == self.facts_max { 0 } else { self.next + 1 };
-            // The oldest event is no longer in the CPU caches, and unlocking waits for pending stores.
-            prefetch::<2>(self.ring.as_ptr().wrapping_add(self.next));
-        }
     }
 }
 

@@ -179,7 +179,7 @@ fn buckets_in(bytes: usize) -> usize {
 }
 
 /// Makes every output bit depend on every input bit, by folding the hash's product with 2⁶⁴/φ.
-fn mix(hash: u64) -> u64 {
+pub(super) fn mix(hash: u64) -> u64 {
     let product = u128::from(hash) * 0x9e37_79b9_7f4a_7c15;
     product as u64 ^ (product >> 64) as u64
 }

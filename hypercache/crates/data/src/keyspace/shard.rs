@@ -36,6 +36,7 @@ use crate::keyspace::table::{Position, Spot, Table};
 use crate::keyspace::waits::Waits;
 use crate::keyspace::watch::Watches;
 use crate::value::Value;
+use crate::value::hash::Shapes;
 use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 
@@ -146,6 +147,7 @@ pub struct Shard {
     trackers: Vec<Tracker>,
     frozen: Vec<freezing::FrozenKey>,
     key_stats: KeyStats,
+    shapes: Shapes,
 }
 
 impl Shard {
@@ -171,6 +173,7 @@ impl Shard {
             trackers: Vec::new(),
             frozen: Vec::new(),
             key_stats: KeyStats::new(),
+            shapes: Shapes::default(),
         }
     }
 
@@ -235,11 +238,12 @@ impl Shard {
             + self.index_bytes()
     }
 
-    /// Bytes of the removal history, the journal and the queues for compression and indexes. They do not count toward the memory limit, because
-    /// eviction cannot free them.
+    /// Bytes of the removal history, the journal, the shapes of hashes and the queues for compression and indexes.
+    /// They do not count toward the memory limit, because eviction cannot free them.
     pub fn recall_bytes(&self) -> usize {
         self.removals.bytes()
             + self.journal.bytes()
+            + self.shapes.heap_bytes()
             + self.compressing.as_ref().map_or(0, |state| state.queue_bytes())
             + self.pending_index_bytes()
     }
@@ -304,6 +308,7 @@ impl Shard {
         }
         let old = entry.take_own();
         entry.rewrite(value, deadline, now);
+        entry.share_names(&mut self.shapes, key.hash);
         if let Some(compressing) = &mut self.compressing {
             compressing.written(key.hash, entry, before.plain_bytes != 0);
         }
@@ -376,6 +381,7 @@ impl Shard {
         let entry = self.table.at_mut(spot);
         let before = Noted::of(entry);
         let result = change(entry, plan);
+        entry.share_names(&mut self.shapes, key.hash);
         entry.touch(now);
         if let Some(compressing) = self.compressing.as_mut().filter(|_| !is_expanded) {
             compressing.written(key.hash, entry, false);
@@ -484,6 +490,7 @@ impl Shard {
 
     /// Bookkeeping before an entry is inserted into the table.
     fn arrived(&mut self, hash: u64, entry: &mut Entry, now: UnixMillis) {
+        entry.share_names(&mut self.shapes, hash);
         if let Some(compressing) = &mut self.compressing {
             compressing.written(hash, entry, false);
         }

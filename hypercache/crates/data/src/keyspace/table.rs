@@ -245,13 +245,17 @@ impl Table {
     fn move_deadline(&mut self, hash: u64, old: Option<UnixMillis>, new: Option<UnixMillis>) {
         let at = self.segment_of(hash);
         self.expiring = self.expiring + usize::from(new.is_some()) - usize::from(old.is_some());
-        self.change(at, |Segment { deadlines, .. }| {
+        self.change(at, |Segment { deadlines, entries, .. }| {
             if let Some(old) = old {
                 deadlines.remove(Due::new(old, hash));
             }
             if let Some(new) = new {
                 deadlines.insert(Due::new(new, hash));
             }
+            deadlines.refill(|| {
+                entries.iter().for_each(Entry::prefetch);
+                entries.deadlines()
+            });
         });
         self.earliest.set(at, self.segments[at].deadlines.first());
     }
@@ -260,11 +264,7 @@ impl Table {
     pub fn first_due(&self, now: UnixMillis) -> Option<(UnixMillis, u64)> {
         let (segment, due) = self.earliest.first().filter(|(_, due)| due.deadline() <= now)?;
         let hash_of = |entry: &Entry| self.hasher.hash(entry.key());
-        let is_it = |entry: &Entry| {
-            entry
-                .deadline()
-                .is_some_and(|deadline| due.is(deadline) && due == Due::new(deadline, hash_of(entry)))
-        };
+        let is_it = |entry: &Entry| entry.deadline().is_some_and(|deadline| due.is(deadline));
         let entry = self.segments[segment].entries.find(due.hash(), is_it)?;
         entry.deadline().filter(|deadline| *deadline <= now).map(|deadline| (deadline, hash_of(entry)))
     }
@@ -397,14 +397,15 @@ impl Table {
         let (hasher, bit) = (self.hasher, 63 - self.directory.prefix_bits - depth);
         let half = || Slots::with_room(old.entries.len() / 2);
         let mut halves = [half(), half()];
-        let mut deadlines = [Timed::default(), Timed::default()];
+
         for entry in old.entries.into_entries() {
             let hash = hasher.hash(entry.key());
             let half = (hash >> bit & 1) as usize;
-            deadlines[half].add(entry.deadline().map(|deadline| Due::new(deadline, hash)));
+
             halves[half].push(hash, entry);
         }
-        let ([low, high], [low_deadlines, high_deadlines]) = (halves, deadlines.map(Timed::sorted));
+        let [low_deadlines, high_deadlines] = halves.each_ref().map(|half| Timed::of(half.deadlines()));
+        let [low, high] = halves;
         self.earliest.set(at, low_deadlines.first());
         self.change(at, |segment| {
             *segment = Segment { depth: depth + 1, entries: low, deadlines: low_deadlines };
@@ -450,7 +451,9 @@ impl Table {
         self.change(low, |segment| {
             segment.entries.append(moved.entries);
             segment.depth = parent;
-            segment.deadlines.append(moved.deadlines);
+            if moved.deadlines.first().is_some() {
+                segment.deadlines = Timed::of(segment.entries.deadlines());
+            }
         });
         self.earliest.set(low, self.segments[low].deadlines.first());
         self.earliest.set(high, None);

@@ -44,8 +44,9 @@ mod tests {
 
     use super::*;
     use crate::rdb::{Writer, write_value};
+    use crate::value::element::Element;
     use crate::value::hash::{Hash, Pair};
-    use crate::value::set::{Member, Set};
+    use crate::value::set::Set;
     use crate::value::zset::ZSet;
 
     const LIMITS: Limits = Limits {
@@ -81,18 +82,18 @@ mod tests {
             integers in any::<bool>(),
         ) {
             let mut set = Set::new();
-            set.insert(Member::Int(0), &LIMITS);
+            set.insert(Element::Int(0), &LIMITS);
             for (change, number) in changes {
                 let member = if integers { number.to_string() } else { member(number) };
                 match change {
                     0 if set.len() > 1 => set.remove_nth(usize::from(number) % set.len()),
-                    _ => drop(set.insert(Member::Bytes(member.as_bytes()), &LIMITS)),
+                    _ => drop(set.insert(Element::Bytes(member.as_bytes()), &LIMITS)),
                 }
             }
             let value = Value::from(set);
             let read = again(&value);
             let members = |value: &Value| -> Vec<Vec<u8>> {
-                value.view().as_set().unwrap().iter().map(|member| member.bytes().into_owned()).collect()
+                value.view().as_set().unwrap().iter().map(|member| member.to_vec()).collect()
             };
             prop_assert_eq!(members(&read), members(&value));
         }
@@ -102,13 +103,13 @@ mod tests {
             changes in prop::collection::vec((0u8..4, 0u8..20, prop::option::of(1u64..99)), 1..60),
         ) {
             let mut hash = Hash::new();
-            hash.set(Pair { field: b"f", value: b"v", deadline: None }, &LIMITS);
+            hash.set(Pair::new(b"f", b"v", None), &LIMITS);
             for (change, number, deadline) in changes {
                 let (field, value) = (member(number), [change; 30]);
                 if change == 0 && hash.len() > 1 {
                     hash.remove(field.as_bytes());
                 } else {
-                    hash.set(Pair { field: field.as_bytes(), value: &value, deadline }, &LIMITS);
+                    hash.set(Pair::new(field.as_bytes(), &value, deadline), &LIMITS);
                 }
             }
             let value = Value::from(hash);

@@ -2,8 +2,8 @@
 //! (<https://github.com/antirez/listpack/blob/master/listpack.md>).
 
 use crate::rdb::Malformed;
-use crate::value::list::entry;
-use crate::value::list::entry::Element;
+use crate::value::element::Element;
+use crate::value::element::listpack as entry;
 
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;

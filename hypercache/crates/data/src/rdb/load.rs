@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use crate::rdb::stream::read_stream;
 use crate::rdb::{Loss, Malformed, Reader, kind, listpack, module, template, version, ziplist, zipmap};
+use crate::value::element::Element;
 use crate::value::hash::{Hash, Pair};
 use crate::value::limits::Limits;
-use crate::value::list::entry::Element;
 use crate::value::list::{End, List};
-use crate::value::set::{Member, Set};
+use crate::value::set::Set;
 use crate::value::string::{Str, long};
 use crate::value::zset::ZSet;
 use crate::value::{Value, number};
@@ -80,7 +80,7 @@ pub fn read_value_of(
 fn read_list(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<List, Malformed> {
     let mut list = List::new();
     let mut push = |[element]: [Element<'_>; 1]| {
-        list.push(End::Right, &element.bytes(), limits);
+        list.push_element(End::Right, element, limits);
         Ok(())
     };
     let mut pieces = 0;
@@ -141,19 +141,17 @@ fn read_set(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Set, M
     if kind == kind::SET_LISTPACK {
         set.keep_strings();
     }
-    let mut add = |member: Member<'_>| if set.insert(member, limits) { Ok(()) } else { Err(TWICE) };
+    let mut add = |member: Element<'_>| if set.insert(member, limits) { Ok(()) } else { Err(TWICE) };
     match kind {
         kind::SET => {
             for _ in 0..reader.length()? {
-                add(Member::Bytes(&reader.string()?))?;
+                add(Element::Bytes(&reader.string()?))?;
             }
         }
         kind::SET_LISTPACK => {
-            visit_packed(Packing::Listpack, &reader.string()?, |[element]| {
-                add(Member::Bytes(&element.bytes()))
-            })?;
+            visit_packed(Packing::Listpack, &reader.string()?, |[element]| add(element))?;
         }
-        _ => visit_integers(&reader.string()?, |number| add(Member::Int(number)))?,
+        _ => visit_integers(&reader.string()?, |number| add(Element::Int(number)))?,
     }
     Ok(set)
 }
@@ -204,7 +202,7 @@ fn read_zset(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<ZSet,
             visit_packed(packing, &reader.string()?, |[member, score]| {
                 let score = match score {
                     Element::Int(number) => number as f64,
-                    Element::Bytes(text) => number::float(text).ok_or(NO_SCORE)?,
+                    text => number::float(&text.bytes()).ok_or(NO_SCORE)?,
                 };
                 add(&member.bytes(), score)
             })?;
@@ -234,7 +232,7 @@ pub(super) fn add(
         return Err(NO_DEADLINE);
     }
     let deadline = (deadline > 0).then_some(deadline);
-    if hash.set(Pair { field, value, deadline }, limits) { Ok(()) } else { Err(TWICE) }
+    if hash.set(Pair::new(field, value, deadline), limits) { Ok(()) } else { Err(TWICE) }
 }
 
 fn read_hash(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Hash, Malformed> {

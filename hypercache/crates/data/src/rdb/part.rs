@@ -24,11 +24,12 @@ use crate::rdb::payload::Refused;
 use crate::rdb::reader::string_length;
 use crate::rdb::stream::{read_block, read_id};
 use crate::rdb::{Malformed, Reader, payload};
+use crate::value::element::Element;
 use crate::value::filter_form::place_of;
 use crate::value::hash::{Hash, Pair};
 use crate::value::limits::Limits;
 use crate::value::list::{End, List};
-use crate::value::set::{Member, Set};
+use crate::value::set::Set;
 use crate::value::shareable::bytes::ByteArray;
 use crate::value::stream::Stream;
 use crate::value::stream::id::Id;
@@ -260,10 +261,10 @@ impl<'a> Part<'a> {
         for item in &self.items {
             match (item, &mut *value) {
                 (Item::Element(bytes), Value::List(list)) => list.push(End::Right, bytes, limits),
-                (Item::Element(bytes), Value::Set(set)) => _ = set.insert(Member::Bytes(bytes), limits),
+                (Item::Element(bytes), Value::Set(set)) => _ = set.insert(Element::Bytes(bytes), limits),
                 (Item::Scored(member, score), Value::ZSet(zset)) => _ = zset.set(member, *score, limits),
                 (Item::Field(field, value), Value::Hash(hash)) => {
-                    _ = hash.set(Pair { field, value, deadline: None }, limits)
+                    _ = hash.set(Pair::new(field, value, None), limits)
                 }
                 (Item::FieldTtl(field, at), Value::Hash(hash)) => _ = hash.set_deadline(field, Some(*at)),
                 (Item::FilterBytes(at, bytes), Value::Bloom(filter)) => _ = filter.load(*at as u64, bytes),

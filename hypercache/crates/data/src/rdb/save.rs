@@ -4,11 +4,11 @@ use crate::rdb::listpack::Listpack;
 use crate::rdb::stream::write_stream;
 use crate::rdb::writer::PIECE_BYTES;
 use crate::rdb::{Format, Writer, kind, listpack, module};
+use crate::value::element::Element;
 use crate::value::frozen::{Content, Frozen};
 use crate::value::hash::{Hash, Pair};
 use crate::value::list::List;
-use crate::value::list::entry::Element;
-use crate::value::set::{Member, Set};
+use crate::value::set::Set;
 use crate::value::view::ValueRef;
 use crate::value::zset::ZSet;
 use crate::value::{DataType, Value};
@@ -54,7 +54,7 @@ pub fn write_frozen(frozen: &Frozen, writer: &mut Writer) {
             writer.byte(kind::ZSET);
             writer.count(zset.len());
             for pair in (0..zset.len()).map(|index| zset.stored(index)) {
-                writer.string(pair.member);
+                writer.string(&pair.member.bytes());
                 writer.double(pair.score);
             }
         }
@@ -79,7 +79,6 @@ fn write_list(format: Format, list: &List, writer: &mut Writer) {
 }
 
 fn write_set(format: Format, set: &Set, writer: &mut Writer) {
-    let members = set.iter().map(Member::bytes);
     match set.encoding() {
         "intset" => {
             writer.byte(kind::SET_INTEGERS);
@@ -87,21 +86,19 @@ fn write_set(format: Format, set: &Set, writer: &mut Writer) {
         }
         "listpack" if !matches!(format, Format::Redis5 | Format::Redis7_0) => {
             writer.byte(kind::SET_LISTPACK);
-            let members: Vec<_> = members.collect();
-            let elements = members.iter().map(|member| Element::new(member));
-            writer.string(&listpack::write(elements, 2 * set.heap_bytes()));
+            writer.string(&listpack::write(set.iter(), 2 * set.heap_bytes()));
         }
         _ => {
             writer.byte(kind::SET);
             writer.count(set.len());
-            members.for_each(|member| writer.string(&member));
+            set.iter().for_each(|member| writer.string(&member.bytes()));
         }
     }
 }
 
 /// Encodes an intset: the element width, the count, and the integers in ascending order.
 fn integers(set: &Set) -> Vec<u8> {
-    let numbers: Vec<i64> = set.iter().filter_map(Member::number).collect();
+    let numbers: Vec<i64> = set.iter().filter_map(Element::number).collect();
     let fits = |width: &usize| {
         let spare = 64 - 8 * *width as u32;
         numbers.iter().all(|number| number << spare >> spare == *number)
@@ -118,7 +115,7 @@ fn write_zset(format: Format, zset: &ZSet, writer: &mut Writer) {
         writer.byte(kind::ZSET_LISTPACK);
         let mut listpack = Listpack::with_room(2 * zset.heap_bytes());
         zset.scan(0, usize::MAX, |pair| {
-            listpack.push(Element::new(pair.member));
+            listpack.push(pair.member);
             push_score(&mut listpack, pair.score);
         });
         writer.string(&listpack.finish());
@@ -128,7 +125,7 @@ fn write_zset(format: Format, zset: &ZSet, writer: &mut Writer) {
     writer.count(zset.len());
     // Descending order, as in Redis, whose loader then always inserts at the head.
     for pair in zset.iter().rev() {
-        writer.string(pair.member);
+        writer.string(&pair.member.bytes());
         writer.double(pair.score);
     }
 }
@@ -152,8 +149,8 @@ fn write_hash(format: Format, hash: &Hash, writer: &mut Writer) {
             writer.byte(kind::HASH);
             writer.count(hash.len());
             for Pair { field, value, .. } in hash.iter() {
-                writer.string(field);
-                writer.string(value);
+                writer.string(&field.bytes());
+                writer.string(&value.bytes());
             }
         }
         ("hashtable", Some(earliest)) => {
@@ -162,13 +159,13 @@ fn write_hash(format: Format, hash: &Hash, writer: &mut Writer) {
             writer.count(hash.len());
             for Pair { field, value, deadline } in hash.iter() {
                 writer.length(deadline.map_or(0, |deadline| deadline - earliest + 1));
-                writer.string(field);
-                writer.string(value);
+                writer.string(&field.bytes());
+                writer.string(&value.bytes());
             }
         }
         (_, None) => {
             writer.byte(kind::HASH_LISTPACK);
-            let elements = hash.iter().flat_map(|pair| [pair.field, pair.value]).map(Element::new);
+            let elements = hash.iter().flat_map(|pair| [pair.field, pair.value]);
             writer.string(&listpack::write(elements, 2 * hash.heap_bytes()));
         }
         (_, Some(earliest)) => {
@@ -181,7 +178,7 @@ fn write_hash(format: Format, hash: &Hash, writer: &mut Writer) {
             }
             let elements = pairs.iter().flat_map(|pair| {
                 let deadline = pair.deadline.map_or(0, u64::cast_signed);
-                [Element::new(pair.field), Element::new(pair.value), Element::Int(deadline)]
+                [pair.field, pair.value, Element::Int(deadline)]
             });
             writer.string(&listpack::write(elements, 2 * hash.heap_bytes()));
         }
@@ -192,8 +189,8 @@ fn write_valkey_hash(hash: &Hash, writer: &mut Writer) {
     writer.byte(kind::VALKEY_HASH_TIMED);
     writer.count(hash.len());
     for Pair { field, value, deadline } in hash.iter() {
-        writer.string(field);
-        writer.string(value);
+        writer.string(&field.bytes());
+        writer.string(&value.bytes());
         writer.number(deadline.unwrap_or(u64::MAX));
     }
 }

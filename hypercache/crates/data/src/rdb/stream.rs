@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::rdb::{Format, Malformed, Reader, Writer, kind, listpack};
-use crate::value::list::entry;
-use crate::value::list::entry::Element;
+use crate::value::element::Element;
+use crate::value::element::listpack as entry;
 use crate::value::stream::Stream;
 use crate::value::stream::consumer::Consumer;
 use crate::value::stream::group::{Group, Pending};
@@ -76,12 +76,12 @@ pub(super) fn write_retention(retention: Retention, writer: &mut Writer) {
 }
 
 pub(super) fn write_block(
-    (first, counts, written, elements): (Id, [usize; 2], &[u8], usize),
+    (first, counts, written, elements): (Id, [usize; 2], Vec<u8>, usize),
     writer: &mut Writer,
 ) {
     let counts = counts.map(|count| Element::Int(i64::try_from(count).expect("less than memory has bytes")));
     writer.string(&id_bytes(first));
-    writer.string(&listpack::write_before(counts.into_iter(), written, elements));
+    writer.string(&listpack::write_before(counts.into_iter(), &written, elements));
 }
 
 fn write_group(kind: u8, group: &Group, writer: &mut Writer) {

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use crate::rdb::load::{EMPTY, add};
 use crate::rdb::{Malformed, Reader, kind, listpack};
+use crate::value::element::Element;
 use crate::value::hash::Hash;
 use crate::value::limits::Limits;
-use crate::value::list::entry::Element;
 
 /// The encodings of the names that a value includes.
 pub(super) const NAMES_PACKED: u64 = 0;
@@ -94,7 +94,7 @@ fn packed_values<'n>(
             names = Some(names_of(id.cast_unsigned())?.iter());
             Ok(())
         }
-        (None, Element::Bytes(_)) => Err(CORRUPT),
+        (None, _) => Err(CORRUPT),
     })?;
     if names.is_some_and(|names| names.len() == 0) { Ok(hash) } else { Err(CORRUPT) }
 }

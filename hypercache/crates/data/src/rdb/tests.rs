@@ -4,10 +4,11 @@ use super::*;
 use crate::rdb::payload::Refused;
 use crate::value::bloom::{Bloom, Settings};
 use crate::value::cuckoo::Cuckoo;
+use crate::value::element::Element;
 use crate::value::hash::{Hash, Pair};
 use crate::value::limits::Limits;
 use crate::value::list::{End, List};
-use crate::value::set::{Member, Set};
+use crate::value::set::Set;
 use crate::value::stream::Stream;
 use crate::value::stream::group::Pending;
 use crate::value::stream::id::Id;
@@ -31,7 +32,7 @@ const NARROW: Limits = Limits {
 pub(super) fn hash(pairs: &[(&str, &str, Option<u64>)], limits: &Limits) -> Value {
     let mut hash = Hash::new();
     for (field, value, deadline) in pairs {
-        hash.set(Pair { field: field.as_bytes(), value: value.as_bytes(), deadline: *deadline }, limits);
+        hash.set(Pair::new(field.as_bytes(), value.as_bytes(), *deadline), limits);
     }
     hash.into()
 }
@@ -45,7 +46,7 @@ pub(super) fn list(elements: &[&str], limits: &Limits) -> Value {
 pub(super) fn set(members: &[&str], limits: &Limits) -> Value {
     let mut set = Set::new();
     for member in members {
-        set.insert(Member::Bytes(member.as_bytes()), limits);
+        set.insert(Element::Bytes(member.as_bytes()), limits);
     }
     set.into()
 }
@@ -189,7 +190,7 @@ fn a_round_trip_preserves_the_encoding() {
     }
     let mut numbers = Set::new();
     numbers.keep_strings();
-    numbers.insert(Member::Int(5), &NARROW);
+    numbers.insert(Element::Int(5), &NARROW);
     let read = payload::value_of(&payload::of_value(Value::from(numbers).view()), &NARROW).unwrap();
     assert_eq!(read.encoding(), "listpack", "integers that are kept as strings stay so");
 }

@@ -2,7 +2,7 @@
 //! the entry count. Each entry starts with the previous entry's length. An end marker follows the entries.
 
 use crate::rdb::{CUT_OFF, Malformed};
-use crate::value::list::entry::Element;
+use crate::value::element::Element;
 
 const HEADER_BYTES: usize = 10;
 const END: u8 = 0xff;

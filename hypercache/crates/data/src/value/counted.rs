@@ -13,10 +13,10 @@ use crate::value::varint;
 /// A sequence of items, less than 4 GiB in total, whose boundaries the owner defines. The allocation is
 /// always a whole size class, so most insertions and removals only shift the following bytes.
 ///
-/// The struct is 12 bytes, which leaves room for a tag in a 16-byte enum.
+/// The struct is 12 bytes, which leaves room for a tag and three more bytes in a 16-byte enum.
 ///
 /// Invariant: `len` and `start` are those of a vector whose capacity is the size class of `len`.
-#[repr(C, packed(4))]
+#[repr(C, packed)]
 pub struct Counted {
     len: u32,
     start: NonNull<u8>,
@@ -34,6 +34,7 @@ impl Counted {
     }
 
     /// The bytes of all items.
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
         self.read().1
     }
@@ -53,21 +54,44 @@ impl Counted {
 
     /// Replaces a byte range with the concatenation of `parts`. `len` is the new item count.
     pub fn splice(&mut self, range: Range<usize>, parts: &[&[u8]], len: usize) {
-        let before = self.head();
+        self.splice_each([(range, parts)], len);
+    }
+
+    /// Like `splice` for several ranges, which must descend.
+    #[inline]
+    pub fn splice_each<const N: usize>(&mut self, changes: [(Range<usize>, &[&[u8]]); N], len: usize) {
+        let mut before = self.head();
         let mut all = self.take();
         if len == 0 {
             return;
         }
         let (count, width) = varint::written(len);
-        replace(&mut all, range.start + before..range.end + before, parts);
-        if width == before {
-            all[..width].copy_from_slice(&count[..width]);
+        let removed: usize = changes.iter().map(|(range, _)| range.len()).sum();
+        let added: usize = changes.iter().map(|(_, parts)| total(parts)).sum();
+        reserve(&mut all, (width + added).saturating_sub(before + removed));
+        if all.is_empty() {
+            all.push(0);
+            before = 1;
+        }
+        for (range, parts) in changes {
+            replace(&mut all, range.start + before..range.end + before, parts);
+        }
+        if (width, before) == (1, 1) {
+            all[0] = count[0];
         } else {
             replace(&mut all, 0..before, &[&count[..width]]);
         }
         *self = all.into();
     }
 
+    /// `len` items, whose bytes are the concatenation of `parts`.
+    pub fn of(parts: &[&[u8]], len: usize) -> Self {
+        let mut all = Self::default();
+        all.splice(0..0, parts, len);
+        all
+    }
+
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
         size_class(self.len as usize)
     }
@@ -99,22 +123,44 @@ impl Counted {
     }
 }
 
-/// Replaces a range with the concatenation of `parts`.
-fn replace(bytes: &mut Vec<u8>, range: Range<usize>, parts: &[&[u8]]) {
-    let new = parts.iter().map(|part| part.len()).sum::<usize>();
-    let (mut at, before) = (range.start, bytes.len());
-    if new > range.len() {
-        reserve(bytes, new - range.len());
-        bytes.resize(before + new - range.len(), 0);
+/// The length of the concatenation of `parts`.
+#[inline]
+pub fn total(parts: &[&[u8]]) -> usize {
+    parts.iter().map(|part| part.len()).sum()
+}
+
+/// Overwrites the start of `target` with the concatenation of `parts`.
+#[inline]
+pub fn fill(mut target: &mut [u8], parts: &[&[u8]]) {
+    for part in parts {
+        match part {
+            [] => continue,
+            [byte] => target[0] = *byte,
+            _ => target[..part.len()].copy_from_slice(part),
+        }
+        target = &mut target[part.len()..];
+    }
+}
+
+/// Replaces a range with the concatenation of `parts`. The capacity grows by size classes.
+#[inline]
+pub fn replace(bytes: &mut Vec<u8>, range: Range<usize>, parts: &[&[u8]]) {
+    let (new, before) = (total(parts), bytes.len());
+    reserve(bytes, new.saturating_sub(range.len()));
+    if range.end == before {
+        bytes.truncate(range.start);
+        return parts.iter().for_each(|part| match part {
+            [] => {}
+            [byte] => bytes.push(*byte),
+            _ => bytes.extend_from_slice(part),
+        });
     }
     if new != range.len() {
-        bytes.copy_within(range.end..before, at + new);
+        bytes.resize(before + new.saturating_sub(range.len()), 0);
+        bytes.copy_within(range.end..before, range.start + new);
         bytes.truncate(before + new - range.len());
     }
-    for part in parts {
-        bytes[at..at + part.len()].copy_from_slice(part);
-        at += part.len();
-    }
+    fill(&mut bytes[range.start..], parts);
 }
 
 impl From<Vec<u8>> for Counted {

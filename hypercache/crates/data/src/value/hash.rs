@@ -1,15 +1,24 @@
 //! Hashes, with an optional TTL for each field.
 
+mod fields;
+mod packed;
 mod pair;
+mod shape;
+mod shapes;
 mod times;
 
 pub use pair::Pair;
+pub use shapes::Shapes;
+use smallvec::SmallVec;
 
 use crate::value::DataType;
-use crate::value::hash::pair::PairLayout;
+use crate::value::element::Element;
+use crate::value::element::compact::Encoded;
+use crate::value::hash::fields::{Fields, Place};
+use crate::value::hash::pair::{Parts, with_parts};
 use crate::value::hash::times::Times;
 use crate::value::limits::Limits;
-use crate::value::records::{Place, Position, Records};
+use crate::value::records::Position;
 use crate::value::shareable::Merge;
 
 #[derive(Debug, Clone)]
@@ -18,9 +27,9 @@ pub struct Hash(Form);
 #[derive(Debug, Clone)]
 enum Form {
     /// No field has a deadline.
-    Plain(Records<PairLayout>),
+    Plain(Fields),
     /// At least one field has a deadline.
-    Timed(Box<(Records<PairLayout>, Times)>),
+    Timed(Box<(Fields, Times)>),
 }
 
 impl Default for Hash {
@@ -31,13 +40,13 @@ impl Default for Hash {
 
 impl Hash {
     pub fn new() -> Self {
-        Self(Form::Plain(Records::default()))
+        Self(Form::Plain(Fields::default()))
     }
 
     #[inline]
-    fn records(&self) -> &Records<PairLayout> {
+    fn fields(&self) -> &Fields {
         match &self.0 {
-            Form::Plain(records) => records,
+            Form::Plain(fields) => fields,
             Form::Timed(timed) => &timed.0,
         }
     }
@@ -50,16 +59,17 @@ impl Hash {
         }
     }
 
-    fn parts(&mut self) -> (&mut Records<PairLayout>, Option<&mut Times>) {
+    fn parts(&mut self) -> (&mut Fields, Option<&mut Times>) {
         match &mut self.0 {
-            Form::Plain(records) => (records, None),
+            Form::Plain(fields) => (fields, None),
             Form::Timed(timed) => (&mut timed.0, Some(&mut timed.1)),
         }
     }
 
     /// The number of fields, including expired fields that are not removed yet.
+    #[inline]
     pub fn len(&self) -> usize {
-        self.records().len()
+        self.fields().len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -68,91 +78,116 @@ impl Hash {
 
     /// A field with its value and deadline.
     #[inline]
-    pub fn pair(&self, field: &[u8]) -> Option<Pair<'_>> {
-        self.records().find(field).map(|place| Pair::read(self.records().get(place)))
+    pub fn pair<'a>(&'a self, field: &'a [u8]) -> Option<Pair<'a>> {
+        Some(Pair::take(Element::Bytes(field), &mut self.after_name(field)?))
     }
 
     /// The value of a field.
     #[inline]
-    pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
-        self.pair(field).map(|pair| pair.value)
+    pub fn get(&self, field: &[u8]) -> Option<Element<'_>> {
+        Some(Pair::take(Element::Bytes(&[]), &mut self.after_name(field)?).value)
+    }
+
+    fn after_name(&self, field: &[u8]) -> Option<&[u8]> {
+        Some(self.fields().find(Encoded::of(field).raw())?.1)
+    }
+
+    /// Whether removing a field can make the hash larger, because it then needs its own copy of the names.
+    pub fn shares_names(&self) -> bool {
+        matches!(self.fields(), Fields::Packed(packed) if packed.shares_names())
     }
 
     /// Prepares to write `count` fields. As in Redis, converts to a hash table first if `count` exceeds the
     /// listpack limit.
+    #[inline]
     pub fn expect(&mut self, count: usize, limits: &Limits) {
         if count > limits.hash_listpack_entries {
-            self.make_dense();
+            self.leave_listpack();
+        }
+    }
+
+    fn leave_listpack(&mut self) {
+        if let (Fields::Packed(packed), _) = self.parts() {
+            packed.act_as_table();
         }
     }
 
     /// Sets a field's value and deadline. Returns whether the field is new.
     pub fn set(&mut self, pair: Pair<'_>, limits: &Limits) -> bool {
-        let mut found = self.records().find(pair.field);
-        let entries = self.len() + usize::from(found.is_none());
-        let fits = entries <= limits.hash_listpack_entries
-            && pair.field.len().max(pair.value.len()) <= limits.hash_listpack_value;
-        if !fits && self.records().is_packed() {
-            self.make_dense();
-            // The conversion invalidates positions.
-            found = self.records().find(pair.field);
+        let name = Encoded::new(pair.field);
+        let place = self.fields().place(name.raw());
+        if self.len() + usize::from(place.is_none()) > limits.hash_listpack_entries
+            || pair.field.text_len().max(pair.value.text_len()) > limits.hash_listpack_value
+        {
+            self.leave_listpack();
         }
-        let record = pair.record();
-        match found {
-            Some(place) => {
-                let old = Pair::read(self.records().get(place)).deadline;
-                self.parts().0.replace(place, &record);
-                self.retime(place, old, pair.deadline);
-            }
-            None => {
-                self.parts().0.push(&record);
-                if pair.deadline.is_some() {
-                    let place = self.records().nth(self.len() - 1);
-                    self.retime(place, None, pair.deadline);
-                }
-            }
-        }
-        found.is_none()
+        with_parts(&name, pair.value, pair.deadline, |parts| self.put(place, parts, pair.deadline));
+        place.is_none()
     }
 
     /// Sets or clears a field's deadline, a nonzero Unix time in milliseconds. Returns whether the field
     /// exists.
     pub fn set_deadline(&mut self, field: &[u8], deadline: Option<u64>) -> bool {
-        let Some(place) = self.records().find(field) else { return false };
-        let pair = Pair::read(self.records().get(place));
-        let old = pair.deadline;
-        if old != deadline {
-            let record = Pair { deadline, ..pair }.record();
-            self.parts().0.replace(place, &record);
-            self.retime(place, old, deadline);
+        let name = Encoded::of(field);
+        let Some((number, rest)) = self.fields().find(name.raw()) else { return false };
+        let place = Place::new(number, rest);
+        if place.deadline != deadline {
+            let value = SmallVec::<[u8; 128]>::from_slice(
+                &Pair::take(Element::Bytes(field), &mut { rest }).value.bytes(),
+            );
+            with_parts(&name, Element::Bytes(&value), deadline, |parts| {
+                self.put(Some(place), parts, deadline)
+            });
         }
         true
     }
 
+    #[inline(always)]
+    fn put(&mut self, place: Option<Place>, pair: &Parts<'_>, deadline: Option<u64>) {
+        let (fields, times) = self.parts();
+        if fields.make_room(place, pair)
+            && let Some(times) = times
+        {
+            fields.iter().zip(0..).for_each(|(pair, slot)| times.insert(pair.deadline, slot));
+        }
+        fields.put(place, pair);
+        let old = place.and_then(|place| place.deadline);
+        if old != deadline {
+            self.retime(place.map_or(self.len() - 1, |place| place.number), old, deadline);
+        }
+    }
+
     /// Removes a field. Returns whether it existed.
     pub fn remove(&mut self, field: &[u8]) -> bool {
-        let found = self.records().find(field);
-        found.inspect(|place| self.remove_at(*place)).is_some()
+        let place = self.fields().place(Encoded::of(field).raw());
+        place.map(|place| self.remove_at(place.number, place.deadline)).is_some()
     }
 
     /// The field at an index below `len`. Indexes are valid until the next change.
     pub fn nth(&self, number: usize) -> Pair<'_> {
-        Pair::read(self.records().get(self.records().nth(number)))
+        self.fields().nth(number)
     }
 
     /// The fields at these indexes.
     pub fn pick(&self, numbers: &[usize]) -> Vec<Pair<'_>> {
-        self.records().pick(numbers).map(Pair::read).collect()
+        let is_packed = matches!(self.fields(), Fields::Packed(_));
+        let all: Vec<_> = if is_packed { self.iter().collect() } else { Vec::new() };
+        numbers.iter().map(|at| if is_packed { all[*at] } else { self.nth(*at) }).collect()
     }
 
     /// All fields, in an order that depends only on the operations applied to the hash.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.records().iter().map(Pair::read)
+        self.fields().iter()
     }
 
-    /// Visits fields from `from` on; see `Records::scan`.
+    /// Visits fields from `from` on; see `Records::scan`. One call visits all fields of a packed hash.
     pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(Pair<'_>)) -> Option<Position> {
-        self.records().scan(from, count, |record| visit(Pair::read(record)))
+        if let Fields::Table(table) = self.fields() {
+            return table.scan(from, count, |record| visit(Pair::read(record)));
+        }
+        self.iter().for_each(visit);
+        None
     }
 
     /// The earliest deadline of a field.
@@ -171,60 +206,51 @@ impl Hash {
     pub fn remove_due(&mut self, now: u64, budget: usize, mut names: Option<&mut Vec<Vec<u8>>>) -> usize {
         let mut removed = 0;
         while removed < budget && self.earliest().is_some_and(|earliest| earliest <= now) {
-            let place = self.first_timed().expect("there is an earliest deadline");
+            let number = self.first_timed().expect("there is an earliest deadline");
             if let Some(names) = &mut names {
-                names.push(Pair::read(self.records().get(place)).field.to_vec());
+                names.push(self.nth(number).field.to_vec());
             }
-            self.remove_at(place);
+            self.remove_at(number, self.earliest());
             removed += 1;
         }
         removed
     }
 
-    /// The position of a field with the earliest deadline.
-    fn first_timed(&self) -> Option<Place> {
+    /// The index of the first field with the earliest deadline.
+    fn first_timed(&self) -> Option<usize> {
         let times = self.times()?;
-        times.first().map(|slot| self.records().nth(slot as usize)).or_else(|| {
-            let earliest = Some(times.earliest);
-            let number = self.iter().position(|pair| pair.deadline == earliest)?;
-            Some(self.records().nth(number))
-        })
+        let search = || self.iter().position(|pair| pair.deadline == Some(times.earliest));
+        times.first().map(|slot| slot as usize).or_else(search)
     }
 
-    fn remove_at(&mut self, place: Place) {
-        let (records, times) = self.parts();
-        let deadline = Pair::read(records.get(place)).deadline;
-        if let Some(times) = times
-            && !records.is_packed()
-        {
+    fn remove_at(&mut self, number: usize, deadline: Option<u64>) {
+        if let (fields @ Fields::Table(_), Some(times)) = self.parts() {
             // The last field will move into the freed slot.
-            let last = records.nth(records.len() - 1);
-            let moved = Pair::read(records.get(last)).deadline;
-            times.remove(deadline, place.slot());
-            if last != place {
-                times.remove(moved, last.slot());
-                times.insert(moved, place.slot());
+            let last = fields.len() - 1;
+            let moved = fields.nth(last).deadline;
+            times.remove(deadline, number as u32);
+            if last != number {
+                times.remove(moved, last as u32);
+                times.insert(moved, number as u32);
             }
         }
-        records.remove(place);
+        self.parts().0.remove(number);
         if deadline.is_some() {
             self.settle();
         }
     }
 
     /// Updates the expiry index after a field's deadline changed.
-    fn retime(&mut self, place: Place, old: Option<u64>, new: Option<u64>) {
-        if old == new {
-            return;
+    fn retime(&mut self, number: usize, old: Option<u64>, new: Option<u64>) {
+        if let Form::Plain(fields) = &mut self.0 {
+            self.0 = Form::Timed(Box::new((std::mem::take(fields), Times::default())));
         }
-        if let Form::Plain(records) = &mut self.0 {
-            self.0 = Form::Timed(Box::new((std::mem::take(records), Times::default())));
-        }
-        if let (records, Some(times)) = self.parts()
-            && !records.is_packed()
-        {
-            times.remove(old, place.slot());
-            times.insert(new, place.slot());
+        match self.parts() {
+            (Fields::Packed(packed), _) => packed.own_names(),
+            (Fields::Table(_), times) => times.into_iter().for_each(|times| {
+                times.remove(old, number as u32);
+                times.insert(new, number as u32);
+            }),
         }
         self.settle();
     }
@@ -232,25 +258,14 @@ impl Hash {
     /// Recomputes the deadline summary, and drops it if no field has a deadline.
     fn settle(&mut self) {
         let Form::Timed(timed) = &mut self.0 else { return };
-        let (records, times) = &mut **timed;
-        if records.is_packed() {
-            times.recount(records.iter().filter_map(|record| Pair::read(record).deadline));
+        let (fields, times) = &mut **timed;
+        if let Fields::Packed(packed) = fields {
+            times.recount(packed.deadlines());
         } else {
             times.settle();
         }
         if times.count == 0 {
-            self.0 = Form::Plain(std::mem::take(records));
-        }
-    }
-
-    fn make_dense(&mut self) {
-        let (records, times) = self.parts();
-        records.make_dense();
-        if let Some(times) = times {
-            for (slot, record) in records.iter().enumerate() {
-                times.insert(Pair::read(record).deadline, slot as u32);
-            }
-            times.settle();
+            self.0 = Form::Plain(std::mem::take(fields));
         }
     }
 }
@@ -260,7 +275,7 @@ impl DataType for Hash {
     const FEATURE_LEVEL: u32 = 0;
 
     fn encoding(&self) -> &'static str {
-        match (self.records().is_packed(), self.times()) {
+        match (self.fields().is_listpack(), self.times()) {
             (true, None) => "listpack",
             (true, Some(_)) => "listpackex",
             (false, _) => "hashtable",
@@ -269,16 +284,15 @@ impl DataType for Hash {
 
     fn heap_bytes(&self) -> usize {
         match &self.0 {
-            Form::Plain(records) => records.heap_bytes(),
-            Form::Timed(timed) => {
-                size_of::<(Records<PairLayout>, Times)>() + timed.0.heap_bytes() + timed.1.heap_bytes()
-            }
+            Form::Plain(fields) => fields.heap_bytes(),
+            Form::Timed(timed) => size_of::<(Fields, Times)>() + timed.0.heap_bytes() + timed.1.heap_bytes(),
         }
     }
 
     fn address(&self) -> Option<*const u8> {
         match &self.0 {
-            Form::Plain(records) => records.address(),
+            Form::Plain(Fields::Packed(packed)) => packed.bytes.address(),
+            Form::Plain(Fields::Table(table)) => Some(std::ptr::from_ref(&**table).cast()),
             Form::Timed(timed) => Some(std::ptr::from_ref(&**timed).cast()),
         }
     }
@@ -290,19 +304,18 @@ impl DataType for Hash {
 
     fn share(&mut self) -> Self {
         Self(match self.parts() {
-            (records, None) => Form::Plain(records.share()),
-            (records, Some(times)) => Form::Timed(Box::new((records.share(), times.summary()))),
+            (fields, None) => Form::Plain(fields.share()),
+            (fields, Some(times)) => Form::Timed(Box::new((fields.share(), times.summary()))),
         })
     }
 
     fn merge(&mut self, budget: usize) -> Merge {
-        self.parts().0.merge(budget)
+        if let (Fields::Table(table), _) = self.parts() { table.merge(budget) } else { Merge::Done }
     }
 
-    fn dispose(self, between: &mut dyn FnMut()) {
-        match self.0 {
-            Form::Plain(records) => records.dispose(between),
-            Form::Timed(timed) => timed.0.dispose(between),
+    fn dispose(mut self, between: &mut dyn FnMut()) {
+        if let Fields::Table(table) = std::mem::take(self.parts().0) {
+            table.dispose(between);
         }
     }
 }
@@ -310,7 +323,7 @@ impl DataType for Hash {
 /// Hashes are equal if they have the same fields, values and deadlines.
 impl PartialEq for Hash {
     fn eq(&self, other: &Self) -> bool {
-        self.len() == other.len() && self.iter().all(|pair| other.pair(pair.field) == Some(pair))
+        self.len() == other.len() && self.iter().all(|pair| other.pair(&pair.field.bytes()) == Some(pair))
     }
 }
 

@@ -5,19 +5,19 @@
 
 mod chunk;
 mod entries;
-pub mod entry;
 mod pieces;
+mod small;
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
 use crate::value::DataType;
-use crate::value::counted::Counted;
+use crate::value::element::Element;
+use crate::value::element::compact::Encoded;
 use crate::value::limits::Limits;
 use crate::value::list::chunk::Chunk;
-use crate::value::list::entries::Entries;
-use crate::value::list::entry::Element;
+use crate::value::list::entries::{Entries, NewEntry};
 use crate::value::list::pieces::Pieces;
+use crate::value::list::small::Small;
 use crate::value::shareable::Merge;
 
 /// An end of a list.
@@ -35,7 +35,7 @@ pub struct List(Form);
 #[derive(Debug, Clone)]
 enum Form {
     /// A single chunk, corresponding to Redis's listpack encoding.
-    Small(Counted),
+    Small(Small),
     /// Any number of chunks, corresponding to a quicklist.
     Large(Box<Pieces>),
 }
@@ -48,7 +48,7 @@ impl Default for List {
 
 impl List {
     pub fn new() -> Self {
-        Self(Form::Small(Counted::default()))
+        Self(Form::Small(Small::default()))
     }
 
     #[inline]
@@ -67,7 +67,7 @@ impl List {
     /// limit.
     pub fn expect<'a>(&mut self, elements: impl Iterator<Item = &'a [u8]>, limits: &Limits) {
         if let Form::Small(small) = &self.0 {
-            let small = read(small);
+            let small = small.entries();
             let before = (small.listpack_bytes(), small.len);
             let (bytes, len) =
                 elements.fold(before, |(bytes, len), element| (bytes + element.len(), len + 1));
@@ -89,20 +89,23 @@ impl List {
             Err(_) => only.listpack_bytes() <= bytes_max(size) / 2,
         };
         if small {
-            let mut small = Counted::default();
-            small.splice(0..0, &[only.bytes], only.len);
-            self.0 = Form::Small(small);
+            self.0 = Form::Small(only.into());
         }
     }
 
     /// Adds an element at an end.
+    #[inline]
     pub fn push(&mut self, end: End, element: &[u8], limits: &Limits) {
-        let (entry, size) = (Element::new(element).written(), limits.list_listpack_size);
+        self.push_element(end, Element::Bytes(element), limits);
+    }
+
+    /// Like `push`, for an element of a file or of another collection.
+    pub fn push_element(&mut self, end: End, element: Element<'_>, limits: &Limits) {
+        let (entry, size) = (NewEntry::new(element), limits.list_listpack_size);
         if let Form::Small(small) = &mut self.0 {
-            let old = read(small);
+            let old = small.entries();
             if old.len == 0 || old.take(&entry, size) {
-                let (at, len) = (if end == End::Left { 0 } else { old.bytes.len() }, old.len + 1);
-                return small.splice(at..at, &[&entry], len);
+                return small.splice(old.outer(end, 0), Some(&entry));
             }
         }
         self.make_large().push(end, &entry, size);
@@ -110,10 +113,12 @@ impl List {
 
     /// The element at an end.
     pub fn peek(&self, end: End) -> Option<Element<'_>> {
-        match end {
-            End::Left => self.iter().next(),
-            End::Right => self.iter().next_back(),
-        }
+        let entries = match &self.0 {
+            Form::Small(small) => small.entries(),
+            Form::Large(pieces) if end == End::Left => pieces.chunks.front()?.entries(),
+            Form::Large(pieces) => pieces.chunks.back()?.entries(),
+        };
+        if end == End::Left { entries.iter().next() } else { entries.iter().next_back() }
     }
 
     /// Removes the element at an end. Returns false if the list is empty.
@@ -135,10 +140,10 @@ impl List {
 
     /// Replaces the element at an index below `len`.
     pub fn set(&mut self, number: usize, element: &[u8], limits: &Limits) {
-        let (entry, size) = (Element::new(element).written(), limits.list_listpack_size);
+        let (entry, size) = (NewEntry::new(Element::Bytes(element)), limits.list_listpack_size);
         match &mut self.0 {
             Form::Small(small) => {
-                change(small, number..number + 1, &[&entry]);
+                small.splice(number..number + 1, Some(&entry));
                 self.divide(size);
             }
             Form::Large(pieces) => pieces.replace(number, &entry, size),
@@ -147,10 +152,10 @@ impl List {
 
     /// Inserts an element before an index below `len`.
     pub fn insert(&mut self, number: usize, element: &[u8], limits: &Limits) {
-        let (entry, size) = (Element::new(element).written(), limits.list_listpack_size);
+        let (entry, size) = (NewEntry::new(Element::Bytes(element)), limits.list_listpack_size);
         match &mut self.0 {
             Form::Small(small) => {
-                change(small, number..number, &[&entry]);
+                small.splice(number..number, Some(&entry));
                 self.divide(size);
             }
             Form::Large(pieces) => pieces.insert(number, &entry, size),
@@ -161,24 +166,23 @@ impl List {
     pub fn cut(&mut self, end: End, count: usize) {
         let count = count.min(self.len());
         match &mut self.0 {
-            Form::Small(small) if end == End::Left => change(small, 0..count, &[]),
-            Form::Small(small) => change(small, small.len() - count..small.len(), &[]),
+            Form::Small(small) => small.splice(small.entries().outer(end, count), None),
             Form::Large(pieces) => pieces.cut(end, count),
         }
     }
 
     /// Removes up to `limit` elements equal to `bytes`, starting at `end`. Returns their number.
     pub fn remove_equal(&mut self, bytes: &[u8], limit: usize, end: End, limits: &Limits) -> usize {
-        let wanted = Element::new(bytes);
+        let wanted = Encoded::of(bytes);
         match &mut self.0 {
             Form::Small(small) => {
-                let (kept, removed) = read(small).without(wanted, limit, end);
-                if removed > 0 {
-                    small.splice(0..small.bytes().len(), &[&kept], small.len() - removed);
+                let numbers = small.entries().find(wanted.raw(), limit, end);
+                if !numbers.is_empty() {
+                    *small = small.entries().without(&numbers, &mut Vec::new()).into();
                 }
-                removed
+                numbers.len()
             }
-            Form::Large(pieces) => pieces.remove_equal(wanted, limit, end, limits.list_listpack_size),
+            Form::Large(pieces) => pieces.remove_equal(wanted.raw(), limit, end, limits.list_listpack_size),
         }
     }
 
@@ -198,7 +202,7 @@ impl List {
         };
         (first..count).map(|at| {
             let entries = match &self.0 {
-                Form::Small(small) => read(small),
+                Form::Small(small) => small.entries(),
                 Form::Large(pieces) => pieces.chunks[at].entries(),
             };
             (entries.listpack_bytes(), entries.iter())
@@ -213,7 +217,7 @@ impl List {
     /// The elements starting at an index.
     pub fn iter_from(&self, number: usize) -> impl Iterator<Item = Element<'_>> {
         let (first, others) = match &self.0 {
-            Form::Small(small) => (Some(read(small).iter_from(number.min(small.len()))), None),
+            Form::Small(small) => (Some(small.entries().iter_from(number.min(small.len()))), None),
             Form::Large(pieces) => {
                 let chunks = &pieces.chunks;
                 let (at, within) = pieces.locate(number).unwrap_or((chunks.len(), 0));
@@ -230,7 +234,7 @@ impl List {
     /// The entries of each chunk.
     fn entries(&self) -> impl DoubleEndedIterator<Item = Entries<'_>> {
         let (small, pieces) = match &self.0 {
-            Form::Small(small) => (Some(read(small)), None),
+            Form::Small(small) => (Some(small.entries()), None),
             Form::Large(pieces) => (None, Some(pieces.chunks.iter().map(Chunk::entries))),
         };
         small.into_iter().chain(pieces.into_iter().flatten())
@@ -238,7 +242,7 @@ impl List {
 
     /// Splits a small list that has outgrown one chunk.
     fn divide(&mut self, size: i32) {
-        if matches!(&self.0, Form::Small(small) if read(small).are_too_large(size)) {
+        if matches!(&self.0, Form::Small(small) if small.entries().are_too_large(size)) {
             self.make_large().divide(0, size);
         }
     }
@@ -246,7 +250,7 @@ impl List {
     #[cfg(test)]
     fn counted_heap_bytes(&self) -> usize {
         match &self.0 {
-            Form::Small(entries) => entries.heap_bytes(),
+            Form::Small(entries) => entries.bytes.heap_bytes(),
             Form::Large(pieces) => size_of::<Pieces>() + pieces.counted_heap_bytes(),
         }
     }
@@ -254,7 +258,7 @@ impl List {
     fn make_large(&mut self) -> &mut Pieces {
         if let Form::Small(small) = &self.0 {
             let chunks =
-                if small.len() == 0 { VecDeque::new() } else { VecDeque::from([read(small).into()]) };
+                if small.len() == 0 { VecDeque::new() } else { VecDeque::from([small.entries().into()]) };
             self.0 = Form::Large(Box::new(Pieces::of(chunks)));
         }
         match &mut self.0 {
@@ -277,14 +281,14 @@ impl DataType for List {
 
     fn heap_bytes(&self) -> usize {
         match &self.0 {
-            Form::Small(entries) => entries.heap_bytes(),
+            Form::Small(entries) => entries.bytes.heap_bytes(),
             Form::Large(pieces) => size_of::<Pieces>() + pieces.heap_bytes(),
         }
     }
 
     fn address(&self) -> Option<*const u8> {
         match &self.0 {
-            Form::Small(entries) => entries.address(),
+            Form::Small(entries) => entries.bytes.address(),
             Form::Large(pieces) => Some(std::ptr::from_ref(&**pieces).cast()),
         }
     }
@@ -314,20 +318,6 @@ impl PartialEq for List {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
     }
-}
-
-/// The entries of a small list.
-#[inline]
-fn read(small: &Counted) -> Entries<'_> {
-    let (len, bytes) = small.read();
-    Entries { bytes, len }
-}
-
-/// Replaces the entries in an index range.
-fn change(small: &mut Counted, numbers: Range<usize>, entries: &[&[u8]]) {
-    let old = read(small);
-    let (bytes, len) = (old.offset(numbers.start)..old.offset(numbers.end), old.len - numbers.len());
-    small.splice(bytes, entries, len + entries.len());
 }
 
 /// A chunk's byte limit. A non-negative `size` counts entries, and gets Redis's safety limit.

@@ -6,6 +6,7 @@ mod counted;
 pub mod cuckoo;
 pub mod data_type;
 pub(crate) mod directory;
+pub mod element;
 pub mod equality;
 pub(crate) mod filter_form;
 pub mod frozen;

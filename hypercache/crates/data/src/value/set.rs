@@ -2,13 +2,14 @@
 
 mod integers;
 
-use std::borrow::Cow;
-
+use crate::value::DataType;
+use crate::value::counted::Counted;
+use crate::value::element::Element;
+use crate::value::element::compact::{self, Encoded};
 use crate::value::limits::Limits;
-use crate::value::records::{Layout, Position, Records};
+use crate::value::records::{Position, Records};
 use crate::value::set::integers::Integers;
 use crate::value::shareable::Merge;
-use crate::value::{DataType, number};
 
 #[derive(Debug, Clone)]
 pub struct Set(Form);
@@ -17,45 +18,9 @@ pub struct Set(Form);
 enum Form {
     /// Canonical decimals only, as numbers.
     Integers(Integers),
-    /// Any members.
-    Strings(Records<Whole>),
-}
-
-/// A record that is its own key.
-#[derive(Debug, Clone)]
-struct Whole;
-
-impl Layout for Whole {
-    fn key(record: &[u8]) -> &[u8] {
-        record
-    }
-}
-
-/// A member in its stored representation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Member<'a> {
-    /// A canonical decimal, kept as a number.
-    Int(i64),
-    /// Bytes, which may be a decimal as well.
-    Bytes(&'a [u8]),
-}
-
-impl<'a> Member<'a> {
-    /// The member's bytes. An integer is formatted as a decimal.
-    pub fn bytes(self) -> Cow<'a, [u8]> {
-        match self {
-            Self::Int(number) => Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()),
-            Self::Bytes(bytes) => Cow::Borrowed(bytes),
-        }
-    }
-
-    /// The member's value, if it is a canonical decimal.
-    pub(crate) fn number(self) -> Option<i64> {
-        match self {
-            Self::Int(number) => Some(number),
-            Self::Bytes(bytes) => number::decimal(bytes),
-        }
-    }
+    /// A few short members, with linear lookup.
+    Packed(Counted),
+    Table(Box<Records>),
 }
 
 impl Default for Set {
@@ -69,10 +34,12 @@ impl Set {
         Self(Form::Integers(Integers::default()))
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Integers(integers) => integers.len(),
-            Form::Strings(records) => records.len(),
+            Form::Packed(members) => members.len(),
+            Form::Table(records) => records.len(),
         }
     }
 
@@ -80,15 +47,16 @@ impl Set {
         self.len() == 0
     }
 
-    pub fn contains(&self, member: Member<'_>) -> bool {
-        match (&self.0, member) {
-            (Form::Integers(integers), member) => {
-                member.number().is_some_and(|number| integers.find(number).is_ok())
-            }
-            (Form::Strings(records), Member::Int(number)) => {
-                records.find(itoa::Buffer::new().format(number).as_bytes()).is_some()
-            }
-            (Form::Strings(records), Member::Bytes(bytes)) => records.find(bytes).is_some(),
+    pub fn contains(&self, member: Element<'_>) -> bool {
+        self.find(member).is_some()
+    }
+
+    /// The index of a member.
+    fn find(&self, member: Element<'_>) -> Option<usize> {
+        match &self.0 {
+            Form::Integers(integers) => integers.find(member.number()?).ok(),
+            Form::Packed(members) => compact::position(members.bytes(), Encoded::new(member).raw()),
+            Form::Table(records) => Some(records.find(Encoded::new(member).raw())?.0),
         }
     }
 
@@ -100,117 +68,131 @@ impl Set {
         let large = match &self.0 {
             Form::Integers(integers) if integers.is_empty() => count > packed_max.max(integers_max),
             Form::Integers(_) => count > integers_max,
-            Form::Strings(_) => count > packed_max,
+            Form::Packed(_) => count > packed_max,
+            Form::Table(_) => false,
         };
         if large {
-            self.make_strings(true);
+            self.make_table();
         }
     }
 
-    /// Stores members as strings from now on, even if all are integers.
+    /// Leaves the intset encoding, even if all members are integers.
     pub fn keep_strings(&mut self) {
-        self.make_strings(false);
+        if let Form::Integers(integers) = &self.0 {
+            let mut bytes = Vec::new();
+            integers.iter().for_each(|number| Encoded::integer(number).write(&mut bytes));
+            self.0 = Form::Packed(Counted::of(&[&bytes], integers.len()));
+        }
     }
 
     /// Adds a member. Returns whether it is new.
-    pub fn insert(&mut self, member: Member<'_>, limits: &Limits) -> bool {
+    pub fn insert(&mut self, member: Element<'_>, limits: &Limits) -> bool {
         if let Form::Integers(integers) = &mut self.0 {
             if let Some(number) = member.number() {
                 let added = integers.insert(number);
                 if integers.len() > limits.set_intset_entries {
-                    self.make_strings(true);
+                    self.make_table();
                 }
                 return added;
             }
-            let dense = integers.digits() > limits.set_listpack_value;
-            self.make_strings(dense);
+            if integers.iter().any(|number| Element::Int(number).text_len() > limits.set_listpack_value) {
+                self.make_table();
+            }
+            self.keep_strings();
         }
-        let bytes = member.bytes();
-        let records = self.make_strings(false);
-        if records.find(&bytes).is_some() {
-            return false;
+        let encoded = Encoded::new(member);
+        if let Form::Packed(members) = &mut self.0 {
+            if compact::position(members.bytes(), encoded.raw()).is_some() {
+                return false;
+            }
+            let (len, end) = (members.len(), members.bytes().len());
+            if len < limits.set_listpack_entries && member.text_len() <= limits.set_listpack_value {
+                members.splice(end..end, &encoded.parts(), len + 1);
+                return true;
+            }
         }
-        let fits = records.len() < limits.set_listpack_entries && bytes.len() <= limits.set_listpack_value;
-        self.make_strings(!fits).push(&bytes);
-        true
+        let records = self.make_table();
+        let is_new = records.find(encoded.raw()).is_none();
+        if is_new {
+            records.push(&encoded.parts());
+        }
+        is_new
     }
 
     /// Removes a member. Returns whether it existed.
-    pub fn remove(&mut self, member: Member<'_>) -> bool {
-        match &mut self.0 {
-            Form::Integers(integers) => member.number().is_some_and(|number| integers.remove(number)),
-            Form::Strings(records) => {
-                let place = records.find(&member.bytes());
-                place.inspect(|place| records.remove(*place)).is_some()
-            }
-        }
+    pub fn remove(&mut self, member: Element<'_>) -> bool {
+        self.find(member).map(|number| self.remove_nth(number)).is_some()
     }
 
     /// The member at an index below `len`. Indexes are valid until the next change.
-    pub fn nth(&self, number: usize) -> Member<'_> {
+    pub fn nth(&self, number: usize) -> Element<'_> {
         match &self.0 {
-            Form::Integers(integers) => Member::Int(integers.get(number)),
-            Form::Strings(records) => Member::Bytes(records.get(records.nth(number))),
+            Form::Integers(integers) => Element::Int(integers.get(number)),
+            Form::Packed(members) => first(compact::skip(members.bytes(), number)),
+            Form::Table(records) => first(records.get(number)),
         }
     }
 
     /// The members at these indexes.
-    pub fn pick(&self, numbers: &[usize]) -> Vec<Member<'_>> {
-        match &self.0 {
-            Form::Integers(integers) => numbers.iter().map(|at| Member::Int(integers.get(*at))).collect(),
-            Form::Strings(records) => records.pick(numbers).map(Member::Bytes).collect(),
-        }
+    pub fn pick(&self, numbers: &[usize]) -> Vec<Element<'_>> {
+        let Form::Packed(members) = &self.0 else { return numbers.iter().map(|at| self.nth(*at)).collect() };
+        let mut all = Vec::with_capacity(members.len());
+        all.extend(compact::iter(members.bytes()));
+        numbers.iter().map(|at| all[*at].element()).collect()
     }
 
     /// Removes the member at an index below `len`.
     pub fn remove_nth(&mut self, number: usize) {
         match &mut self.0 {
             Form::Integers(integers) => integers.remove_at(number),
-            Form::Strings(records) => records.remove(records.nth(number)),
+            Form::Packed(members) => {
+                members.splice(compact::extent(members.bytes(), number), &[], members.len() - 1)
+            }
+            Form::Table(records) => records.remove(number),
         }
     }
 
     /// All members, in an order that depends only on the operations applied to the set.
-    pub fn iter(&self) -> impl Iterator<Item = Member<'_>> {
-        let (integers, strings) = match &self.0 {
-            Form::Integers(integers) => (Some(integers.iter().map(Member::Int)), None),
-            Form::Strings(records) => (None, Some(records.iter().map(Member::Bytes))),
+    #[inline]
+    pub fn iter(&self) -> impl Iterator<Item = Element<'_>> {
+        let (integers, mut rest) = match &self.0 {
+            Form::Integers(integers) => (integers.view(), &[][..]),
+            Form::Packed(members) => (integers::View::default(), members.bytes()),
+            Form::Table(_) => Default::default(),
         };
-        integers.into_iter().flatten().chain(strings.into_iter().flatten())
+        (0..self.len()).map(
+            #[inline(always)]
+            move |at| match &self.0 {
+                Form::Integers(_) => Element::Int(integers.get(at)),
+                Form::Packed(_) => compact::take(&mut rest).element(),
+                Form::Table(records) => first(records.get(at)),
+            },
+        )
     }
 
-    /// Visits members starting at `from`; see `Records::scan`. One call visits a whole intset.
-    pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(Member<'_>)) -> Option<Position> {
-        match &self.0 {
-            Form::Integers(integers) => {
-                integers.iter().map(Member::Int).for_each(visit);
-                None
-            }
-            Form::Strings(records) => records.scan(from, count, |record| visit(Member::Bytes(record))),
+    /// Visits members starting at `from`; see `Records::scan`. One call visits all members of a compact set.
+    pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(Element<'_>)) -> Option<Position> {
+        if let Form::Table(records) = &self.0 {
+            return records.scan(from, count, |record| visit(first(record)));
         }
+        self.iter().for_each(visit);
+        None
     }
 
-    fn make_strings(&mut self, dense: bool) -> &mut Records<Whole> {
-        if let Form::Integers(integers) = &self.0 {
-            let mut records = Records::default();
-            if dense {
-                records.make_dense();
-            }
-            for number in integers.iter() {
-                records.push(itoa::Buffer::new().format(number).as_bytes());
-            }
-            self.0 = Form::Strings(records);
+    fn make_table(&mut self) -> &mut Records {
+        if !matches!(self.0, Form::Table(_)) {
+            let mut records = Box::new(Records::new());
+            self.iter().for_each(|member| records.push(&Encoded::new(member).parts()));
+            self.0 = Form::Table(records);
         }
-        match &mut self.0 {
-            Form::Strings(records) => {
-                if dense {
-                    records.make_dense();
-                }
-                records
-            }
-            Form::Integers(_) => unreachable!("made strings above"),
-        }
+        let Form::Table(records) = &mut self.0 else { unreachable!("converted above") };
+        records
     }
+}
+
+#[inline(always)]
+fn first(mut bytes: &[u8]) -> Element<'_> {
+    compact::take(&mut bytes).element()
 }
 
 impl DataType for Set {
@@ -220,22 +202,22 @@ impl DataType for Set {
     fn encoding(&self) -> &'static str {
         match &self.0 {
             Form::Integers(_) => "intset",
-            Form::Strings(records) if records.is_packed() => "listpack",
-            Form::Strings(_) => "hashtable",
+            Form::Packed(_) => "listpack",
+            Form::Table(_) => "hashtable",
         }
     }
 
     fn heap_bytes(&self) -> usize {
         match &self.0 {
-            Form::Integers(integers) => integers.0.heap_bytes(),
-            Form::Strings(records) => records.heap_bytes(),
+            Form::Integers(Integers { offsets: members, .. }) | Form::Packed(members) => members.heap_bytes(),
+            Form::Table(records) => records.bytes(),
         }
     }
 
     fn address(&self) -> Option<*const u8> {
         match &self.0 {
-            Form::Integers(integers) => integers.0.address(),
-            Form::Strings(records) => records.address(),
+            Form::Integers(Integers { offsets: members, .. }) | Form::Packed(members) => members.address(),
+            Form::Table(records) => Some(std::ptr::from_ref(&**records).cast()),
         }
     }
 
@@ -245,21 +227,19 @@ impl DataType for Set {
     }
 
     fn share(&mut self) -> Self {
-        match &mut self.0 {
-            Form::Integers(_) => self.clone(),
-            Form::Strings(records) => Self(Form::Strings(records.share())),
+        if let Form::Table(records) = &mut self.0 {
+            Self(Form::Table(Box::new(records.share())))
+        } else {
+            self.clone()
         }
     }
 
     fn merge(&mut self, budget: usize) -> Merge {
-        match &mut self.0 {
-            Form::Integers(_) => Merge::Done,
-            Form::Strings(records) => records.merge(budget),
-        }
+        if let Form::Table(records) = &mut self.0 { records.merge(budget) } else { Merge::Done }
     }
 
     fn dispose(self, between: &mut dyn FnMut()) {
-        if let Form::Strings(records) = self.0 {
+        if let Form::Table(records) = self.0 {
             records.dispose(between);
         }
     }

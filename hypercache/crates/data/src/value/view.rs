@@ -24,6 +24,9 @@ const fn names_before(row: usize) -> usize {
 /// Smaller values are dropped immediately, because passing them to another thread would cost more.
 const LONG_TO_DROP_BYTES: usize = 1 << 20;
 
+/// No reservation depends on the exact size of a smaller value.
+const UNPACKED_BYTES_MIN: usize = 64 << 10;
+
 macro_rules! define_view {
     ($($module:ident::$type:ident($as_ref:ident, $as_mut:ident),)*) => {
         $(use crate::value::$module::$type;)*
@@ -128,6 +131,22 @@ impl<'a> ValueRef<'a> {
     /// The name that `TYPE` returns.
     pub fn type_name(self) -> &'static str {
         TYPE_NAMES[self.type_index()]
+    }
+
+    /// Like `heap_bytes`, but at least the bytes that serializing the elements takes, which are more if they are held
+    /// as numbers or packed digits. Takes linear time.
+    pub fn unpacked_bytes(self) -> usize {
+        let held = self.heap_bytes();
+        held.max(match self {
+            _ if held < UNPACKED_BYTES_MIN => 0,
+            Self::List(list) => list.pieces_from(0).map(|(bytes, _)| bytes).sum(),
+            Self::Set(set) => set.iter().map(|member| 1 + member.text_len()).sum(),
+            Self::Hash(hash) => {
+                hash.iter().map(|pair| 2 + pair.field.text_len() + pair.value.text_len()).sum()
+            }
+            Self::Stream(stream) => stream.log().listpack_bytes(),
+            _ => 0,
+        })
     }
 
     /// Whether the value is large enough to be worth dropping in the background.

@@ -10,6 +10,7 @@ mod tree;
 use std::cmp::Ordering;
 
 use crate::value::DataType;
+use crate::value::element::Element;
 use crate::value::limits::Limits;
 use crate::value::records::Position;
 use crate::value::shareable::Merge;
@@ -29,15 +30,16 @@ enum Form {
 /// A member with its score.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Pair<'a> {
-    pub member: &'a [u8],
+    pub member: Element<'a>,
     /// Its score, which may be infinite but not NaN.
     pub score: f64,
 }
 
 impl Pair<'_> {
     /// Compares by score, then by member.
+    #[inline]
     pub fn order(&self, other: &Self) -> Ordering {
-        self.score.total_cmp(&other.score).then_with(|| self.member.cmp(other.member))
+        self.score.total_cmp(&other.score).then_with(|| self.member.cmp(&other.member))
     }
 }
 
@@ -58,7 +60,7 @@ impl ZSet {
         pairs.iter_mut().for_each(|pair| pair.score += 0.0);
         pairs.sort_by(Pair::order);
         let mut zset = Self::new();
-        zset.expect(pairs.len(), pairs.iter().map(|pair| pair.member.len()).max().unwrap_or(0), limits);
+        zset.expect(pairs.len(), pairs.iter().map(|pair| pair.member.text_len()).max().unwrap_or(0), limits);
         match &mut zset.0 {
             Form::Packed(packed) => *packed = Packed::of(&pairs),
             Form::Large(large) => pairs.into_iter().for_each(|pair| large.insert(pair)),
@@ -97,19 +99,25 @@ impl ZSet {
     /// The score of a member.
     #[inline]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
+        self.score_of(Element::Bytes(member))
+    }
+
+    /// Like `score`, for a member of another collection.
+    #[inline]
+    pub fn score_of(&self, member: Element<'_>) -> Option<f64> {
         match &self.0 {
             Form::Packed(packed) => packed.find(member).map(|(_, score)| score),
-            Form::Large(large) => large.score(member),
+            Form::Large(large) => large.score(&member.bytes()),
         }
     }
 
     /// The rank of a member, and its score.
     pub fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
         match &self.0 {
-            Form::Packed(packed) => packed.find(member),
+            Form::Packed(packed) => packed.find(Element::Bytes(member)),
             Form::Large(large) => {
                 let score = large.score(member)?;
-                Some((large.rank(Pair { member, score }), score))
+                Some((large.rank(member, score), score))
             }
         }
     }
@@ -117,7 +125,7 @@ impl ZSet {
     /// The number of leading pairs whose scores satisfy `before`, which must hold for a prefix of the order.
     pub fn rank_by_score(&self, before: impl Fn(f64) -> bool) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.iter().take_while(|pair| before(pair.score)).count(),
+            Form::Packed(packed) => packed.scores().take_while(|score| before(*score)).count(),
             Form::Large(large) => large.rank_by_score(before),
         }
     }
@@ -126,7 +134,7 @@ impl ZSet {
     /// Meaningful only if all scores are equal.
     pub fn rank_by_member(&self, before: impl Fn(&[u8]) -> bool) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.iter().take_while(|pair| before(pair.member)).count(),
+            Form::Packed(packed) => packed.iter().take_while(|pair| before(&pair.member.bytes())).count(),
             Form::Large(large) => large.rank_by_member(before),
         }
     }
@@ -135,22 +143,19 @@ impl ZSet {
     pub fn set(&mut self, member: &[u8], score: f64, limits: &Limits) -> Option<f64> {
         debug_assert!(!score.is_nan(), "who reads or adds scores refuses what is not a number");
         // Adding zero turns -0 into 0.
-        let pair = Pair { member, score: score + 0.0 };
-        let old = self.rank(member);
-        match (&mut self.0, old) {
-            (_, Some((_, old))) if old == pair.score => {}
-            (Form::Packed(packed), Some((rank, _))) => {
-                packed.remove(rank..rank + 1);
-                packed.insert(pair);
-            }
-            (Form::Large(large), Some((_, old))) => large.update(pair, old),
-            (_, None) => self.insert(pair, limits),
+        let pair = Pair { member: Element::Bytes(member), score: score + 0.0 };
+        let old = match &mut self.0 {
+            Form::Packed(packed) => packed.update(pair),
+            Form::Large(large) => large.update(member, pair.score),
+        };
+        if old.is_none() {
+            self.insert(pair, limits);
         }
-        old.map(|(_, score)| score)
+        old
     }
 
     fn insert(&mut self, pair: Pair<'_>, limits: &Limits) {
-        self.expect(self.len() + 1, pair.member.len(), limits);
+        self.expect(self.len() + 1, pair.member.text_len(), limits);
         match &mut self.0 {
             Form::Packed(packed) => packed.insert(pair),
             Form::Large(large) => large.insert(pair),
@@ -174,11 +179,7 @@ impl ZSet {
     /// The pairs of these ranks, which are below `len`, from either end.
     pub fn range(&self, ranks: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Pair<'_>> {
         match &self.0 {
-            Form::Packed(packed) => {
-                let mut pairs = Vec::with_capacity(ranks.len());
-                pairs.extend(packed.iter().skip(ranks.start).take(ranks.len()));
-                Pairs::Packed(pairs.into_iter())
-            }
+            Form::Packed(packed) => Pairs::Packed(packed.range(ranks).collect::<Vec<_>>().into_iter()),
             Form::Large(large) => Pairs::Large(large.range(ranks)),
         }
     }
@@ -247,7 +248,7 @@ impl DataType for ZSet {
     fn heap_bytes(&self) -> usize {
         match &self.0 {
             Form::Packed(packed) => packed.0.heap_bytes(),
-            Form::Large(large) => size_of::<Large>() + large.heap_bytes(),
+            Form::Large(large) => large.bytes(),
         }
     }
 

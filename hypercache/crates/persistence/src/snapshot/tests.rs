@@ -10,10 +10,11 @@ use hypercache_data::keyspace::entry::{Access, NewValue};
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::keyspace::setup::Setup;
 use hypercache_data::value::Value;
+use hypercache_data::value::element::Element;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::list::{End, List};
-use hypercache_data::value::set::{Member, Set};
+use hypercache_data::value::set::Set;
 use hypercache_data::value::string::Str;
 use hypercache_data::value::zset::ZSet;
 
@@ -73,16 +74,16 @@ fn fill(keyspace: &Keyspace, keys: u32) {
             1 => {
                 let mut set = Set::new();
                 for member in 0..number % 140 {
-                    set.insert(Member::Int(member.into()), &limits);
+                    set.insert(Element::Int(member.into()), &limits);
                 }
-                set.insert(Member::Bytes(text.as_bytes()), &limits);
+                set.insert(Element::Bytes(text.as_bytes()), &limits);
                 set.into()
             }
             2 => {
                 let mut hash = Hash::new();
                 let deadline = Some(NOW + u64::from(number));
-                hash.set(Pair { field: b"field", value: text.as_bytes(), deadline: None }, &limits);
-                hash.set(Pair { field: b"other", value: b"v", deadline }, &limits);
+                hash.set(Pair::new(b"field", text.as_bytes(), None), &limits);
+                hash.set(Pair::new(b"other", b"v", deadline), &limits);
                 hash.into()
             }
             3 => {

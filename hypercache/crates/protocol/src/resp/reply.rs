@@ -220,7 +220,27 @@ impl ReplyWriter {
 
     /// An integer as a bulk string.
     pub fn bulk_integer(&mut self, number: i64) {
-        self.bulk(itoa::Buffer::new().format(number));
+        // Up to eight digits are computed in one word, and appended without a call.
+        let Ok(short @ 1..100_000_000) = u32::try_from(number) else {
+            return self.bulk(itoa::Buffer::new().format(number));
+        };
+        let digits = decimal_digits(short);
+        let len = 8 - digits.trailing_zeros() as usize / 8;
+        if self.is_full() {
+            return self.cut_at_size_limit();
+        }
+        if self.admits(len) {
+            let (out, text) =
+                (&mut self.written.own, (digits | u64::from_le_bytes([b'0'; 8])) >> (64 - 8 * len));
+            let end = out.len() + 4 + len;
+            out.extend_from_slice(
+                &(u128::from(text) << 32
+                    | u128::from(u32::from_le_bytes([b'$', b'0' + len as u8, b'\r', b'\n'])))
+                .to_le_bytes(),
+            );
+            out[end..end + 2].copy_from_slice(b"\r\n");
+            out.truncate(end + 2);
+        }
     }
 
     /// Writes an integer, capped at the largest one that RESP has.
@@ -369,6 +389,17 @@ impl ReplyWriter {
     fn header(&mut self, mark: u8, number: i64) {
         write_header(&mut self.written.own, mark, number);
     }
+}
+
+/// The eight decimal digits of a number below 10^8, one per byte, with the leading one in the lowest byte. Each step
+/// halves all groups of digits at once, dividing by multiplication.
+#[inline(always)]
+fn decimal_digits(number: u32) -> u64 {
+    let fours = u64::from(number / 10_000) | u64::from(number % 10_000) << 32;
+    let hundreds = (fours * 10_486) >> 20 & 0x0000_007f_0000_007f;
+    let twos = hundreds | (fours - 100 * hundreds) << 16;
+    let tens = (twos * 103) >> 10 & 0x000f_000f_000f_000f;
+    tens | (twos - 10 * tens) << 8
 }
 
 /// Appends a header line: a type byte and a number, such as `$5` or `*2`.

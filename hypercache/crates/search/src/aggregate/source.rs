@@ -77,8 +77,8 @@ fn write_text(text: &[u8], row: &mut ReplyWriter) {
 fn write_document(value: ValueRef<'_>, now: UnixMillis, row: &mut ReplyWriter) {
     row.raw(&[LIST]);
     for pair in value.as_hash().into_iter().flat_map(|hash| hash.iter()).filter(|pair| is_live(pair, now)) {
-        write_text(pair.field, row);
-        write_text(pair.value, row);
+        write_text(&pair.field.bytes(), row);
+        write_text(&pair.value.bytes(), row);
     }
     if let Some(json) = value.as_json() {
         write_text(b"$", row);
@@ -89,9 +89,9 @@ fn write_document(value: ValueRef<'_>, now: UnixMillis, row: &mut ReplyWriter) {
 
 fn write_shown(shown: Option<Shown<'_>>, is_numeric: bool, row: &mut ReplyWriter) {
     match shown {
-        Some(Shown::Bytes(text)) => match is_numeric.then(|| number::float(text)).flatten() {
+        Some(Shown::Bytes(text)) => match is_numeric.then(|| number::float(&text.bytes())).flatten() {
             Some(number) => write_number(number, row),
-            None => write_text(text, row),
+            None => write_text(&text.bytes(), row),
         },
         Some(Shown::Distance(distance)) => write_number(distance.into(), row),
         Some(Shown::Node(Node::Null)) => row.raw(&[NULL]),

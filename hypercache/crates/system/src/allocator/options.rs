@@ -6,15 +6,18 @@ use std::ffi::CStr;
 pub const OPTIONS: &CStr = options(std::env::consts::ARCH, option_env!("JEMALLOC_SYS_WITH_LG_PAGE"));
 
 /// One arena per CPU instead of four, because each has its own metadata and partly filled slabs. A thread caches at most
-/// 64 blocks of each size instead of 200, and eight of each size above 1 KB.
-const COMMON: &CStr = c"narenas_ratio:1,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8";
+/// 64 blocks of each size instead of 200, and eight of each size above 1 KB. A block of 16 KB or more gets no extra
+/// page for a random offset.
+const COMMON: &CStr =
+    c"narenas_ratio:1,cache_oblivious:false,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8";
 
 /// `COMMON`, and slab sizes.
 ///
 /// With 4 KB pages, these size classes have slabs of less than 16 KB by default. The metadata of such a slab adds up to
 /// 3%. Free slabs of that size are also not coalesced as they are freed, but all together at the first purge, which
 /// takes milliseconds after a flush.
-const LARGER_SLABS: &CStr = c"narenas_ratio:1,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8,\
+const LARGER_SLABS: &CStr =
+    c"narenas_ratio:1,cache_oblivious:false,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8,\
     slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|\
     512-512:4|768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|\
     12288-12288:6";

@@ -50,9 +50,9 @@ impl Context<'_> {
 
     /// Adds field names to the latest hash event.
     #[cold]
-    pub(super) fn name_fields<'f>(&mut self, fields: impl Iterator<Item = &'f [u8]>) {
+    pub(super) fn name_fields(&mut self, fields: impl Iterator<Item: AsRef<[u8]>>) {
         if let Some(notice) = self.aside().notices.hash_events().next_back() {
-            notice.fields = fields.map(<[u8]>::to_vec).collect();
+            notice.fields = fields.map(|field| field.as_ref().to_vec()).collect();
         }
     }
 }

@@ -157,7 +157,7 @@ impl Stores {
             Change::SetHash => {
                 let mut hash = Hash::new();
                 for (field, deadline) in [(b"a", None), (b"b", Some(now + 50)), (b"c", Some(now + 90))] {
-                    hash.set(Pair { field, value: b"v", deadline }, &Limits::DEFAULT);
+                    hash.set(Pair::new(field, b"v", deadline), &Limits::DEFAULT);
                 }
                 drop(left.set(key, Value::from(hash).into(), None, now));
             }

@@ -39,7 +39,7 @@ fn value(seed: u64) -> Value {
         let mut hash = Hash::new();
         for (number, value) in text(seed, items).as_bytes().chunks(length).enumerate() {
             let field = format!("field{}", number * 7 % 101);
-            hash.set(Pair { field: field.as_bytes(), value, deadline: None }, &Limits::DEFAULT);
+            hash.set(Pair::new(field.as_bytes(), value, None), &Limits::DEFAULT);
         }
         hash.into()
     };

@@ -52,6 +52,11 @@ impl Entry {
         self.summary().map_or_else(|| self.value().heap_bytes(), |summary| summary.heap_bytes)
     }
 
+    /// See `ValueRef::unpacked_bytes`.
+    pub fn unpacked_bytes(&self) -> usize {
+        self.plain().map_or_else(|| self.plain_bytes(), ValueRef::unpacked_bytes)
+    }
+
     /// The number of elements of a hash, list, set or sorted set, and otherwise 0.
     pub fn elements(&self) -> usize {
         match self.plain() {
@@ -70,12 +75,12 @@ impl Entry {
         if form == Form::String {
             return self.footprint_with_text(heap_bytes);
         }
-        layout::bytes_with_slot(self.key().len(), form != Form::Json, self.deadline().is_some()) + heap_bytes
+        layout::bytes_with_slot(self.key().len(), form != Form::Json, self.deadline()) + heap_bytes
     }
 
     /// The `footprint` if the value were compressed to this many bytes.
     pub(in crate::keyspace) fn footprint_with_text(&self, bytes: usize) -> usize {
-        layout::bytes_with_text(self.key().len(), bytes, self.deadline().is_some())
+        layout::bytes_with_text(self.key().len(), bytes, self.deadline())
     }
 
     #[inline]

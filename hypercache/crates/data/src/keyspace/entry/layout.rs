@@ -1,10 +1,10 @@
 //! The memory layout of an entry: one allocation behind a thin pointer.
 //!
-//! The allocation holds, in order, the header, the deadline (if any), the slot (if any), the lengths that do not fit
-//! in the header, the key, and the text. The text is a string's bytes or a compressed value. It gets an allocation of
-//! its own if the two then need smaller size classes. The slot holds the address of such a text, an integer, a box,
-//! or the two-word head of a collection type that is usually small. The header records which parts are present. That
-//! determines the allocation size, which is always a whole allocator size class.
+//! The allocation holds, in order, the header, the slot (if any), the lengths that do not fit in the header, the
+//! deadline (if any), the key, and the text. The text is a string's bytes, an integer's significant bytes or a
+//! compressed value. It gets an allocation of its own if the two then need smaller size classes. The slot holds the
+//! address of such a text, a box, or the two-word head of a collection type that is usually small. The header records
+//! which parts are present. That determines the allocation size, which is always a whole allocator size class.
 
 #![expect(
     unsafe_code,
@@ -17,11 +17,14 @@ use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::hint::cold_path;
 use std::ptr::NonNull;
 
-use crate::keyspace::entry::layout::shape::{ALIGN, HEADER_BYTES, KIND_MAX, Plan, Shape, WORD, WORDS_AT};
+use crate::keyspace::entry::layout::shape::{
+    ALIGN, HEADER_BYTES, KIND_MAX, Plan, SHORT_DEADLINE_BASE, SHORT_DEADLINE_BYTES, SLOT_AT, Shape, WORD,
+};
 use crate::prefetch::prefetch;
 use crate::value::Value;
 use crate::value::data_type::data_types;
 use crate::value::string::{Str, StrRef};
+use crate::value::varint::{read_le, width_le};
 use crate::value::view::ValueRef;
 
 /// When and how often an entry was used.
@@ -35,7 +38,7 @@ pub struct Access {
     pub hits: u16,
 }
 
-/// The largest `key_len` means that both lengths are in the word before the key.
+/// The largest `key_len` means that both lengths are in a word of their own.
 #[repr(C, packed)]
 struct Header {
     touched: u32,
@@ -46,14 +49,14 @@ struct Header {
     key_len: u8,
 }
 
-/// Value kinds. The first three have a text. The kinds of the other data types follow: first the boxed ones, then
+/// Value kinds. The first four have a text. The kinds of the other data types follow: first the boxed ones, then
 /// those with a wide slot. The numbers are not persisted.
 const COMPRESSED: u16 = 0;
 const TEXT: u16 = 1;
 const GROWN: u16 = 2;
 const INTEGER: u16 = 3;
 const STRING: u16 = 4;
-/// An empty wide slot, left after its collection was taken. Reads as the integer 0.
+/// An empty slot of either width, left after its value was taken. Reads as the integer 0.
 const VACANT: u16 = Kind::Vacant as u16;
 
 const _: () = assert!(VACANT <= KIND_MAX, "out of kinds: let related types share a row, as the sketches do");
@@ -71,26 +74,33 @@ pub(super) enum Content<'a> {
 
 impl Content<'_> {
     #[inline(always)]
-    fn plan(&self, key_len: usize, has_deadline: bool) -> Plan {
+    fn plan(&self, key_len: usize, deadline: Option<u64>) -> Plan {
         let (kind, text) = self.kind_and_text();
-        plan(kind, key_len, text.len(), has_deadline)
+        let text_len =
+            if let Self::Short(StrRef::Int(number)) = self { integer_bytes(*number) } else { text.len() };
+        plan(kind, key_len, text_len, deadline)
     }
 }
 
 #[inline(always)]
-fn plan(kind: u16, key_len: usize, text_len: usize, has_deadline: bool) -> Plan {
-    let slot_words = usize::from(kind >= INTEGER) + usize::from(kind >= FIRST_WIDE);
-    Plan::new(kind, slot_words, key_len, text_len, has_deadline)
+fn plan(kind: u16, key_len: usize, text_len: usize, deadline: Option<u64>) -> Plan {
+    let slot_words = usize::from(kind >= STRING) + usize::from(kind >= FIRST_WIDE);
+    Plan::new(kind, slot_words, key_len, text_len, deadline)
+}
+
+#[inline(always)]
+fn integer_bytes(number: i64) -> usize {
+    width_le(number.cast_unsigned() | 1)
 }
 
 /// The bytes that an entry with a text needs.
-pub(super) fn bytes_with_text(key_len: usize, text_len: usize, has_deadline: bool) -> usize {
-    plan(TEXT, key_len, text_len, has_deadline).bytes()
+pub(super) fn bytes_with_text(key_len: usize, text_len: usize, deadline: Option<u64>) -> usize {
+    plan(TEXT, key_len, text_len, deadline).bytes()
 }
 
 /// The bytes that an entry with a slot needs, excluding what the slot points to.
-pub(super) fn bytes_with_slot(key_len: usize, is_wide: bool, has_deadline: bool) -> usize {
-    plan(if is_wide { VACANT } else { INTEGER }, key_len, 0, has_deadline).bytes()
+pub(super) fn bytes_with_slot(key_len: usize, is_wide: bool, deadline: Option<u64>) -> usize {
+    plan(if is_wide { FIRST_WIDE } else { STRING }, key_len, 0, deadline).bytes()
 }
 
 fn allocate(layout: Layout) -> NonNull<u8> {
@@ -121,7 +131,7 @@ const _: () = {
 
 impl Piece {
     pub(super) fn new(access: Access, deadline: Option<u64>, key: &[u8], content: Content<'_>) -> Self {
-        let plan = content.plan(key.len(), deadline.is_some());
+        let plan = content.plan(key.len(), deadline);
         let start = allocate(plan.layout());
         let Access { touched, written, hits } = access;
         let mut piece = Self(start.cast());
@@ -132,7 +142,7 @@ impl Piece {
             piece.write_plan(plan);
             start.add(plan.shape.key_at()).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
             if plan.shape.is_apart() {
-                start.add(plan.shape.slot_at()).cast().write(allocate(plan.text_layout()));
+                start.add(SLOT_AT).cast().write(allocate(plan.text_layout()));
             }
         }
         piece.write_deadline(deadline);
@@ -194,19 +204,34 @@ impl Piece {
 
     #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
-        // SAFETY: where the shape has a deadline, it is the first word and was written; all words are aligned.
-        self.shape().has_deadline().then(|| unsafe { self.at(WORDS_AT).cast::<u64>().read() })
+        let shape = self.shape();
+        shape.has_deadline().then(|| {
+            // SAFETY: the deadline was written just before the key, in the width that the shape gives.
+            unsafe {
+                if shape.has_long_deadline() {
+                    cold_path();
+                    return self.at(shape.key_at() - WORD).cast().read_unaligned();
+                }
+                SHORT_DEADLINE_BASE
+                    + read_le(
+                        &self
+                            .at(shape.key_at() - SHORT_DEADLINE_BYTES)
+                            .cast::<[u8; SHORT_DEADLINE_BYTES]>()
+                            .read(),
+                    )
+            }
+        })
     }
 
-    /// The address, the integer, the box or the head in the slot.
+    /// The address, the box or the head in the slot.
     ///
     /// # Safety
     /// The shape must be one that keeps a `T` in the slot.
     #[inline]
     unsafe fn slot<T>(&self) -> &T {
-        debug_assert!(size_of::<T>() <= self.shape().key_at() - self.shape().slot_at());
+        debug_assert!(size_of::<T>() <= self.shape().key_at() - SLOT_AT);
         // SAFETY: the caller guarantees that a `T` was written there; all words are aligned.
-        unsafe { self.at(self.shape().slot_at()).cast::<T>().as_ref() }
+        unsafe { self.at(SLOT_AT).cast::<T>().as_ref() }
     }
 
     /// Whether the value is a text or an integer, so that there is no `Value` to take.
@@ -239,6 +264,24 @@ impl Piece {
         (self.shape().kind() == Hash::KIND).then(|| unsafe { self.slot() })
     }
 
+    #[inline]
+    pub(super) fn hash_mut(&mut self) -> Option<&mut Hash> {
+        // SAFETY: the head of a hash is in the slot, and `&mut self` gives exclusive access.
+        (self.shape().kind() == Hash::KIND).then(|| unsafe { self.at(SLOT_AT).cast().as_mut() })
+    }
+
+    /// Like `put` for a value that `take_own` has returned, which usually still has its place.
+    #[inline]
+    pub(super) fn put_back(&mut self, content: Content<'_>) {
+        let (kind, _) = content.kind_and_text();
+        if kind >= FIRST_WIDE && self.shape().kind() == VACANT && self.plan().slot_bytes() == 2 * WORD {
+            self.header_mut().shape = self.shape().with_kind(kind);
+            self.write_content(content);
+        } else {
+            self.put(self.deadline(), content);
+        }
+    }
+
     pub(super) fn boxed_string(&self) -> Option<&Str> {
         // SAFETY: a string that is not a text is in a box in the slot.
         (self.shape().kind() == STRING).then(|| unsafe { &**self.slot::<Box<Str>>() })
@@ -251,10 +294,18 @@ impl Piece {
             // The layout stays the same.
             Content::Short(StrRef::Fixed(text))
                 if self.fixed_text().is_some_and(|old| old.len() == text.len())
-                    && self.shape().has_deadline() == deadline.is_some() =>
+                    && self.shape().suits(deadline) =>
             {
                 self.write_deadline(deadline);
                 self.write_content(Content::Short(StrRef::Fixed(text)));
+            }
+            Content::Short(StrRef::Int(number))
+                if self.shape().kind() == INTEGER
+                    && self.plan().text_len == integer_bytes(number)
+                    && self.shape().suits(deadline) =>
+            {
+                self.write_deadline(deadline);
+                self.write_content(Content::Short(StrRef::Int(number)));
             }
             content => self.reshape(deadline, content),
         }
@@ -265,7 +316,7 @@ impl Piece {
             drop(self.take_own());
         }
         let old = self.plan();
-        let new = content.plan(old.key_len, deadline.is_some());
+        let new = content.plan(old.key_len, deadline);
         if !old.has_room_for(new) {
             return self.replace_with(Self::new(self.access(), deadline, self.key(), content));
         }
@@ -282,7 +333,7 @@ impl Piece {
     }
 
     pub(super) fn set_deadline(&mut self, deadline: Option<u64>) {
-        if self.shape().has_deadline() == deadline.is_some() {
+        if self.shape().suits(deadline) {
             self.write_deadline(deadline);
         } else if let Some(value) = self.take_own() {
             self.put(deadline, Content::Own(value));
@@ -352,8 +403,8 @@ impl Piece {
             header.key_len = u8::MAX;
             let lengths = [plan.key_len, plan.text_len]
                 .map(|len| u32::try_from(len).expect("requests are limited to less than 4 GiB"));
-            // SAFETY: such a plan has a word for the lengths before the key; all words are aligned.
-            unsafe { self.0.cast::<u8>().add(plan.shape.key_at() - WORD).cast().write(lengths) };
+            // SAFETY: such a plan has a word for the lengths there.
+            unsafe { self.0.cast::<u8>().add(plan.shape.lengths_at()).cast().write_unaligned(lengths) };
         }
     }
 
@@ -366,16 +417,25 @@ impl Piece {
         cold_path();
         // SAFETY: `write_plan` has written the lengths there.
         let [key_len, text_len] =
-            unsafe { self.0.cast::<u8>().add(shape.key_at() - WORD).cast::<[u32; 2]>().read() };
+            unsafe { self.0.cast::<u8>().add(shape.lengths_at()).cast::<[u32; 2]>().read_unaligned() };
         Plan { shape, key_len: key_len as usize, text_len: text_len as usize }
     }
 
+    #[inline]
     fn write_deadline(&mut self, deadline: Option<u64>) {
-        debug_assert_eq!(self.shape().has_deadline(), deadline.is_some());
-        if let Some(deadline) = deadline {
-            // SAFETY: the shape has a deadline, so that there is room for one in the first word; all words are
-            // aligned.
-            unsafe { self.at(WORDS_AT).cast::<u64>().write(deadline) };
+        let shape = self.shape();
+        debug_assert!(shape.suits(deadline));
+        let Some(deadline) = deadline else { return };
+        let [a, b, c, d, e, ..] = deadline.wrapping_sub(SHORT_DEADLINE_BASE).to_le_bytes();
+        // SAFETY: the shape suits the deadline, so there is room for it just before the key.
+        unsafe {
+            if shape.has_long_deadline() {
+                self.at(shape.key_at() - WORD).cast().write_unaligned(deadline);
+            } else {
+                self.at(shape.key_at() - SHORT_DEADLINE_BYTES)
+                    .cast::<[u8; SHORT_DEADLINE_BYTES]>()
+                    .write([a, b, c, d, e]);
+            }
         }
     }
 
@@ -469,7 +529,7 @@ macro_rules! define_kinds {
                     match self.shape().kind() {
                         TEXT => ValueRef::Str(StrRef::Fixed(self.text())),
                         GROWN => ValueRef::Str(StrRef::Growing(self.text())),
-                        INTEGER => ValueRef::Str(StrRef::Int(*self.slot())),
+                        INTEGER => ValueRef::Str(StrRef::Int(read_le(self.text()).cast_signed())),
                         STRING => ValueRef::Str(self.slot::<Box<Str>>().view()),
                         $($boxed::KIND => ValueRef::$boxed(self.slot::<Box<$boxed>>()),)*
                         $($inline::KIND => ValueRef::$inline(self.slot()),)*
@@ -484,19 +544,17 @@ macro_rules! define_kinds {
             pub(super) fn take_own(&mut self) -> Option<Value> {
                 let shape = self.shape();
                 // SAFETY: the slot holds the type that `write_content` writes for this kind. After the value
-                // is moved out, an integer is written and the shape becomes `INTEGER` or `VACANT`, so the
-                // piece no longer owns the value. The slot keeps its width.
+                // is moved out, the shape becomes `VACANT`, so the piece no longer owns the value. The slot keeps
+                // its width. Every piece has 16 bytes.
                 unsafe {
-                    let slot = self.at(shape.slot_at());
+                    let slot = self.at(SLOT_AT);
                     let value = match shape.kind() {
                         STRING => Value::Str(*slot.cast::<Box<Str>>().read()),
                         $($boxed::KIND => Value::$boxed(slot.cast().read()),)*
                         $($inline::KIND => Value::$inline(slot.cast().read()),)*
                         _ => return None,
                     };
-                    slot.cast::<i64>().write(0);
-                    let left = if shape.kind() < FIRST_WIDE { INTEGER } else { VACANT };
-                    self.header_mut().shape = shape.with_kind(left);
+                    self.header_mut().shape = shape.with_kind(VACANT);
                     Some(value)
                 }
             }
@@ -509,9 +567,12 @@ macro_rules! define_kinds {
                 debug_assert_eq!(self.shape().kind(), kind);
                 // SAFETY: the shape has a slot for this content, or room for this text. Every piece has 16 bytes.
                 unsafe {
-                    let slot = self.at(self.shape().slot_at());
+                    let slot = self.at(SLOT_AT);
                     match content {
-                        Content::Short(StrRef::Int(number)) => slot.cast().write(number),
+                        Content::Short(StrRef::Int(number)) => {
+                            let (at, len) = self.text_place();
+                            (0..len.min(WORD)).for_each(|byte| at.add(byte).write((number >> (8 * byte)) as u8));
+                        }
                         Content::Short(_) | Content::Compressed(_) => {
                             let (at, len) = self.text_place();
                             debug_assert_eq!(len, text.len());

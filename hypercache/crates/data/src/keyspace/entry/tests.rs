@@ -20,7 +20,7 @@ fn a_string_uses_one_allocation_unless_two_are_smaller() {
     assert_eq!(entry(&text(990), None).footprint(), 1024);
     assert_eq!(entry(&text(1000), None).footprint(), 40 + 1024);
     let mut hash = Hash::new();
-    hash.set(Pair { field: b"f", value: b"v", deadline: None }, &Limits::default());
+    hash.set(Pair::new(b"f", b"v", None), &Limits::default());
     let inside = hash.heap_bytes();
     let hash = Entry::new(&[b'k'; 16], Value::from(hash).into(), None, 0);
     assert_eq!(hash.footprint(), 48 + inside);

@@ -14,24 +14,17 @@ fn orders_by_deadline_before_hash() {
 }
 
 #[test]
-fn a_deadline_takes_little_more_than_eight_bytes() {
+fn a_segment_lists_only_its_earliest_deadlines() {
     let mut timed = Timed::default();
-    for count in 1..=448 {
-        timed.insert(Due::new(count, count));
-        let bytes = timed.bytes() as u64;
-        assert!(bytes <= 8 * count + 2 * count + 16, "{bytes} for {count}");
-    }
-    for count in (0..448).rev() {
-        timed.remove(timed.first().unwrap());
-        assert!(timed.bytes() <= 20 * count + 128, "{} for {count}", timed.bytes());
-    }
+    (1..=448).rev().for_each(|count| timed.insert(Due::new(count, count)));
+    assert_eq!((timed.first(), timed.bytes()), (Some(Due::new(1, 1)), 96));
 }
 
 proptest! {
     /// Against a multiset.
     #[test]
     fn deadlines_stay_sorted_and_keep_duplicates(
-        steps in prop::collection::vec((any::<bool>(), 0u64..20, 0u64..4), 1..200),
+        steps in prop::collection::vec((prop::bool::weighted(0.65), 0u64..20, 0u64..4), 1..200),
     ) {
         let (mut timed, mut model) = (Timed::default(), BTreeMap::<Due, usize>::new());
         for (insert, deadline, hash) in steps {
@@ -40,16 +33,24 @@ proptest! {
                 timed.insert(due);
                 *model.entry(due).or_default() += 1;
             } else {
-                timed.remove(due);
-                if let Some(count) = model.get_mut(&due) {
+                if let Some((due, count)) = model.range_mut(due..).next() {
+                    timed.remove(*due);
                     *count -= 1;
                 }
                 model.retain(|_, count| *count > 0);
             }
-            prop_assert_eq!(timed.first(), model.first_key_value().map(|(due, _)| *due));
             let all: Vec<Due> = model.iter().flat_map(|(due, count)| vec![*due; *count]).collect();
-            prop_assert_eq!(&timed.ordered, &all);
+            timed.refill(|| all.iter().rev().copied());
+            prop_assert_eq!(timed.first(), all.first().copied());
+            prop_assert!(timed.ordered.iter().rev().eq(&all[..all.len() - timed.unlisted]));
         }
+        let mut left: Vec<Due> = model.iter().rev().flat_map(|(due, count)| vec![*due; *count]).collect();
+        while let Some(due) = left.pop() {
+            prop_assert_eq!(timed.first(), Some(due));
+            timed.remove(due);
+            timed.refill(|| left.iter().copied());
+        }
+        prop_assert_eq!(timed.bytes(), 0);
     }
 
     /// Compares with a linear search.

@@ -90,3 +90,27 @@ fn a_removal_records_access_statistics() {
     assert_eq!((fact.departure(), fact.deadline()), (Some(Departure::Evicted), Some(90_000)));
     assert_eq!(fact.bytes, entry.footprint() as u64);
 }
+
+#[test]
+fn every_author_and_size_comes_back_and_common_events_take_48_bytes() {
+    let (mut journal, local) = (Journal::new(4), SocketAddr::from(([10, 0, 0, 7], 1)));
+    let common = Author { user: 3, name: u32::MAX, ..Author::new(9, local, Via::Script, 0) };
+    let remote = Author::new(9, "[2001:db8::7]:2".parse().unwrap(), Via::Http, 0);
+    let events = [
+        (common, 10),
+        (author(1), 1 << 32),
+        (remote, u32::MAX as usize),
+        (Author { client: 5 << 32 | 6, ..common }, 0),
+        (common, 1),
+    ];
+    for (at, (author, bytes)) in (0..).zip(events.repeat(3)) {
+        journal.written(1, bytes, None, true, at);
+        journal.sign(1, Some(&author));
+        let newest = journal.about(1).next().unwrap();
+        assert_eq!((newest.author, newest.bytes), (Some(author), bytes as u64));
+        assert!(at > 0 || journal.bytes() == 4 * 48);
+    }
+    let before: Vec<_> = journal.about(1).collect();
+    journal.limit(9);
+    assert!(journal.about(1).eq(before));
+}

@@ -12,10 +12,13 @@ const RESERVE: usize = 8;
 /// Positions compacted per insertion: enough to finish before the reserve runs out.
 const STEP: usize = 2 * RESERVE;
 
+/// The number of an object.
+pub(super) type Owner = u16;
+
 #[derive(Debug)]
 pub(super) struct Order {
     /// The object at each position, least recently used first. `None` if it was moved or removed.
-    owners: Vec<Option<u64>>,
+    owners: Vec<Option<Owner>>,
     /// The 1-based Fenwick tree of bytes per position. Updates use wrapping arithmetic.
     sums: Vec<u64>,
     /// Bytes of all objects.
@@ -33,16 +36,20 @@ impl Default for Order {
 impl Order {
     /// The structure's own memory usage.
     pub(super) fn held_bytes(&self) -> usize {
-        self.owners.capacity() * size_of::<Option<u64>>() + self.sums.capacity() * size_of::<u64>()
+        self.owners.capacity() * size_of::<Option<Owner>>() + self.sums.capacity() * size_of::<u64>()
     }
 
     /// Appends `owner`. Call `make_room` first.
-    pub(super) fn push(&mut self, owner: u64, bytes: u64) -> usize {
+    pub(super) fn push(&mut self, owner: Owner, bytes: u64) -> usize {
         assert!(self.owners.len() < self.places(), "whoever adds has made room");
         let place = self.owners.len();
         self.owners.push(Some(owner));
         self.add(place, bytes);
         place
+    }
+
+    pub(super) fn set_owner(&mut self, place: usize, owner: Owner) {
+        self.owners[place] = Some(owner);
     }
 
     /// Frees a position whose object has size `bytes`.
@@ -61,13 +68,13 @@ impl Order {
         self.total.wrapping_sub(upto)
     }
 
-    pub(super) fn oldest_first(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn oldest_first(&self) -> impl Iterator<Item = Owner> {
         self.owners.iter().copied().flatten()
     }
 
     /// Ensures a free position for the next object. Calls `moved` for each object that moves, at most `STEP`
     /// times; it must return the object's size.
-    pub(super) fn make_room(&mut self, mut moved: impl FnMut(u64, usize) -> u64) {
+    pub(super) fn make_room(&mut self, mut moved: impl FnMut(Owner, usize) -> u64) {
         let is_short = self.places() - self.owners.len() <= self.places() / RESERVE;
         let Some(mut gap) = self.gap.take().or(is_short.then_some(0..0)) else { return };
         for from in gap.end..self.owners.len().min(gap.end + STEP) {

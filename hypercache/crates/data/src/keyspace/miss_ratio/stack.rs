@@ -1,19 +1,23 @@
 //! The LRU stack of sampled keys (Mattson, Gecsei, Slutz and Traiger 1970). A key's depth in bytes is the
 //! size of the smallest cache that would still hold it.
 
-use hashbrown::HashMap;
+use hashbrown::HashTable;
 
 use crate::keyspace::entry::UnixMillis;
-use crate::keyspace::miss_ratio::order::Order;
+use crate::keyspace::miss_ratio::order::{Order, Owner};
+use crate::keyspace::removals::mix;
 
 #[derive(Debug, Default)]
 pub(super) struct Stack {
-    keys: HashMap<u64, Sampled>,
+    /// The keys by number, without gaps.
+    keys: Vec<Sampled>,
+    numbers: HashTable<Owner>,
     order: Order,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 struct Sampled {
+    hash: u64,
     place: usize,
     bytes: u64,
     /// `UnixMillis::MAX`: none.
@@ -35,12 +39,16 @@ impl Stack {
     }
 
     pub(super) fn held_bytes(&self) -> usize {
-        self.keys.allocation_size() + self.order.held_bytes()
+        self.keys.capacity() * size_of::<Sampled>() + self.numbers.allocation_size() + self.order.held_bytes()
+    }
+
+    fn number(&self, hash: u64) -> Option<Owner> {
+        self.numbers.find(mix(hash), |number| self.keys[usize::from(*number)].hash == hash).copied()
     }
 
     /// Returns a key's depth and moves it to the top. `None` if it is missing or expired.
     pub(super) fn use_key(&mut self, hash: u64, now: UnixMillis) -> Option<Depth> {
-        let Sampled { place, bytes, deadline } = *self.keys.get(&hash)?;
+        let Sampled { place, bytes, deadline, .. } = self.keys[usize::from(self.number(hash)?)];
         if deadline <= now {
             self.remove(hash);
             return None;
@@ -58,39 +66,60 @@ impl Stack {
     }
 
     fn push_on_top(&mut self, hash: u64, bytes: u64, deadline: UnixMillis) {
-        self.order.make_room(|hash, place| {
-            let sampled = self.keys.get_mut(&hash).expect("every position belongs to a tracked key");
+        self.order.make_room(|number, place| {
+            let sampled = &mut self.keys[usize::from(number)];
             sampled.place = place;
             sampled.bytes
         });
-        let place = self.order.push(hash, bytes);
-        if let Some(before) = self.keys.insert(hash, Sampled { place, bytes, deadline }) {
-            self.order.remove(before.place, before.bytes);
+        let known = self.number(hash);
+        let number =
+            known.unwrap_or_else(|| self.len().try_into().expect("the sample has a few thousand keys"));
+        let sampled = Sampled { hash, place: self.order.push(number, bytes), bytes, deadline };
+        if known.is_some() {
+            let before = std::mem::replace(&mut self.keys[usize::from(number)], sampled);
+            return self.order.remove(before.place, before.bytes);
         }
+        if self.keys.len() == self.keys.capacity() {
+            self.keys.reserve_exact(self.keys.len() / 4 + 4);
+        }
+        self.keys.push(sampled);
+        self.numbers.insert_unique(mix(hash), number, |other| mix(self.keys[usize::from(*other)].hash));
     }
 
     /// Changes a key's size without moving it.
     pub(super) fn resize(&mut self, hash: u64, bytes: u64) {
-        if let Some(sampled) = self.keys.get_mut(&hash) {
+        if let Some(sampled) = self.number(hash).map(|number| &mut self.keys[usize::from(number)]) {
             self.order.add(sampled.place, bytes.wrapping_sub(sampled.bytes));
             sampled.bytes = bytes;
         }
     }
 
     pub(super) fn remove(&mut self, hash: u64) {
-        if let Some(Sampled { place, bytes, .. }) = self.keys.remove(&hash) {
-            self.order.remove(place, bytes);
+        let Ok(entry) =
+            self.numbers.find_entry(mix(hash), |number| self.keys[usize::from(*number)].hash == hash)
+        else {
+            return;
+        };
+        let (number, _) = entry.remove();
+        let Sampled { place, bytes, .. } = self.keys.swap_remove(number.into());
+        self.order.remove(place, bytes);
+        if let Some(moved) = self.keys.get(usize::from(number))
+            && let Some(last) =
+                self.numbers.find_mut(mix(moved.hash), |other| usize::from(*other) == self.keys.len())
+        {
+            *last = number;
+            self.order.set_owner(moved.place, number);
         }
     }
 
     /// Removes keys from the bottom until at most `bytes_max` bytes remain.
     pub(super) fn trim(&mut self, bytes_max: u64) {
         let (mut left, mut surplus) = (self.order.total, Vec::new());
-        for hash in self.order.oldest_first() {
+        for Sampled { hash, bytes, .. } in self.oldest_first() {
             if left <= bytes_max {
                 break;
             }
-            left -= self.keys.get(&hash).map_or(0, |sampled| sampled.bytes);
+            left -= bytes;
             surplus.push(hash);
         }
         surplus.into_iter().for_each(|hash| self.remove(hash));
@@ -98,21 +127,24 @@ impl Stack {
 
     /// Keeps the keys whose hashes `keep` accepts.
     pub(super) fn retain(&mut self, keep: impl Fn(u64) -> bool) {
-        let surplus: Vec<u64> = self.keys.keys().copied().filter(|hash| !keep(*hash)).collect();
+        let surplus: Vec<u64> = self.hashes().filter(|hash| !keep(*hash)).collect();
         surplus.into_iter().for_each(|hash| self.remove(hash));
     }
 
     /// Frees the memory of the keys that were removed.
     pub(super) fn shrink(&mut self) {
         let before = std::mem::take(self);
-        for hash in before.order.oldest_first() {
-            let Sampled { bytes, deadline, .. } = before.keys[&hash];
+        for Sampled { hash, bytes, deadline, .. } in before.oldest_first() {
             self.push_on_top(hash, bytes, deadline);
         }
     }
 
+    fn oldest_first(&self) -> impl Iterator<Item = Sampled> {
+        self.order.oldest_first().map(|number| self.keys[usize::from(number)])
+    }
+
     pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
-        self.keys.keys().copied()
+        self.keys.iter().map(|sampled| sampled.hash)
     }
 }
 
@@ -144,14 +176,14 @@ mod tests {
             stack.retain(|hash| hash < keys);
             model.retain(|(hash, ..)| *hash < keys);
             let hash = (step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) % keys;
-            let places: Vec<_> = stack.keys.iter().map(|(hash, sampled)| (*hash, sampled.place)).collect();
+            let places: Vec<_> = stack.keys.iter().map(|sampled| sampled.place).collect();
             let depth = stack.use_key(hash, 0);
             assert_eq!(depth, model_use(&mut model, hash, 0));
             if depth.is_none() {
                 stack.put(hash, 1 + step % 100, None);
                 model.insert(0, (hash, 1 + step % 100, None));
             }
-            assert!(places.iter().filter(|(hash, place)| stack.keys[hash].place != *place).count() <= 17);
+            assert!(places.iter().zip(&stack.keys).filter(|(place, key)| key.place != **place).count() <= 17);
         }
     }
 

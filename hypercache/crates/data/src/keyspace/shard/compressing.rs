@@ -244,6 +244,7 @@ impl Shard {
         let Some(entry) = self.table.find_by_mut(hash, wanted) else { return };
         let before = Noted::of(entry);
         change(entry);
+        entry.share_names(&mut self.shapes, hash);
         entry.set_mark(0);
         let after = Noted::of(entry);
         self.note_size(hash, before, after);

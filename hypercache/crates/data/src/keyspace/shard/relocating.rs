@@ -81,7 +81,7 @@ mod tests {
             let mut spare = Vec::with_capacity(9000);
             spare.extend_from_slice(&[b'x'; 5000]);
             let mut hash = Hash::new();
-            hash.set(Pair { field: b"field", value: b"value", deadline: Some(5000) }, &Limits::DEFAULT);
+            hash.set(Pair::new(b"field", b"value", Some(5000)), &Limits::DEFAULT);
             let value: Value = match number % 4 {
                 0 => Str::new(name.as_bytes()).into(),
                 1 => Str::Int(7).into(),
@@ -101,8 +101,8 @@ mod tests {
         };
         let nothing = Relocated { keys: 0, kept: 300, bytes: 0 };
         assert_eq!(relocate(&mut shard, Extent::Everything, &mut |_| false), nothing);
-        // Ten bytes for each key, and eight for each of 100 deadlines.
-        let lists = Relocated { keys: 0, kept: 0, bytes: 10 * 300 + 8 * 100 };
+        // Ten bytes for each key, and eight for each of the 12 deadlines that 4 segments list.
+        let lists = Relocated { keys: 0, kept: 0, bytes: 10 * 300 + 8 * 12 * 4 };
         assert_eq!(relocate(&mut shard, Extent::Tables, &mut |_| true), lists);
         assert_eq!((describe(&shard), shard.entry_bytes()), (before.clone(), bytes));
         let mut seen = std::collections::HashSet::new();

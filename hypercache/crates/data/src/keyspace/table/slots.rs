@@ -3,6 +3,7 @@
 use wide::u16x16;
 
 use crate::keyspace::entry::Entry;
+use crate::keyspace::expiry::Due;
 use crate::keyspace::relocation::{IsSparse, relocate_list};
 use crate::prefetch::{prefetch, prefetch_all};
 use crate::value::size_class::size_class;
@@ -84,6 +85,14 @@ impl Slots {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
+    }
+
+    /// The deadlines of the entries.
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = Due> {
+        self.entries
+            .iter()
+            .zip(&self.tags)
+            .filter_map(|(entry, tag)| Some(Due::new(entry.deadline()?, (*tag).into())))
     }
 
     /// Moves the vectors that `is_sparse` selects, and calls `relocate` for each entry. Returns the bytes

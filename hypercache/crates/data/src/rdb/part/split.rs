@@ -149,7 +149,7 @@ impl Splitter {
             }
             ValueRef::ZSet(zset) => {
                 let pair = (self.index < zset.len()).then(|| zset.stored(self.index))?;
-                self.write_element(pair.member, writer);
+                self.write_element(&pair.member.bytes(), writer);
                 writer.double(pair.score);
             }
             ValueRef::Hash(hash) => self.write_field(hash, writer)?,
@@ -178,14 +178,14 @@ impl Splitter {
     fn write_field(&mut self, hash: &Hash, writer: &mut Writer) -> Option<()> {
         let Some(again) = self.index.checked_sub(hash.len()) else {
             let pair = hash.nth(self.index);
-            self.write_element(pair.field, writer);
-            writer.string(pair.value);
+            self.write_element(&pair.field.bytes(), writer);
+            writer.string(&pair.value.bytes());
             return Some(());
         };
         hash.earliest()?;
         let (at, deadline) = (again..hash.len()).find_map(|at| Some((at, hash.nth(at).deadline?)))?;
         writer.byte(part::FIELD_TTL);
-        writer.string(hash.nth(at).field);
+        writer.string(&hash.nth(at).field.bytes());
         writer.length(deadline);
         (self.index, self.size) = (hash.len() + at, part::ANY_SIZE);
         Some(())

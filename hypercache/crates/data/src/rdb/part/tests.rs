@@ -65,15 +65,13 @@ fn apply(value: &mut Value, writes: &[Write], views: &StringViews) {
             (Value::List(list), 2) if at < list.len() => list.insert(at, name, &LIMITS),
             (Value::List(list), 3) if at < list.len() => list.set(at, name, &LIMITS),
             (Value::List(list), _) => list.push([End::Left, End::Right][at % 2], name, &LIMITS),
-            (Value::Set(set), 0..3) => _ = set.remove(Member::Bytes(name)),
-            (Value::Set(set), _) => _ = set.insert(Member::Bytes(name), &LIMITS),
+            (Value::Set(set), 0..3) => _ = set.remove(Element::Bytes(name)),
+            (Value::Set(set), _) => _ = set.insert(Element::Bytes(name), &LIMITS),
             (Value::ZSet(zset), 0..2) => _ = zset.remove(name),
             (Value::ZSet(zset), _) => _ = zset.set(name, operation.into(), &LIMITS),
             (Value::Hash(hash), 0..2) => _ = hash.remove(name),
             (Value::Hash(hash), 2) => _ = hash.set_deadline(name, Some(u64::from(number) + 1)),
-            (Value::Hash(hash), _) => {
-                _ = hash.set(Pair { field: name, value: &[operation], deadline: None }, &LIMITS)
-            }
+            (Value::Hash(hash), _) => _ = hash.set(Pair::new(name, &[operation], None), &LIMITS),
             (Value::Stream(stream), _) => write_stream(stream, (operation, number), name),
             (Value::Bloom(filter), _) => _ = filter.insert(&[operation, number]),
             (Value::Cuckoo(filter), 0) => _ = filter.remove(name),

@@ -1,58 +1,59 @@
-//! A field with its value and deadline in one record.
+//! A field with its value and deadline, and their encoding: the name, an optional deadline, and the value.
 
-use smallvec::SmallVec;
-
-use crate::value::records::Layout;
-use crate::value::varint;
-
-const DEADLINE_BYTES: usize = 8;
-/// Records up to this size are built without allocating.
-const SHORT_BYTES: usize = 128;
+use crate::value::element::Element;
+use crate::value::element::compact::{self, DEADLINE, Encoded};
+use crate::value::varint::read_le;
 
 /// A field with its value and deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pair<'a> {
     /// The field's name.
-    pub field: &'a [u8],
-    pub value: &'a [u8],
+    pub field: Element<'a>,
+    pub value: Element<'a>,
     /// The expiration time, if any, in milliseconds since the Unix epoch.
     pub deadline: Option<u64>,
 }
 
-/// The record layout: a varint with the field's length and a has-deadline flag in bit 0, then the optional
-/// deadline, the field and the value.
-#[derive(Debug, Clone)]
-pub struct PairLayout;
+impl<'a> Pair<'a> {
+    #[inline]
+    pub fn new(field: &'a [u8], value: &'a [u8], deadline: Option<u64>) -> Self {
+        Self { field: Element::Bytes(field), value: Element::Bytes(value), deadline }
+    }
 
-impl Layout for PairLayout {
-    fn key(record: &[u8]) -> &[u8] {
-        Pair::read(record).field
+    /// Decodes the record of a table.
+    #[inline(always)]
+    pub(super) fn read(mut record: &'a [u8]) -> Self {
+        Self::take(compact::take(&mut record).element(), &mut record)
+    }
+
+    /// Consumes what follows the name of `field`.
+    #[inline(always)]
+    pub(super) fn take(field: Element<'a>, rest: &mut &'a [u8]) -> Self {
+        let deadline = take_deadline(rest);
+        Self { field, value: compact::take(rest).element(), deadline }
     }
 }
 
-impl<'a> Pair<'a> {
-    pub(super) fn read(record: &'a [u8]) -> Self {
-        let (head, rest) = varint::split(record);
-        let (deadline, rest) = if head & 1 == 0 {
-            (None, rest)
-        } else {
-            let (deadline, rest) = rest.split_first_chunk().expect("the record says that a deadline follows");
-            (Some(u64::from_le_bytes(*deadline)), rest)
-        };
-        let (field, value) = rest.split_at(head >> 1);
-        Self { field, value, deadline }
-    }
+/// Consumes the deadline before a value, if there is one.
+#[inline(always)]
+pub(super) fn take_deadline(rest: &mut &[u8]) -> Option<u64> {
+    (rest[0] == DEADLINE).then(|| read_le(compact::take(rest).payload))
+}
 
-    pub(super) fn record(&self) -> SmallVec<[u8; SHORT_BYTES]> {
-        let (head, width) = varint::written(self.field.len() << 1 | usize::from(self.deadline.is_some()));
-        let mut record =
-            SmallVec::with_capacity(width + DEADLINE_BYTES + self.field.len() + self.value.len());
-        record.extend_from_slice(&head[..width]);
-        if let Some(deadline) = self.deadline {
-            record.extend_from_slice(&deadline.to_le_bytes());
-        }
-        record.extend_from_slice(self.field);
-        record.extend_from_slice(self.value);
-        record
-    }
+/// The parts of an encoded pair. The first `NAME_PARTS` are its name.
+pub(super) type Parts<'a> = [&'a [u8]; 5];
+pub(super) const NAME_PARTS: usize = 2;
+
+/// Calls `put` with the encoding of a pair.
+#[inline(always)]
+pub(super) fn with_parts<R>(
+    name: &Encoded<'_>,
+    value: Element<'_>,
+    deadline: Option<u64>,
+    put: impl FnOnce(&Parts<'_>) -> R,
+) -> R {
+    let (value, mut marked) = (Encoded::new(value), [DEADLINE; 9]);
+    marked[1..].copy_from_slice(&deadline.unwrap_or(0).to_le_bytes());
+    let ([name_head, name], [value_head, value]) = (name.parts(), value.parts());
+    put(&[name_head, name, if deadline.is_some() { &marked } else { &[] }, value_head, value])
 }

@@ -3,11 +3,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
+use crate::value::element::tests::text;
 
 const SMALL: Limits = Limits { hash_listpack_entries: 4, hash_listpack_value: 5, ..Limits::DEFAULT };
 
 fn pair<'a>(field: &'a str, value: &'a str, deadline: Option<u64>) -> Pair<'a> {
-    Pair { field: field.as_bytes(), value: value.as_bytes(), deadline }
+    Pair::new(field.as_bytes(), value.as_bytes(), deadline)
 }
 
 #[test]
@@ -23,7 +24,7 @@ fn encodings_change_at_the_limits() {
     assert_eq!(hash.encoding(), "listpack");
     let copy = hash.clone();
     assert!(!hash.set(pair("a", "longer", None), &SMALL));
-    assert_eq!((hash.encoding(), hash.get(b"a")), ("hashtable", Some(&b"longer"[..])));
+    assert_eq!((hash.encoding(), hash.get(b"a")), ("hashtable", Some(Element::Bytes(b"longer"))));
     hash.set(pair("a", "value", None), &SMALL);
     assert_eq!(hash, copy, "equality ignores the encoding");
     let mut hash = copy;
@@ -63,7 +64,8 @@ fn field_ttls_use_no_memory_once_removed() {
     let timed = hash.heap_bytes();
     assert!(timed >= plain + 1000 * 8, "{plain} {timed}");
     fields.iter().for_each(|field| assert!(hash.set_deadline(field.as_bytes(), None)));
-    assert_eq!(hash.heap_bytes(), plain);
+    assert!(hash.heap_bytes() < plain * 5 / 4);
+    assert!(hash.clone().heap_bytes() <= plain);
 }
 
 #[derive(Debug, Clone)]
@@ -142,8 +144,81 @@ fn a_small_hash_is_compact() {
     let mut hash = Hash::new();
     for field in 0..10 {
         let field = format!("field{field}");
-        hash.set(Pair { field: field.as_bytes(), value: b"ten bytes.", deadline: None }, &Limits::default());
+        hash.set(pair(&field, "ten bytes.", None), &Limits::default());
     }
-    // One byte for the count, and two length bytes per field.
+    // Five bytes of lengths, and two header bytes per field.
     assert_eq!((size_of::<Hash>(), hash.heap_bytes()), (16, 192));
+}
+
+fn hash_of(fields: &[&str]) -> Hash {
+    let mut hash = Hash::new();
+    fields.iter().for_each(|field| assert!(hash.set(pair(field, "123456", None), &Limits::DEFAULT)));
+    hash
+}
+
+fn offered(shapes: &mut Shapes, fields: &[&str], key: u64) -> Hash {
+    let mut hash = hash_of(fields);
+    shapes.offer(&mut hash, key);
+    hash
+}
+
+#[test]
+fn names_are_shared_from_the_second_key_and_outlive_their_shard() {
+    let (mut shapes, fields) = (Shapes::default(), ["name", "email", "plan", "visits", "created_at"]);
+    let hashes = [1, 1, 2, 1].map(|key| offered(&mut shapes, &fields, key));
+    assert_eq!(hashes.each_ref().map(Hash::heap_bytes), [56, 56, 16, 16]);
+    drop(shapes);
+    let copy = hashes[3].clone();
+    drop(hashes);
+    assert!(std::thread::spawn(move || copy == hash_of(&fields)).join().unwrap());
+}
+
+#[test]
+fn shapes_are_bounded_and_unused_ones_make_room() {
+    let mut shapes = Shapes::default();
+    let mut twice = |number: u32| [1, 2].map(|key| offered(&mut shapes, &[&format!("field{number}")], key));
+    let first: Vec<_> = (0..500).flat_map(&mut twice).collect();
+    assert_eq!(first.iter().filter(|hash| hash.shares_names()).count(), 64);
+    drop(first);
+    let second: Vec<_> = (500..1000).flat_map(twice).collect();
+    assert_eq!(second.iter().filter(|hash| hash.shares_names()).count(), 64);
+    assert!(shapes.heap_bytes() < 4096);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+
+    /// Two keys go through the same shapes. A listpack keeps its order, and a table fills a gap with its last field,
+    /// whether it is packed or not.
+    #[test]
+    fn the_order_of_fields_depends_only_on_the_reported_encoding(
+        names in prop::collection::vec(prop_oneof![3 => "[a-z]{2}", 1 => text()], 1..60),
+        steps in prop::collection::vec(
+            (any::<prop::sample::Index>(), prop::option::weighted(0.7, prop_oneof![30 => text(), 1 => Just("v".repeat(1500))]), prop::option::weighted(0.05, 1..50_u64)),
+            0..200,
+        ),
+        longest in prop::sample::select(&[64, 300, 2000]),
+    ) {
+        let limits = Limits { hash_listpack_value: longest, ..Limits::DEFAULT };
+        let (mut hashes, mut shapes) = ([Hash::new(), Hash::new()], Shapes::default());
+        let (mut model, mut is_table) = (Vec::<Pair<'_>>::new(), false);
+        for (name, value, deadline) in &steps {
+            let name = name.get(&names);
+            let new = value.as_ref().map(|value| pair(name, value, *deadline));
+            is_table |= value.as_ref().is_some_and(|value| value.len().max(name.len()) > longest);
+            match (model.iter().position(|pair| *pair.field.bytes() == *name.as_bytes()), new) {
+                (Some(at), Some(new)) => model[at] = new,
+                (Some(at), None) => _ = if is_table { model.swap_remove(at) } else { model.remove(at) },
+                (None, new) => model.extend(new),
+            }
+            for (hash, key) in hashes.iter_mut().zip(1..) {
+                if let Some(new) = new { hash.set(new, &limits) } else { hash.remove(name.as_bytes()) };
+                shapes.offer(hash, key);
+                prop_assert_eq!(&hash.iter().collect::<Vec<_>>(), &model);
+                prop_assert_eq!((hash.pair(name.as_bytes()), hash.encoding() == "hashtable"), (new, is_table));
+                prop_assert_eq!(hash.earliest(), model.iter().filter_map(|pair| pair.deadline).min());
+                prop_assert!(hash.earliest().is_none() || !hash.shares_names());
+            }
+        }
+    }
 }

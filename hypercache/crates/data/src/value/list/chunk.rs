@@ -1,14 +1,16 @@
 //! A list chunk: packed entries with spare capacity at both ends.
 
-use crate::value::list::entries::Entries;
-use crate::value::list::entry::Element;
-use crate::value::list::{End, entry};
-use crate::value::size_class::{reserve, size_class};
+use std::ops::Range;
 
-/// A chunk of this size accepts no more entries.
-const FULL_BYTES: usize = 64 << 10;
+use crate::value::counted;
+use crate::value::list::End;
+use crate::value::list::entries::{Entries, NewEntry};
+use crate::value::size_class::size_class;
+
 /// A chunk shrinks when its capacity exceeds twice its used bytes by more than this.
 const SPARE_BYTES_MAX: usize = 64;
+/// A chunk of this size accepts no more entries.
+const FULL_BYTES: usize = 64 << 10;
 
 /// One node of a quicklist.
 #[derive(Debug, Default)]
@@ -16,8 +18,9 @@ pub struct Chunk {
     /// Spare space, then the entries.
     bytes: Vec<u8>,
     /// Where the entries begin.
-    start: u32,
-    len: u32,
+    start: usize,
+    len: usize,
+    weight: usize,
 }
 
 /// A clone has no spare capacity.
@@ -28,153 +31,116 @@ impl Clone for Chunk {
 }
 
 impl Chunk {
+    #[inline]
     pub(super) fn len(&self) -> usize {
-        self.len as usize
+        self.len
     }
 
+    #[inline]
     pub(super) fn entries(&self) -> Entries<'_> {
-        Entries { bytes: &self.bytes[self.start()..], len: self.len() }
+        Entries { bytes: &self.bytes[self.start..], len: self.len, weight: self.weight }
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
         self.bytes.capacity()
     }
 
-    pub(super) fn push(&mut self, end: End, entry: &[u8]) {
-        match end {
-            End::Left => self.push_front(entry),
-            End::Right => self.push_back(entry),
-        }
+    pub(super) fn push(&mut self, end: End, entry: &NewEntry<'_>) {
+        self.splice(self.entries().outer(end, 0), Some(entry));
     }
 
     /// Removes `count` elements from an end.
     pub(super) fn cut(&mut self, end: End, count: usize) {
-        match end {
-            End::Left => self.begin_at(self.offset(count)),
-            End::Right => self.bytes.truncate(self.offset(self.len() - count)),
-        }
-        self.len -= count as u32;
-        self.give_back();
+        self.splice(self.entries().outer(end, count), None);
     }
 
-    fn start(&self) -> usize {
-        self.start as usize
-    }
-
-    /// Sets the offset of the first entry.
-    fn begin_at(&mut self, start: usize) {
-        self.start = u32::try_from(start)
-            .expect("elements have less than 4 GiB, and only single ones have more than a piece");
-    }
-
-    fn push_back(&mut self, entry: &[u8]) {
-        self.make_room(entry.len());
-        self.bytes.extend_from_slice(entry);
-        self.len += 1;
-    }
-
-    fn push_front(&mut self, entry: &[u8]) {
-        if self.start() < entry.len() {
-            let used = self.entries().bytes.len();
-            let needed = used + entry.len();
-            // A full chunk needs no spare space at the front, which would have to be zeroed.
-            let size = if needed < FULL_BYTES { size_class(needed) } else { needed };
-            let mut bytes = Vec::with_capacity(size);
-            bytes.resize(size - used, 0);
-            bytes.extend_from_slice(self.entries().bytes);
-            self.bytes = bytes;
-            self.begin_at(size - used);
-        }
-        let end = self.start();
-        self.begin_at(end - entry.len());
-        self.bytes[end - entry.len()..end].copy_from_slice(entry);
-        self.len += 1;
-    }
-
-    /// Inserts an entry at an index, which may equal `len`.
-    pub(super) fn insert(&mut self, number: usize, entry: &[u8]) {
-        self.make_room(entry.len());
-        let at = self.offset(number);
-        self.bytes.splice(at..at, entry.iter().copied());
-        self.len += 1;
-    }
-
-    pub(super) fn replace(&mut self, number: usize, entry: &[u8]) {
-        let within = self.entries().offset(number);
-        let old = entry::first_width(&self.entries().bytes[within..]);
-        self.make_room(entry.len().saturating_sub(old));
-        let at = self.start() + within;
-        self.bytes.splice(at..at + old, entry.iter().copied());
-        self.give_back();
-    }
-
-    /// Removes up to `limit` elements equal to `wanted`, starting at `end`. Returns their number.
-    pub(super) fn remove_equal(&mut self, wanted: Element<'_>, limit: usize, end: End) -> usize {
-        let (kept, removed) = self.entries().without(wanted, limit, end);
-        if removed > 0 {
-            (self.bytes, self.start) = (kept, 0);
-            self.len -= removed as u32;
-            self.give_back();
-        }
-        removed
-    }
-
-    /// Splits off the upper half by size. Neither half is empty if there are at least two elements.
-    pub(super) fn split(&mut self) -> Self {
-        let Entries { bytes, len } = self.entries();
-        let (half, mut at, mut number) = (bytes.len() / 2, 0, 0);
-        while number == 0 || (at < half && number + 1 < len) {
-            at += entry::first_width(&bytes[at..]);
-            number += 1;
-        }
-        let upper = Entries { bytes: &bytes[at..], len: len - number }.into();
-        self.bytes.truncate(self.start() + at);
-        self.len = number as u32;
-        self.give_back();
-        upper
-    }
-
-    pub(super) fn append(&mut self, other: &Self) {
-        let more = other.entries().bytes;
-        self.make_room(more.len());
-        self.bytes.extend_from_slice(more);
-        self.len += other.len;
-    }
-
-    /// The byte offset of the entry at an index, or the end offset for index `len`.
-    fn offset(&self, number: usize) -> usize {
-        self.start() + self.entries().offset(number)
-    }
-
-    /// Reserves `more` bytes at the end.
-    fn make_room(&mut self, more: usize) {
-        if self.bytes.capacity() - self.bytes.len() >= more {
-            return;
-        }
-        if self.start() > self.entries().bytes.len() / 8 {
-            self.close_up();
-        }
-        reserve(&mut self.bytes, more);
-    }
-
-    /// Removes the spare space at the front.
-    fn close_up(&mut self) {
-        self.bytes.drain(..self.start());
-        self.start = 0;
-    }
-
-    fn give_back(&mut self) {
-        let used = self.entries().bytes.len();
-        if self.bytes.capacity() > 2 * used + SPARE_BYTES_MAX {
+    /// Replaces the entries in an index range with one entry or none.
+    #[inline(always)]
+    pub(super) fn splice(&mut self, numbers: Range<usize>, entry: Option<&NewEntry<'_>>) {
+        let is_at_front = numbers.start == 0 && numbers.end < self.len;
+        let edit = self.entries().edit(numbers, entry);
+        edit.with_parts(
+            #[inline(always)]
+            |parts| {
+                if is_at_front {
+                    self.replace_front(edit.range.end, parts)
+                } else {
+                    self.replace(&edit.range, parts)
+                }
+            },
+        );
+        (self.len, self.weight) = (edit.len, edit.weight);
+        if self.bytes.capacity() > 2 * (self.bytes.len() - self.start) + SPARE_BYTES_MAX {
             self.close_up();
             self.bytes.shrink_to_fit();
         }
     }
+
+    /// Replaces the first `old` bytes without moving the others, if there is room.
+    #[inline(always)]
+    fn replace_front(&mut self, old: usize, parts: &[&[u8]]) {
+        let (mut end, new) = (self.start + old, counted::total(parts));
+        if end < new {
+            let kept = &self.bytes[end..];
+            let needed = kept.len() + new;
+            // A full chunk needs no spare space at the front, which would have to be zeroed.
+            let mut bytes = Vec::with_capacity(if needed < FULL_BYTES { size_class(needed) } else { needed });
+            end = bytes.capacity() - kept.len();
+            bytes.resize(end, 0);
+            bytes.extend_from_slice(kept);
+            self.bytes = bytes;
+        }
+        self.start = end - new;
+        counted::fill(&mut self.bytes[self.start..], parts);
+    }
+
+    #[inline(always)]
+    fn replace(&mut self, range: &Range<usize>, parts: &[&[u8]]) {
+        if self.start > self.bytes.len() / 9
+            && self.bytes.len() + counted::total(parts) > self.bytes.capacity() + range.len()
+        {
+            self.close_up();
+        }
+        counted::replace(&mut self.bytes, self.start + range.start..self.start + range.end, parts);
+    }
+
+    /// Removes the entries with these ascending indexes.
+    pub(super) fn remove(&mut self, numbers: &[usize]) {
+        *self = self.entries().without(numbers, &mut Vec::new()).into();
+    }
+
+    /// Splits off the upper half by size. Neither half is empty if there are at least two elements.
+    pub(super) fn split(&mut self) -> Self {
+        let (mut elements, mut weight, mut number) = (self.entries().iter(), 0, 0);
+        while number == 0 || (weight < self.weight / 2 && number + 1 < self.len) {
+            weight += elements.next().map_or(0, |element| element.listpack_bytes());
+            number += 1;
+        }
+        let edit = self.entries().edit(0..number, None);
+        let mut bytes = self.entries().bytes[edit.range.end - 1..].to_vec();
+        edit.with_parts(|link| counted::fill(&mut bytes, link));
+        self.cut(End::Right, edit.len);
+        Self { bytes, start: 0, len: edit.len, weight: edit.weight }
+    }
+
+    /// Neither chunk may be empty.
+    pub(super) fn append(&mut self, other: &Self) {
+        let (ours, more) = (self.entries().bytes, other.entries().bytes);
+        let last = ours.len() - 1;
+        self.replace(&(last..last + 1), &[&[ours[last] ^ more[0]], &more[1..]]);
+        self.len += other.len;
+        self.weight += other.weight;
+    }
+
+    /// Removes the spare space at the front.
+    fn close_up(&mut self) {
+        self.bytes.drain(..self.start);
+        self.start = 0;
+    }
 }
 
 impl From<Entries<'_>> for Chunk {
-    fn from(entries: Entries<'_>) -> Self {
-        let len = u32::try_from(entries.len).expect("each has a byte at least, and all are of one piece");
-        Self { bytes: entries.bytes.to_vec(), start: 0, len }
+    fn from(Entries { bytes, len, weight }: Entries<'_>) -> Self {
+        Self { bytes: bytes.to_vec(), start: 0, len, weight }
     }
 }

@@ -1,29 +1,80 @@
-//! A read-only view of packed list entries.
+//! Packed list entries, which can be read from both ends.
+//!
+//! The payloads of the compact encoding alternate with *links*. A link is one byte: the XOR of the headers on its two
+//! sides, where the header beyond either end is 0. A reader knows the header that it has just passed, so the link gives
+//! it the next one in either direction. A long payload has its length at both ends.
 
-use crate::value::list::entry::Element;
-use crate::value::list::{End, entry, exceeds};
+use std::ops::Range;
+
+use crate::value::element::Element;
+use crate::value::element::compact::{self, Encoded, Raw};
+use crate::value::list::{End, exceeds};
+use crate::value::varint::read_le;
 
 /// The size of a listpack's header and end marker.
 const FRAME_BYTES: usize = 7;
 
+/// An element that is about to be stored.
+pub struct NewEntry<'a> {
+    encoded: Encoded<'a>,
+    /// Its size in a listpack.
+    weight: usize,
+}
+
+impl<'a> NewEntry<'a> {
+    #[inline(always)]
+    pub fn new(element: Element<'a>) -> Self {
+        let encoded = Encoded::new(element);
+        Self { weight: encoded.raw().element().listpack_bytes(), encoded }
+    }
+}
+
+/// A replacement of bytes, which the owner of the entries carries out.
+pub struct Edit<'a> {
+    pub range: Range<usize>,
+    links: [u8; 2],
+    entry: Option<&'a NewEntry<'a>>,
+    /// The `len` and the `weight` afterwards.
+    pub len: usize,
+    pub weight: usize,
+}
+
+impl Edit<'_> {
+    /// Calls `put` with the new bytes.
+    #[inline(always)]
+    pub fn with_parts(&self, put: impl FnOnce(&[&[u8]])) {
+        let [before, after] = self.links;
+        let Some(entry) = self.entry else { return put(&[&[before ^ after]]) };
+        let Raw { header, payload } = entry.encoded.raw();
+        let (before, after) = (&[before ^ header][..], &[header ^ after][..]);
+        let length = &entry.encoded.parts()[0][1..];
+        let (short, long) = ([before, payload, after], [before, length, payload, length, after]);
+        put(if compact::payload_bytes(header).is_ok() { &short } else { &long });
+    }
+}
+
+/// A read-only view of entries.
 #[derive(Debug, Clone, Copy)]
 pub struct Entries<'a> {
-    /// The encoded entries.
+    /// Links and payloads. Without entries, there is at most one link.
     pub bytes: &'a [u8],
     /// The number of entries.
     pub len: usize,
+    /// The sum of their sizes in a listpack, by which lists are divided as in Redis.
+    pub weight: usize,
 }
 
 impl<'a> Entries<'a> {
     /// Their size as a listpack.
     #[inline]
     pub fn listpack_bytes(self) -> usize {
-        self.bytes.len() + FRAME_BYTES
+        self.weight + FRAME_BYTES
     }
 
     /// Whether `entry` still fits. `size` is the value of `list-max-listpack-size`.
-    pub fn take(self, entry: &[u8], size: i32) -> bool {
-        !exceeds(size, self.listpack_bytes() + entry.len(), self.len + 1)
+    #[inline]
+    pub fn take(self, entry: &NewEntry<'_>, size: i32) -> bool {
+        !exceeds(size, self.listpack_bytes() + entry.weight, self.len + 1)
     }
 
     /// Whether the entries must be split into several chunks.
@@ -31,74 +82,132 @@ impl<'a> Entries<'a> {
         self.len > 1 && exceeds(size, self.listpack_bytes(), self.len)
     }
 
-    /// The byte offset of the entry at an index, or the end offset for index `len`.
-    pub fn offset(self, number: usize) -> usize {
-        if number <= self.len / 2 {
-            return (0..number).fold(0, |at, _| at + entry::first_width(&self.bytes[at..]));
-        }
-        (number..self.len).fold(self.bytes.len(), |end, _| end - entry::last_width(&self.bytes[..end]))
+    /// The indexes of `count` entries at an end.
+    #[inline]
+    pub fn outer(self, end: End, count: usize) -> Range<usize> {
+        if end == End::Left { 0..count } else { self.len - count..self.len }
     }
 
+    #[inline]
     pub fn iter(self) -> Elements<'a> {
-        Elements { rest: self.bytes }
+        Elements { rest: self.bytes, before: 0, after: 0 }
     }
 
-    /// The elements starting at an index.
+    /// The elements starting at an index, which may equal `len`.
+    #[inline]
     pub fn iter_from(self, number: usize) -> Elements<'a> {
-        Elements { rest: &self.bytes[self.offset(number)..] }
+        let mut all = self.iter();
+        if number <= self.len / 2 {
+            (0..number).for_each(|_| _ = all.take_first());
+            return all;
+        }
+        (number..self.len).for_each(|_| _ = all.take_last());
+        let rest = &self.bytes[all.rest.len() - 1..];
+        Elements { rest, before: rest[0] ^ all.after, after: 0 }
     }
 
-    /// Copies the entries, omitting up to `limit` that equal `wanted`, starting at `end`. Also returns the
-    /// number omitted.
-    pub fn without(self, wanted: Element<'_>, limit: usize, end: End) -> (Vec<u8>, usize) {
-        let mut numbers: Vec<usize> = if end == End::Right {
-            let equal = self.iter().rev().enumerate().filter(|(_, element)| *element == wanted);
-            equal.take(limit).map(|(back, _)| self.len - 1 - back).collect()
-        } else {
-            let equal = self.iter().enumerate().filter(|(_, element)| *element == wanted);
-            equal.take(limit).map(|(number, _)| number).collect()
-        };
-        numbers.sort_unstable();
-        let removed = numbers.len();
-        let (mut kept, mut gone) = (Vec::with_capacity(self.bytes.len()), numbers.into_iter().peekable());
-        let mut rest = self.bytes;
-        for number in 0..self.len {
-            let (entry, after) = rest.split_at(entry::first_width(rest));
-            if gone.next_if_eq(&number).is_none() {
-                kept.extend_from_slice(entry);
-            }
-            rest = after;
+    /// Plans to replace the entries in an index range with one entry or none.
+    #[inline(always)]
+    pub fn edit<'e>(self, numbers: Range<usize>, entry: Option<&'e NewEntry<'e>>) -> Edit<'e> {
+        let mut at = self.iter_from(numbers.start);
+        let (start, before) = (self.bytes.len() - at.rest.len(), at.before);
+        let removed: usize = numbers.clone().map(|_| at.take_first().element().listpack_bytes()).sum();
+        Edit {
+            range: start..self.bytes.len() - at.rest.len().saturating_sub(1),
+            links: [before, at.rest.first().map_or(0, |link| link ^ at.before)],
+            entry,
+            len: self.len - numbers.len() + usize::from(entry.is_some()),
+            weight: self.weight - removed + entry.map_or(0, |entry| entry.weight),
         }
-        (kept, removed)
+    }
+
+    /// The ascending indexes of up to `limit` entries that equal `wanted`, starting at `end`.
+    pub fn find(self, wanted: Raw<'_>, limit: usize, end: End) -> Vec<usize> {
+        let (mut all, is_wanted) = (self.iter(), compact::matcher(wanted));
+        if end == End::Left {
+            return (0..self.len).filter(|_| is_wanted(all.take_first())).take(limit).collect();
+        }
+        let mut numbers: Vec<_> =
+            (0..self.len).rev().filter(|_| is_wanted(all.take_last())).take(limit).collect();
+        numbers.reverse();
+        numbers
+    }
+
+    /// Copies the entries to `out`, except those with these ascending indexes.
+    pub fn without<'o>(self, numbers: &[usize], out: &'o mut Vec<u8>) -> Entries<'o> {
+        let (mut at, mut next, mut weight) = (self.iter(), 0, self.weight);
+        out.reserve_exact(self.bytes.len());
+        out.push(self.bytes[0]);
+        for number in numbers {
+            let kept = at.rest;
+            (next..*number).for_each(|_| _ = at.take_first());
+            out.extend_from_slice(&kept[1..=kept.len() - at.rest.len()]);
+            weight -= at.take_first().element().listpack_bytes();
+            // The removed header is in both of its links, and cancels out.
+            let link = out.len() - 1;
+            out[link] ^= at.rest[0];
+            next = number + 1;
+        }
+        out.extend_from_slice(&at.rest[1..]);
+        Entries { bytes: out, len: self.len - numbers.len(), weight }
     }
 }
 
 /// A double-ended iterator over the elements.
 #[derive(Debug, Clone)]
 pub struct Elements<'a> {
+    /// Begins and ends with a link.
     rest: &'a [u8],
+    /// The headers on both sides of `rest`.
+    before: u8,
+    after: u8,
+}
+
+impl<'a> Elements<'a> {
+    #[inline(always)]
+    fn take_first(&mut self) -> Raw<'a> {
+        let (header, rest) = (self.rest[0] ^ self.before, &self.rest[1..]);
+        let payload;
+        (payload, self.rest) = match compact::payload_bytes(header) {
+            Ok(len) => rest.split_at(len),
+            Err(width) => {
+                let (payload, rest) = rest[width..].split_at(read_le(&rest[..width]) as usize);
+                (payload, &rest[width..])
+            }
+        };
+        self.before = header;
+        Raw { header, payload }
+    }
+
+    #[inline(always)]
+    fn take_last(&mut self) -> Raw<'a> {
+        let end = self.rest.len() - 1;
+        let (header, rest) = (self.rest[end] ^ self.after, &self.rest[..end]);
+        let payload;
+        (self.rest, payload) = match compact::payload_bytes(header) {
+            Ok(len) => rest.split_at(end - len),
+            Err(width) => {
+                let start = end - width - read_le(&rest[end - width..]) as usize;
+                (&rest[..start - width], &rest[start..end - width])
+            }
+        };
+        self.after = header;
+        Raw { header, payload }
+    }
 }
 
 impl<'a> Iterator for Elements<'a> {
     type Item = Element<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Element<'a>> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let (element, width) = entry::first(self.rest);
-        self.rest = &self.rest[width..];
-        Some(element)
+        if self.rest.len() > 1 { Some(self.take_first().element()) } else { None }
     }
 }
 
 impl DoubleEndedIterator for Elements<'_> {
+    #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let (element, width) = entry::last(self.rest);
-        self.rest = &self.rest[..self.rest.len() - width];
-        Some(element)
+        if self.rest.len() > 1 { Some(self.take_last().element()) } else { None }
     }
 }

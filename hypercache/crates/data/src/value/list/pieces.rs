@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
+use crate::value::element::compact::Raw;
 use crate::value::list::chunk::Chunk;
-use crate::value::list::entry::Element;
+use crate::value::list::entries::NewEntry;
 use crate::value::list::{End, exceeds};
 use crate::value::shareable::deque::Deque;
 
@@ -33,7 +34,7 @@ impl Pieces {
     }
 
     /// Adds an element at an end.
-    pub(super) fn push(&mut self, end: End, entry: &[u8], size: i32) {
+    pub(super) fn push(&mut self, end: End, entry: &NewEntry<'_>, size: i32) {
         let outer = match end {
             End::Left => self.chunks.front(),
             End::Right => self.chunks.back(),
@@ -59,16 +60,16 @@ impl Pieces {
     }
 
     /// Replaces the element at an index below `len`.
-    pub(super) fn replace(&mut self, number: usize, entry: &[u8], size: i32) {
+    pub(super) fn replace(&mut self, number: usize, entry: &NewEntry<'_>, size: i32) {
         let (at, within) = self.locate(number).expect("the number is below how many there are");
-        self.change(at, |chunk| chunk.replace(within, entry));
+        self.change(at, |chunk| chunk.splice(within..within + 1, Some(entry)));
         self.divide(at, size);
     }
 
     /// Inserts an element before an index below `len`.
-    pub(super) fn insert(&mut self, number: usize, entry: &[u8], size: i32) {
+    pub(super) fn insert(&mut self, number: usize, entry: &NewEntry<'_>, size: i32) {
         let (at, within) = self.locate(number).expect("the number is below how many there are");
-        self.change(at, |chunk| chunk.insert(within, entry));
+        self.change(at, |chunk| chunk.splice(within..within, Some(entry)));
         self.len += 1;
         self.divide(at, size);
     }
@@ -91,16 +92,16 @@ impl Pieces {
     }
 
     /// Removes up to `limit` elements equal to `wanted`, starting at `end`. Returns their number.
-    pub(super) fn remove_equal(&mut self, wanted: Element<'_>, limit: usize, end: End, size: i32) -> usize {
+    pub(super) fn remove_equal(&mut self, wanted: Raw<'_>, limit: usize, end: End, size: i32) -> usize {
         let mut removed = 0;
         let chunks = self.chunks.len();
         for step in 0..chunks {
             let at = if end == End::Left { step } else { chunks - 1 - step };
-            // Changing a shared chunk copies it.
-            if self.chunks.is_shared() && self.chunks[at].entries().iter().all(|element| element != wanted) {
-                continue;
+            let numbers = self.chunks[at].entries().find(wanted, limit - removed, end);
+            if !numbers.is_empty() {
+                self.change(at, |chunk| chunk.remove(&numbers));
+                removed += numbers.len();
             }
-            removed += self.change(at, |chunk| chunk.remove_equal(wanted, limit - removed, end));
             if removed == limit {
                 break;
             }

@@ -3,6 +3,7 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
+use crate::value::element::tests::text;
 
 const SIZES: [i32; 4] = [-2, -1, 3, 0];
 
@@ -57,7 +58,7 @@ fn small_elements_take_little_memory() {
     for number in 0..100_000 {
         list.push(End::Right, number.to_string().as_bytes(), &limits);
     }
-    assert!(list.heap_bytes() < 600_000, "{}", list.heap_bytes());
+    assert!(list.heap_bytes() < 350_000, "{}", list.heap_bytes());
     assert_eq!(list.get(50_000), Some(Element::Int(50_000)));
     list.cut(End::Left, 99_999);
     assert!(list.heap_bytes() < 9000, "{}", list.heap_bytes());
@@ -80,9 +81,9 @@ fn step() -> impl Strategy<Value = Step> {
         prop_oneof![
             3 => "[a-c]{0,2}".prop_map(String::into_bytes),
             3 => (-300..300_i64).prop_map(|number| number.to_string().into_bytes()),
-            1 => any::<i64>().prop_map(|number| number.to_string().into_bytes()),
+            4 => text().prop_map(String::into_bytes),
             1 => (0..3000_usize).prop_map(|len| vec![b'x'; len]),
-            1 => (4000..9000_usize).prop_map(|len| vec![b'y'; len]),
+            1 => prop_oneof![9 => 4000..9000_usize, 1 => 65_520..65_540_usize].prop_map(|len| vec![b'y'; len]),
         ]
     };
     prop_oneof![
@@ -122,7 +123,7 @@ fn apply(list: &mut List, model: &mut VecDeque<Vec<u8>>, step: Step, limits: &Li
         }
         Step::Pop(left) => {
             let expected = if left { model.pop_front() } else { model.pop_back() };
-            let peeked = list.peek(end(left)).map(|element| element.bytes().into_owned());
+            let peeked = list.peek(end(left)).map(|element| element.to_vec());
             assert_eq!(peeked, expected);
             assert_eq!(list.pop(end(left)), expected.is_some());
         }
@@ -169,10 +170,14 @@ proptest! {
         let (mut list, mut model, limits) = (List::new(), VecDeque::new(), limits(size));
         for step in steps {
             apply(&mut list, &mut model, step, &limits);
+            list.settle(&limits);
             prop_assert_eq!(list.len(), model.len());
+            for (bytes, elements) in list.pieces_from(0) {
+                prop_assert_eq!(bytes, 7 + elements.map(Element::listpack_bytes).sum::<usize>());
+            }
             prop_assert_eq!(list.heap_bytes(), list.counted_heap_bytes());
         }
-        let bytes = |element: Element<'_>| element.bytes().into_owned();
+        let bytes = |element: Element<'_>| element.to_vec();
         prop_assert!(list.iter().map(bytes).eq(model.iter().cloned()));
         prop_assert!(list.iter().rev().map(bytes).eq(model.iter().rev().cloned()));
         for (number, element) in model.iter().enumerate() {

@@ -1,5 +1,7 @@
 //! A vector of bounded chunks. Growing or shrinking moves at most one chunk.
 
+use crate::value::size_class::size_class;
+
 /// Elements per chunk.
 const CHUNK: usize = 512;
 
@@ -24,17 +26,13 @@ impl<T> Chunks<T> {
         self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
     }
 
+    #[inline(always)]
     pub(super) fn get(&self, at: usize) -> &T {
         &self.chunks[at / CHUNK][at % CHUNK]
     }
 
     pub(super) fn get_mut(&mut self, at: usize) -> &mut T {
         &mut self.chunks[at / CHUNK][at % CHUNK]
-    }
-
-    /// Replaces an element and returns the old one.
-    pub(super) fn replace(&mut self, at: usize, element: T) -> T {
-        std::mem::replace(&mut self.chunks[at / CHUNK][at % CHUNK], element)
     }
 
     pub(super) fn push(&mut self, element: T) {
@@ -46,14 +44,15 @@ impl<T> Chunks<T> {
         }
         self.change_last(|last| {
             if last.len() == last.capacity() {
-                last.reserve_exact((last.len() / 2).max(2).min(CHUNK - last.len()));
+                let room = size_class((last.len() + 1) * size_of::<T>()) / size_of::<T>();
+                last.reserve_exact(room.min(CHUNK) - last.len());
             }
             last.push(element);
         });
     }
 
-    /// Removes an element and moves the last one to its position.
-    pub(super) fn swap_remove(&mut self, at: usize) -> T {
+    /// Removes the last element, which must exist.
+    pub(super) fn pop(&mut self) -> T {
         let last = self.change_last(|last| {
             let element = last.pop();
             if last.capacity() > 4 * last.len() + 4 {
@@ -68,15 +67,7 @@ impl<T> Chunks<T> {
                 self.chunks.shrink_to(2 * self.chunks.len());
             }
         }
-        if at == self.len() { last } else { self.replace(at, last) }
-    }
-
-    /// Drops one chunk at a time, calling `between` after each.
-    pub(super) fn dispose(self, between: &mut dyn FnMut()) {
-        for chunk in self.chunks {
-            drop(chunk);
-            between();
-        }
+        last
     }
 
     /// Heap bytes, excluding the elements' own allocations.

@@ -7,6 +7,7 @@
 
 use crate::value::directory::Directory;
 use crate::value::records::Position;
+use crate::value::size_class::size_class;
 
 /// Slots of a segment before it is split.
 const SEGMENT_SLOTS_MAX: usize = 256;
@@ -39,6 +40,11 @@ fn pack(hash: Position, slot: u32) -> Slot {
     u64::from(hash) << HASH_BITS | u64::from(slot)
 }
 
+/// The capacity of the smallest size class for `slots`.
+fn room_for(slots: usize) -> usize {
+    size_class(slots * size_of::<Slot>()) / size_of::<Slot>()
+}
+
 fn hash_of(slot: Slot) -> Position {
     (slot >> HASH_BITS) as Position
 }
@@ -57,13 +63,13 @@ impl Index {
         Self { directory: Directory::new(0, 0), segments, unused: Vec::new(), capacity: 0 }
     }
 
-    /// The first slot with this hash that satisfies `wanted`.
-    pub(super) fn find(&self, hash: Position, wanted: impl Fn(u32) -> bool) -> Option<u32> {
+    /// The first result of `wanted` for a slot with this hash.
+    pub(super) fn find<T>(&self, hash: Position, wanted: impl Fn(u32) -> Option<T>) -> Option<T> {
         let segment = &self.segments[self.directory.segment_of_short(hash)];
         let same = segment.slots[segment.lower_bound(pack(hash, 0))..]
             .iter()
             .take_while(|slot| hash_of(**slot) == hash);
-        same.map(|slot| *slot as u32).find(|slot| wanted(*slot))
+        same.map(|slot| *slot as u32).find_map(wanted)
     }
 
     /// Adds a slot that is not in the index.
@@ -78,7 +84,7 @@ impl Index {
             let place = segment.lower_bound(slot);
             let len = segment.slots.len();
             if len == segment.slots.capacity() {
-                segment.slots.reserve_exact((len / 4).max(4));
+                segment.slots.reserve_exact(room_for(len + 4) - len);
             }
             segment.slots.insert(place, slot);
         });
@@ -149,8 +155,9 @@ impl Index {
         let upper = self.change(at, |segment| {
             segment.depth += 1;
             let middle = segment.slots.partition_point(|slot| hash_of(*slot) & bit == 0);
-            let upper = segment.slots.split_off(middle);
-            segment.slots.shrink_to(middle + middle / 4);
+            let mut upper = Vec::with_capacity(room_for(segment.slots.len() - middle));
+            upper.extend(segment.slots.drain(middle..));
+            segment.slots.shrink_to(room_for(middle));
             upper
         });
         let twin = self.add(Segment { depth: depth + 1, slots: upper });

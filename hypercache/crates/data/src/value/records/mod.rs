@@ -1,206 +1,168 @@
-//! Byte records with an embedded key: the storage of hashes and sets.
+//! A table of byte records with an embedded key: the storage of large hashes, sets and sorted sets.
 //!
-//! A few short records are packed into one buffer. Many or long records use a dense table with an index.
-//! Their order depends only on the operations applied, never on hash values, so selecting by index gives the
-//! same record on every replica.
+//! Records are numbered without gaps. Their order depends only on the operations applied, never on hash values, so
+//! selecting by number gives the same record on every replica.
 
+mod blocks;
 mod chunks;
 pub mod cursor;
-mod dense;
 mod index;
-mod packed;
 mod vector;
 
-use dense::Dense;
-use packed::Packed;
+use std::marker::PhantomData;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::value::element::compact::{self, Raw};
+use crate::value::records::cursor::SEED;
+use crate::value::records::index::Index;
+use crate::value::records::vector::Vector;
 use crate::value::shareable::Merge;
+use crate::value::size_class::size_class;
 
-/// How a kind of record is laid out.
-pub trait Layout: std::fmt::Debug + Clone {
+/// Up to this many records, a linear search is as fast as an index and saves its memory.
+const UNINDEXED_MAX: usize = 16;
+/// The index is dropped below this many records. The gap to `UNINDEXED_MAX` avoids an immediate rebuild.
+const INDEXED_MIN: usize = 8;
+
+/// How a kind of record is laid out. No record is empty.
+pub(super) trait Layout: std::fmt::Debug + Clone {
     /// The key within a record.
-    fn key(record: &[u8]) -> &[u8];
+    fn key(record: &[u8]) -> Raw<'_>;
 }
 
-/// A record's position, valid until the next change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place(u32);
+/// A record whose first element is its key.
+#[derive(Debug, Clone)]
+pub(super) struct KeyFirst;
 
-impl Place {
-    /// The record's index. Meaningful only in the table encoding.
-    pub fn slot(self) -> u32 {
-        self.0
+impl Layout for KeyFirst {
+    #[inline(always)]
+    fn key(mut record: &[u8]) -> Raw<'_> {
+        compact::take(&mut record)
     }
 }
 
 /// A place in hash order.
 pub type Position = u32;
 
-/// Records with distinct keys.
+/// Records with distinct keys. A record is passed as parts, and is their concatenation.
 #[derive(Debug, Clone)]
-pub enum Records<L: Layout> {
-    /// One buffer, with linear lookup.
-    Packed(Packed<L>),
-    /// A table, with constant-time lookup.
-    Dense(Box<Dense<L>>),
-}
-
-impl<L: Layout> Default for Records<L> {
-    fn default() -> Self {
-        Self::Packed(Packed::new())
-    }
+pub(super) struct Records<L = KeyFirst> {
+    records: Vector,
+    index: Option<Box<Index>>,
+    layout: PhantomData<L>,
 }
 
 impl<L: Layout> Records<L> {
+    pub fn new() -> Self {
+        Self { records: Vector::default(), index: None, layout: PhantomData }
+    }
+
+    #[inline]
     pub fn len(&self) -> usize {
-        match self {
-            Self::Packed(packed) => packed.len(),
-            Self::Dense(dense) => dense.len(),
+        self.records.len()
+    }
+
+    #[inline]
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.len()).map(|at| self.get(at))
+    }
+
+    /// The record with this key, and its number, which is valid until the next removal.
+    pub fn find(&self, key: Raw<'_>) -> Option<(usize, &[u8])> {
+        let matching = |at: usize| Some((at, self.get(at))).filter(|(_, record)| L::key(record) == key);
+        match &self.index {
+            Some(index) => index.find(hash(key), |slot| matching(slot as usize)),
+            None => (0..self.len()).find_map(matching),
         }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Whether the encoding is packed.
-    pub fn is_packed(&self) -> bool {
-        matches!(self, Self::Packed(_))
-    }
-
-    /// Converts to the table encoding, if packed.
-    pub fn make_dense(&mut self) {
-        if let Self::Packed(packed) = self {
-            let mut dense = Box::new(Dense::new());
-            for record in packed.iter() {
-                dense.push(record.into());
-            }
-            *self = Self::Dense(dense);
-        }
-    }
-
-    /// The position of the record with this key.
-    pub fn find(&self, key: &[u8]) -> Option<Place> {
-        match self {
-            Self::Packed(packed) => packed.find(key),
-            Self::Dense(dense) => dense.find(key),
-        }
-    }
-
-    /// The position of the record at an index. Linear in the packed encoding.
-    pub fn nth(&self, number: usize) -> Place {
-        match self {
-            Self::Packed(packed) => packed.nth(number),
-            Self::Dense(_) => Place(u32::try_from(number).expect("a number of a record is within 32 bits")),
-        }
-    }
-
-    /// The records at these indexes. Linear in the number of indexes, plus the number of records if packed.
-    pub fn pick(&self, numbers: &[usize]) -> impl Iterator<Item = &[u8]> {
-        let packed: Vec<&[u8]> = if self.is_packed() { self.iter().collect() } else { Vec::new() };
-        numbers.iter().map(move |number| match self {
-            Self::Packed(_) => packed[*number],
-            Self::Dense(_) => self.get(self.nth(*number)),
-        })
-    }
-
-    /// The record at a position.
-    pub fn get(&self, place: Place) -> &[u8] {
-        match self {
-            Self::Packed(packed) => packed.get(place),
-            Self::Dense(dense) => dense.get(place),
-        }
+    #[inline(always)]
+    pub fn get(&self, at: usize) -> &[u8] {
+        self.records.get(at)
     }
 
     /// Appends a record, whose key must be new.
-    pub fn push(&mut self, record: &[u8]) {
-        match self {
-            Self::Packed(packed) => packed.push(record),
-            Self::Dense(dense) => dense.push(record.into()),
+    pub fn push(&mut self, record: &[&[u8]]) {
+        let at = self.len();
+        self.records.push(record);
+        if let Some(index) = &mut self.index {
+            index.insert(hash(L::key(self.records.get(at))), slot(at));
+        } else if at >= UNINDEXED_MAX {
+            let mut index = Box::new(Index::new());
+            self.iter().enumerate().for_each(|(at, record)| index.insert(hash(L::key(record)), slot(at)));
+            self.index = Some(index);
         }
     }
 
     /// Replaces a record with one that has the same key.
-    pub fn replace(&mut self, place: Place, record: &[u8]) {
-        match self {
-            Self::Packed(packed) => packed.replace(place, record),
-            Self::Dense(dense) => dense.replace(place, record.into()),
+    pub fn replace(&mut self, at: usize, record: &[&[u8]]) {
+        self.records.replace(at, record);
+    }
+
+    /// Removes a record. The last one takes its number.
+    pub fn remove(&mut self, at: usize) {
+        if let Some(index) = &mut self.index {
+            let (last, hash_of) = (self.records.len() - 1, |at| hash(L::key(self.records.get(at))));
+            index.remove(hash_of(at), slot(at));
+            if at != last {
+                let moved = hash_of(last);
+                index.remove(moved, slot(last));
+                index.insert(moved, slot(at));
+            }
         }
-    }
-
-    /// Writes `bytes` over the beginning of a record, which must not be part of its key.
-    pub fn overwrite(&mut self, place: Place, bytes: &[u8]) {
-        let record = match self {
-            Self::Packed(packed) => packed.get_mut(place),
-            Self::Dense(dense) => dense.get_mut(place),
-        };
-        record[..bytes.len()].copy_from_slice(bytes);
-    }
-
-    /// Removes a record. In a table the last one takes its place.
-    pub fn remove(&mut self, place: Place) {
-        match self {
-            Self::Packed(packed) => packed.remove(place),
-            Self::Dense(dense) => dense.remove(place),
+        self.records.swap_remove(at);
+        if self.len() < INDEXED_MIN {
+            self.index = None;
         }
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        let (packed, dense) = match self {
-            Self::Packed(packed) => (Some(packed.iter()), None),
-            Self::Dense(dense) => (None, Some(dense.iter())),
-        };
-        packed.into_iter().flatten().chain(dense.into_iter().flatten())
     }
 
     /// Visits at least `count` records in hash order, starting at `from`. Returns the next cursor, or `None`
-    /// at the end. Records that share a position are visited in one call, as are all packed records. A record
-    /// that exists throughout a full scan is always visited.
+    /// at the end. Records that share a position are visited in one call, as are all records if there is no index. A
+    /// record that exists throughout a full scan is always visited.
     pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(&[u8])) -> Option<Position> {
-        match self {
-            Self::Packed(packed) => {
-                packed.iter().for_each(visit);
+        match &self.index {
+            Some(index) => index.scan(from, count, |slot| visit(self.get(slot as usize))),
+            None => {
+                self.iter().for_each(visit);
                 None
             }
-            Self::Dense(dense) => dense.scan(from, count, &mut visit),
         }
     }
 
-    /// The address of the allocation, if any.
-    pub fn address(&self) -> Option<*const u8> {
-        match self {
-            Self::Packed(packed) => packed.records.address(),
-            Self::Dense(dense) => Some(std::ptr::from_ref(&**dense).cast()),
-        }
+    /// A view without the index.
+    pub fn share(&mut self) -> Self {
+        Self { records: self.records.share(), index: None, layout: PhantomData }
     }
 
-    pub(super) fn share(&mut self) -> Self {
-        match self {
-            Self::Packed(_) => self.clone(),
-            Self::Dense(dense) => Self::Dense(Box::new(dense.share())),
-        }
-    }
-
-    pub(super) fn merge(&mut self, budget: usize) -> Merge {
-        match self {
-            Self::Packed(_) => Merge::Done,
-            Self::Dense(dense) => dense.merge(budget),
-        }
+    pub fn merge(&mut self, budget: usize) -> Merge {
+        self.records.merge(budget)
     }
 
     pub fn dispose(self, between: &mut dyn FnMut()) {
-        if let Self::Dense(dense) = self {
-            dense.dispose(between);
+        if let Vector::Own(records) = self.records {
+            records.dispose(between);
         }
     }
 
-    /// Bytes on the heap; constant time.
-    pub fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Packed(packed) => packed.records.heap_bytes(),
-            Self::Dense(dense) => size_of::<Dense<L>>() + dense.heap_bytes(),
-        }
+    /// Its bytes, including `Self`, which is always in a box. Takes constant time.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        size_class(size_of::<Self>())
+            + self.records.heap_bytes()
+            + self.index.as_ref().map_or(0, |index| size_of::<Index>() + index.heap_bytes())
     }
+}
+
+#[inline]
+fn hash(key: Raw<'_>) -> Position {
+    // The header holds part of an integer. The odd factor spreads it over the leading bits.
+    let header = u64::from(key.header).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (xxh3_64_with_seed(key.payload, *SEED).wrapping_add(header) >> 32) as Position
+}
+
+fn slot(at: usize) -> u32 {
+    u32::try_from(at).expect("2^32 records would take more memory than there is")
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use super::*;
 struct Prefix;
 
 impl Layout for Prefix {
-    fn key(record: &[u8]) -> &[u8] {
-        &record[..4]
+    fn key(record: &[u8]) -> Raw<'_> {
+        Raw { header: record[3], payload: &record[..3] }
     }
 }
 
@@ -19,20 +19,24 @@ fn key(number: u32) -> [u8; 4] {
 }
 
 fn record(number: u32, value: u8) -> Vec<u8> {
-    [&key(number)[..], &vec![value; usize::from(value % 20)]].concat()
+    [
+        &key(number)[..],
+        &vec![value; if value < 240 { usize::from(value % 20) } else { usize::from(value) + 5 }],
+    ]
+    .concat()
 }
 
-fn counted_heap_bytes(records: &Records<Prefix>) -> usize {
-    match records {
-        Records::Packed(packed) => packed.records.heap_bytes(),
-        Records::Dense(dense) => size_of::<Dense<Prefix>>() + dense.counted_heap_bytes(),
-    }
+fn assert_counted(records: &Records<Prefix>) {
+    assert_eq!(records.records.heap_bytes(), records.records.base().counted_heap_bytes());
+    assert!(records.index.as_ref().is_none_or(|index| index.heap_bytes() == index.counted_heap_bytes()));
 }
 
 fn dense() -> Records<Prefix> {
-    let mut records = Records::default();
-    records.make_dense();
-    records
+    Records::new()
+}
+
+fn find(records: &Records<Prefix>, number: u32) -> Option<usize> {
+    Some(records.find(Prefix::key(&key(number)))?.0)
 }
 
 /// The keys found by a full scan in steps of `count`. Calls `between` after each step.
@@ -43,7 +47,7 @@ fn scanned(
 ) -> Vec<Vec<u8>> {
     let (mut found, mut at) = (Vec::new(), Some(0));
     while let Some(from) = at {
-        at = records.scan(from, count, |record| found.push(Prefix::key(record).to_vec()));
+        at = records.scan(from, count, |record| found.push(record[..4].to_vec()));
         between(records);
     }
     found
@@ -53,58 +57,57 @@ fn scanned(
 fn a_table_finds_all_records_after_growing_and_frees_memory_after_shrinking() {
     let mut records = dense();
     let numbers = 0..100_000_u32;
-    numbers.clone().for_each(|number| records.push(&record(number, 3)));
+    numbers.clone().for_each(|number| records.push(&[&record(number, 3)]));
     assert_eq!(records.len(), numbers.len());
     assert!(numbers.clone().all(|number| {
-        records.find(&key(number)).is_some_and(|place| records.get(place) == record(number, 3))
+        find(&records, number).is_some_and(|place| records.get(place) == record(number, 3))
     }));
-    assert!(records.find(&key(100_000)).is_none());
-    let grown = records.heap_bytes();
-    assert_eq!(grown, counted_heap_bytes(&records));
+    assert!(find(&records, 100_000).is_none());
+    let grown = records.bytes();
+    assert_counted(&records);
     let each = grown / numbers.len();
     assert!(
-        (30..36).contains(&each),
-        "7 bytes, a pointer with its length, and some nine for the index: {each}"
+        (18..23).contains(&each),
+        "7 bytes, under four in its block, and some nine for the index: {each}"
     );
     assert_eq!(scanned(&mut records, 1000, |_| {}).len(), numbers.len());
     for number in numbers.skip(10) {
-        records.remove(records.find(&key(number)).unwrap());
+        records.remove(find(&records, number).unwrap());
     }
-    assert_eq!(records.heap_bytes(), counted_heap_bytes(&records));
-    assert!(records.heap_bytes() < 3000, "{}", records.heap_bytes());
+    assert_counted(&records);
+    assert!(records.bytes() < 3000, "{}", records.bytes());
     assert_eq!(scanned(&mut records, 1, |_| {}).len(), 10);
 }
 
 #[test]
 fn a_copy_counts_its_own_memory() {
-    for mut records in [dense(), Records::default()] {
-        (0..3000).for_each(|number| records.push(&record(number, 3)));
-        (0..1000).for_each(|number| records.remove(records.find(&key(number)).unwrap()));
-        let copy = records.clone();
-        assert_eq!(copy.heap_bytes(), counted_heap_bytes(&copy));
-        assert!(copy.iter().eq(records.iter()));
-    }
+    let mut records = dense();
+    (0..3000).for_each(|number| records.push(&[&record(number, 3)]));
+    (0..1000).for_each(|number| records.remove(find(&records, number).unwrap()));
+    let copy = records.clone();
+    assert_counted(&copy);
+    assert!(copy.iter().eq(records.iter()));
 }
 
 #[test]
 fn the_order_does_not_depend_on_the_seed() {
     let [left, right] = [dense(), dense()].map(|mut records| {
         for number in 0..2000 {
-            records.push(&record(number, 1));
+            records.push(&[&record(number, 1)]);
             if number % 3 == 0 {
-                records.remove(records.nth(number as usize / 2));
+                records.remove(number as usize / 2);
             }
         }
         records
     });
     assert!(left.iter().eq(right.iter()));
-    assert_eq!(left.get(left.nth(700)), left.iter().nth(700).unwrap());
+    assert_eq!(left.get(700), left.iter().nth(700).unwrap());
 }
 
 #[test]
 fn a_scan_visits_each_record_once() {
     let mut records = dense();
-    (0..10_000).for_each(|number| records.push(&record(number, 1)));
+    (0..10_000).for_each(|number| records.push(&[&record(number, 1)]));
     for count in [1, 7, 100, 5000, 100_000] {
         let found = scanned(&mut records, count, |_| {});
         let different: BTreeSet<_> = found.iter().collect();
@@ -115,62 +118,64 @@ fn a_scan_visits_each_record_once() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Checks both encodings, the conversion between them, and the memory accounting.
+    /// Checks short and long records, a view that is taken in between, and the memory accounting.
     #[test]
     fn records_behave_as_a_map(
         steps in prop::collection::vec((0..5_u8, 0..600_u32, any::<u8>()), 0..1500),
-        dense_at in 0..1500_usize,
+        shared_at in 0..1500_usize,
     ) {
-        let mut records: Records<Prefix> = Records::default();
+        let (mut records, mut view) = (dense(), None);
         let mut model = BTreeMap::new();
         for (step, (what, number, value)) in steps.into_iter().enumerate() {
-            if step == dense_at {
-                records.make_dense();
+            if step == shared_at {
+                view = Some((records.share(), records.iter().map(<[u8]>::to_vec).collect::<Vec<_>>()));
+            } else if let Some((view, before)) = view.take_if(|_| step == shared_at + 200) {
+                prop_assert!(view.iter().eq(&before));
             }
-            match (records.find(&key(number)), what) {
+            match (find(&records, number), what) {
                 (Some(place), 0..2) => {
                     records.remove(place);
                     model.remove(&number);
                 }
                 (Some(place), _) => {
-                    records.replace(place, &record(number, value));
+                    records.replace(place, &[&record(number, value)]);
                     model.insert(number, value);
                 }
                 (None, _) => {
                     prop_assert!(!model.contains_key(&number));
-                    records.push(&record(number, value));
+                    records.push(&[&record(number, value)]);
                     model.insert(number, value);
                 }
             }
-            prop_assert_eq!(records.heap_bytes(), counted_heap_bytes(&records));
+            if !records.records.is_shared() {
+                assert_counted(&records);
+            }
         }
         prop_assert_eq!(records.len(), model.len());
         for (number, value) in &model {
-            let place = records.find(&key(*number)).unwrap();
+            let place = find(&records, *number).unwrap();
             prop_assert_eq!(records.get(place), record(*number, *value));
         }
         for (number, found) in records.iter().enumerate() {
-            prop_assert_eq!(records.get(records.nth(number)), found);
+            prop_assert_eq!(records.get(number), found);
         }
     }
 
-    /// The collection grows, shrinks and changes its encoding during the scan.
+    /// The collection grows and shrinks during the scan.
     #[test]
     fn a_scan_returns_every_record_that_exists_throughout(
         stays in prop::collection::btree_set(0..1000_u32, 1..40),
         changes in prop::collection::vec((1000..9000_u32, 1..400_u32, any::<bool>()), 1..30),
         count in 1..40_usize,
-        starts_dense in any::<bool>(),
     ) {
-        let mut records = if starts_dense { dense() } else { Records::default() };
-        stays.iter().for_each(|number| records.push(&record(*number, 2)));
+        let mut records = dense();
+        stays.iter().for_each(|number| records.push(&[&record(*number, 2)]));
         let mut changes = changes.into_iter();
         let found = scanned(&mut records, count, |records| {
             let Some((first, many, add)) = changes.next() else { return };
-            records.make_dense();
             for number in first..first + many {
-                match records.find(&key(number)) {
-                    None if add => records.push(&record(number, 2)),
+                match find(records, number) {
+                    None if add => records.push(&[&record(number, 2)]),
                     Some(place) if !add => records.remove(place),
                     _ => {}
                 }

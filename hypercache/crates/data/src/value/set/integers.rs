@@ -1,100 +1,121 @@
-//! An intset: sorted integers, all stored in the smallest width that fits every one.
+//! An intset: sorted integers, stored as offsets from a base in the smallest width that fits their range.
 
 use crate::value::counted::Counted;
+use crate::value::varint::{read_le, width_le};
 
-/// Little-endian integers of one width: 2, 4 or 8 bytes.
 #[derive(Debug, Clone, Default)]
-pub struct Integers(pub(super) Counted);
+pub struct Integers {
+    /// The base and then the offsets, all little-endian.
+    pub(super) offsets: Counted,
+    /// Bytes of the base. A base of 0 has none.
+    base_width: u8,
+    /// Bytes of each offset.
+    width: u8,
+}
+
+/// The decoded header of an intset.
+#[derive(Clone, Copy, Default)]
+pub(super) struct View<'a> {
+    base: i64,
+    width: usize,
+    offsets: &'a [u8],
+}
+
+impl View<'_> {
+    #[inline(always)]
+    pub(super) fn get(self, at: usize) -> i64 {
+        self.base.wrapping_add_unsigned(read_le(&self.offsets[at * self.width..][..self.width]))
+    }
+}
 
 impl Integers {
+    #[inline]
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.offsets.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
+    #[inline]
+    pub(super) fn view(&self) -> View<'_> {
+        let (base, offsets) =
+            self.offsets.bytes().split_at_checked(self.base_width.into()).unwrap_or_default();
+        View { base: read_le(base).cast_signed(), width: self.width.into(), offsets }
+    }
+
     pub(super) fn get(&self, at: usize) -> i64 {
-        let width = self.width();
-        read(&self.0.bytes()[at * width..(at + 1) * width])
+        self.view().get(at)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = i64> {
-        self.0.bytes().chunks_exact(self.width()).map(read)
+        let view = self.view();
+        (0..self.len()).map(move |at| view.get(at))
     }
 
     /// A number's index, or its insertion point.
     pub(super) fn find(&self, number: i64) -> Result<usize, usize> {
-        match (self.width(), self.0.bytes()) {
-            (2, bytes) => search::<2>(bytes, number),
-            (4, bytes) => search::<4>(bytes, number),
-            (_, bytes) => search::<8>(bytes, number),
-        }
+        let View { base, width, offsets } = self.view();
+        let search = match width {
+            _ if number < base => return Err(0),
+            1 => search::<1>,
+            2 => search::<2>,
+            3 => search::<3>,
+            4 => search::<4>,
+            5 => search::<5>,
+            6 => search::<6>,
+            7 => search::<7>,
+            _ => search::<8>,
+        };
+        search(offsets, number.abs_diff(base))
     }
 
     /// Adds a number. Returns whether it is new.
     pub(super) fn insert(&mut self, number: i64) -> bool {
         let Err(at) = self.find(number) else { return false };
-        self.widen(width_of(number));
-        let width = if self.is_empty() { width_of(number) } else { self.width() };
-        self.0.splice(at * width..at * width, &[&number.to_le_bytes()[..width]], self.len() + 1);
+        let View { base, width, .. } = self.view();
+        let offset = number.abs_diff(base);
+        if self.is_empty() || number < base || width_le(offset) > width {
+            self.rebase(at, number);
+        } else {
+            let at = usize::from(self.base_width) + at * width;
+            self.offsets.splice(at..at, &[&offset.to_le_bytes()[..width]], self.len() + 1);
+        }
         true
     }
 
-    /// Removes a number. Returns whether it existed.
-    pub(super) fn remove(&mut self, number: i64) -> bool {
-        self.find(number).map(|at| self.remove_at(at)).is_ok()
-    }
-
     pub(super) fn remove_at(&mut self, at: usize) {
-        let width = self.width();
-        self.0.splice(at * width..(at + 1) * width, &[], self.len() - 1);
+        let width = usize::from(self.width);
+        let at = usize::from(self.base_width) + at * width;
+        self.offsets.splice(at..at + width, &[], self.len() - 1);
     }
 
-    /// The length of the longest member as a decimal, including the sign.
-    pub(super) fn digits(&self) -> usize {
-        let ends = [0, self.len().saturating_sub(1)];
-        let digits = |at| itoa::Buffer::new().format(self.get(at)).len();
-        if self.is_empty() { 0 } else { ends.map(digits).into_iter().max().unwrap_or(0) }
-    }
-
-    /// Bytes per integer, or 2 if the set is empty.
-    fn width(&self) -> usize {
-        let (len, bytes) = self.0.read();
-        // A division takes longer.
-        [2, 4].into_iter().find(|width| width * len == bytes.len()).unwrap_or(8)
-    }
-
-    fn widen(&mut self, width: usize) {
-        if !self.is_empty() && width > self.width() {
-            let wider: Vec<u8> =
-                self.iter().flat_map(|number| number.to_le_bytes().into_iter().take(width)).collect();
-            self.0.splice(0..self.0.bytes().len(), &[&wider], self.len());
-        }
-    }
-}
-
-fn search<const WIDTH: usize>(bytes: &[u8], number: i64) -> Result<usize, usize> {
-    bytes.as_chunks::<WIDTH>().0.binary_search_by_key(&number, |kept| read(kept))
-}
-
-fn width_of(number: i64) -> usize {
-    if i16::try_from(number).is_ok() {
-        2
-    } else if i32::try_from(number).is_ok() {
-        4
-    } else {
-        8
+    /// Inserts a number that the base and the width cannot represent.
+    fn rebase(&mut self, at: usize, number: i64) {
+        let (old, len) = (self.view(), self.len());
+        let nth = |index: usize| if index == at { number } else { old.get(index - usize::from(index > at)) };
+        let (low, high) = (nth(0), nth(len));
+        let width = width_le(high.abs_diff(low) | 1);
+        // The same room on both sides makes the next rebase rare.
+        let room = (u64::MAX >> (64 - 8 * width)) - high.abs_diff(low);
+        let base = if low >= 0 && width_le(high.cast_unsigned()) <= width {
+            0
+        } else {
+            low.saturating_sub_unsigned(room / 2)
+        };
+        let base_width = width_le(base.cast_unsigned());
+        let mut bytes = smallvec::SmallVec::<[u8; 64]>::from_slice(&base.to_le_bytes()[..base_width]);
+        (0..=len)
+            .for_each(|index| bytes.extend_from_slice(&nth(index).abs_diff(base).to_le_bytes()[..width]));
+        *self = Self {
+            offsets: Counted::of(&[&bytes], len + 1),
+            base_width: base_width as u8,
+            width: width as u8,
+        };
     }
 }
 
-/// Decodes an integer of 2, 4 or 8 bytes.
-fn read(bytes: &[u8]) -> i64 {
-    match *bytes {
-        [a, b] => i16::from_le_bytes([a, b]).into(),
-        [a, b, c, d] => i32::from_le_bytes([a, b, c, d]).into(),
-        [a, b, c, d, e, f, g, h] => i64::from_le_bytes([a, b, c, d, e, f, g, h]),
-        _ => unreachable!("integers are kept in 2, 4 or 8 bytes"),
-    }
+fn search<const WIDTH: usize>(offsets: &[u8], offset: u64) -> Result<usize, usize> {
+    offsets.as_chunks::<WIDTH>().0.binary_search_by_key(&offset, |kept| read_le(kept))
 }

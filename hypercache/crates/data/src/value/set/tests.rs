@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::value::element::tests::{integer, text};
 
 const SMALL: Limits =
     Limits { set_intset_entries: 8, set_listpack_entries: 6, set_listpack_value: 5, ..Limits::DEFAULT };
@@ -10,7 +11,7 @@ const SMALL: Limits =
 fn set(members: &[&str], limits: &Limits) -> Set {
     let mut set = Set::new();
     members.iter().for_each(|member| {
-        set.insert(Member::Bytes(member.as_bytes()), limits);
+        set.insert(Element::Bytes(member.as_bytes()), limits);
     });
     set
 }
@@ -31,7 +32,7 @@ fn encodings_change_at_the_limits() {
     ] {
         let set = set(members, &SMALL);
         assert_eq!(set.encoding(), encoding, "{members:?}");
-        assert!(members.iter().all(|member| set.contains(Member::Bytes(member.as_bytes()))), "{members:?}");
+        assert!(members.iter().all(|member| set.contains(Element::Bytes(member.as_bytes()))), "{members:?}");
     }
 }
 
@@ -54,16 +55,16 @@ fn expecting_many_members_converts_to_a_hash_table() {
 fn integers_are_sorted_and_narrow() {
     let set = set(&["300", "-5", "7", "70000", "-70000", "5000000000"], &Limits::DEFAULT);
     let members: Vec<_> = set.iter().collect();
-    assert_eq!(members, [-70000, -5, 7, 300, 70000, 5_000_000_000].map(Member::Int));
-    assert_eq!((size_of::<Set>(), set.heap_bytes()), (16, 56));
-    assert!(!set.contains(Member::Bytes(b"007")));
+    assert_eq!(members, [-70000, -5, 7, 300, 70000, 5_000_000_000].map(Element::Int));
+    assert_eq!((size_of::<Set>(), set.heap_bytes()), (16, 40));
+    assert!(!set.contains(Element::Bytes(b"007")));
 }
 
 #[test]
 fn equality_ignores_the_encoding() {
     let (mut left, right) = (set(&["1", "2"], &SMALL), set(&["a", "2", "1"], &SMALL));
     assert_ne!(left, right);
-    left.insert(Member::Bytes(b"a"), &Limits { set_listpack_entries: 1, ..SMALL });
+    left.insert(Element::Bytes(b"a"), &Limits { set_listpack_entries: 1, ..SMALL });
     assert_eq!((left.encoding(), right.encoding()), ("hashtable", "listpack"));
     assert_eq!(left, right);
 }
@@ -71,18 +72,35 @@ fn equality_ignores_the_encoding() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
+    #[test]
+    fn an_intset_stays_sorted_in_every_width(
+        centre in integer(),
+        steps in prop::collection::vec((prop_oneof![9 => -300..300_i128, 1 => integer()], any::<bool>()), 0..60),
+    ) {
+        let (mut set, mut model) = (Set::new(), BTreeSet::new());
+        for (offset, removes_first) in steps {
+            let number = (centre + offset) as i64;
+            prop_assert_eq!(set.insert(Element::Int(number), &Limits::DEFAULT), model.insert(number));
+            if removes_first {
+                prop_assert!(set.remove(Element::Int(model.pop_first().unwrap())));
+            }
+            prop_assert!(set.iter().eq(model.iter().map(|number| Element::Int(*number))));
+        }
+        prop_assert_eq!(set.encoding(), "intset");
+    }
+
     /// Matches a set of byte strings in every encoding. The iteration order is independent of the seed.
     #[test]
     fn a_set_behaves_as_a_set(
-        steps in prop::collection::vec((0..3_u8, prop_oneof!["[a-c]{0,3}", "-?[0-9]{1,4}", "x{6}"], any::<u16>()), 0..60),
+        steps in prop::collection::vec((0..3_u8, prop_oneof!["[a-c]{0,3}", "-?[0-9]{1,4}", "x{6}", text()], any::<u16>()), 0..60),
         limits in prop_oneof![Just(SMALL), Just(Limits::DEFAULT)],
     ) {
         let (mut sets, mut model) = ([Set::new(), Set::new()], BTreeSet::new());
         for (what, member, random) in steps {
             let [left, right] = sets.each_mut().map(|set| match what {
-                0 => set.insert(Member::Bytes(member.as_bytes()), &limits),
-                1 => set.remove(Member::Bytes(member.as_bytes())),
-                _ => set.contains(Member::Bytes(member.as_bytes())),
+                0 => set.insert(Element::Bytes(member.as_bytes()), &limits),
+                1 => set.remove(Element::Bytes(member.as_bytes())),
+                _ => set.contains(Element::Bytes(member.as_bytes())),
             });
             let expected = match what {
                 0 => model.insert(member),
@@ -92,14 +110,14 @@ proptest! {
             prop_assert_eq!((left, right), (expected, expected));
             if !model.is_empty() && random % 7 == 0 {
                 let number = usize::from(random) % model.len();
-                let taken = sets[0].nth(number).bytes().into_owned();
+                let taken = sets[0].nth(number).to_vec();
                 model.remove(std::str::from_utf8(&taken).unwrap());
                 sets.iter_mut().for_each(|set| set.remove_nth(number));
             }
             prop_assert_eq!(sets[0].len(), model.len());
         }
         prop_assert!(sets[0].iter().eq(sets[1].iter()), "one order for all seeds");
-        let members: BTreeSet<_> = sets[0].iter().map(|member| member.bytes().into_owned()).collect();
+        let members: BTreeSet<_> = sets[0].iter().map(|member| member.to_vec()).collect();
         prop_assert!(members.iter().eq(model.iter().map(String::as_bytes)));
     }
 }

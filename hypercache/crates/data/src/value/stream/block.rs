@@ -1,13 +1,17 @@
-//! A block of stream entries. It uses the layout of Redis's stream listpacks, so that block boundaries match
-//! Redis's. Trimming by whole blocks depends on that.
+//! A block of stream entries. It tracks the size of Redis's listpack for the same entries, so that block boundaries
+//! match Redis's. Trimming by whole blocks depends on that.
 //!
-//! The block starts with the first entry's field names. Each entry has flags, its ID as a delta from the
-//! block's first ID, its fields, and an element count for reverse traversal. Field names are omitted if they
-//! equal those of the first entry.
+//! The block starts with the first entry's field names. Each entry has a byte of flags, its ID as a delta from the
+//! block's first ID, its fields, and its length as a reversed varint. Field names are omitted if they equal those
+//! of the first entry.
 
-use crate::value::list::entry;
-use crate::value::list::entry::Element;
+mod listpack;
+
+use crate::value::element::Element;
+use crate::value::element::compact::{self, Encoded};
+use crate::value::size_class::reserve;
 use crate::value::stream::id::Id;
+use crate::value::varint;
 
 /// The size of a listpack's header and end marker.
 const FRAME_BYTES: usize = 7;
@@ -20,8 +24,10 @@ const HEAD_ELEMENTS: usize = 3;
 
 #[derive(Debug, Clone, Default)]
 pub struct Block {
-    /// The field name count, the names and a terminator, followed by the entries.
+    /// The field names, followed by the entries.
     bytes: Vec<u8>,
+    /// Their size in a listpack.
+    weight: usize,
     /// Where the entries begin.
     start: usize,
     names: usize,
@@ -76,17 +82,17 @@ impl<'a> Iterator for Fields<'a> {
 impl ExactSizeIterator for Fields<'_> {}
 
 /// Consumes the first element.
+#[inline(always)]
 fn take<'a>(rest: &mut &'a [u8]) -> Element<'a> {
-    let (element, width) = entry::first(rest);
-    *rest = &rest[width..];
-    element
+    compact::take(rest).element()
 }
 
 /// Consumes the first element, which must be one of the block's metadata integers.
+#[inline(always)]
 fn take_number(rest: &mut &[u8]) -> i64 {
     match take(rest) {
         Element::Int(number) => number,
-        Element::Bytes(_) => unreachable!("where a number stands nothing else is written"),
+        _ => unreachable!("where a number stands nothing else is written"),
     }
 }
 
@@ -94,105 +100,38 @@ fn take_count(rest: &mut &[u8]) -> usize {
     usize::try_from(take_number(rest)).expect("how many there are is not negative")
 }
 
-fn push_count(bytes: &mut Vec<u8>, count: usize) {
-    count_element(count).write(bytes);
-}
-
 fn count_element(count: usize) -> Element<'static> {
     Element::Int(i64::try_from(count).expect("less than memory has bytes"))
 }
 
-/// Like `take`, for untrusted input.
-fn checked<'a>(rest: &mut &'a [u8]) -> Option<Element<'a>> {
-    let (element, width) = entry::checked_first(rest)?;
-    *rest = &rest[width..];
-    Some(element)
-}
-
-fn checked_number(rest: &mut &[u8]) -> Option<i64> {
-    match checked(rest)? {
-        Element::Int(number) => Some(number),
-        Element::Bytes(_) => None,
-    }
-}
-
-fn checked_count(rest: &mut &[u8]) -> Option<usize> {
-    usize::try_from(checked_number(rest)?).ok()
-}
-
-/// Validates and consumes an entry from untrusted input. Returns its flags and ID.
-fn checked_entry(rest: &mut &[u8], first: Id, names: usize) -> Option<(u8, Id)> {
-    // The flags are later modified in place, so they must use the one-byte encoding.
-    let mark = *rest.first().filter(|mark| **mark <= DELETED | SAME_NAMES)?;
-    checked(rest)?;
-    let ms = first.ms.wrapping_add_signed(checked_number(rest)?);
-    let seq = first.seq.wrapping_add_signed(checked_number(rest)?);
-    let fields = if mark & SAME_NAMES != 0 { names } else { checked_count(rest)?.checked_mul(2)? };
-    for _ in 0..fields {
-        checked(rest)?;
-    }
-    let elements = HEAD_ELEMENTS + fields + usize::from(mark & SAME_NAMES == 0);
-    (checked_count(rest)? == elements).then_some((mark, Id { ms, seq }))
+/// The elements that Redis counts at the end of an entry with this many fields.
+fn element_count(fields: usize, same_names: bool) -> Element<'static> {
+    count_element(HEAD_ELEMENTS + if same_names { fields } else { 2 * fields + 1 })
 }
 
 impl Block {
     /// Creates an empty block whose first entry will have this ID and these fields.
     pub(super) fn new<'f>(first: Id, fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone) -> Self {
-        let (mut bytes, names) = (Vec::new(), fields.clone().count());
-        push_count(&mut bytes, names);
-        fields.for_each(|(name, _)| Element::new(name).write(&mut bytes));
-        push_count(&mut bytes, 0);
-        Self { start: bytes.len(), bytes, names, first, last: first, ..Self::default() }
+        Self::with_names(first, fields.map(|(name, _)| Element::Bytes(name)))
     }
 
-    /// Restores a block from untrusted input. `bytes` holds the listpack elements after the live and deleted
-    /// counts. Returns `None` if the encoding is invalid, the IDs do not ascend, or there are no entries.
-    pub(super) fn restore(first: Id, live: usize, deleted: usize, bytes: &[u8]) -> Option<Self> {
-        let mut rest = bytes;
-        let names = checked_count(&mut rest)?;
-        for _ in 0..names {
-            checked(&mut rest)?;
+    fn with_names<'f>(first: Id, names: impl Iterator<Item = Element<'f>>) -> Self {
+        let mut block = Self { first, last: first, ..Self::default() };
+        for name in names {
+            block.push(name);
+            block.names += 1;
         }
-        if checked_count(&mut rest)? != 0 {
-            return None;
-        }
-        let start = bytes.len() - rest.len();
-        let (mut last, mut found) = (None, [0, 0]);
-        while !rest.is_empty() {
-            let (mark, id) = checked_entry(&mut rest, first, names)?;
-            if id < first || last.is_some_and(|last| id <= last) {
-                return None;
-            }
-            last = Some(id);
-            found[usize::from(mark & DELETED)] += 1;
-        }
-        let fits = found == [live, deleted];
-        fits.then_some(Self {
-            bytes: bytes.to_vec(),
-            start,
-            names,
-            first,
-            last: last?,
-            live,
-            deleted,
-            is_compacted: false,
-        })
-    }
-
-    /// The encoded elements that `restore` takes, and their number.
-    pub(super) fn written(&self) -> (&[u8], usize) {
-        let (mut rest, mut count) = (self.bytes.as_slice(), 0);
-        while !rest.is_empty() {
-            take(&mut rest);
-            count += 1;
-        }
-        (&self.bytes, count)
+        block.weight += count_element(block.names).listpack_bytes() + count_element(0).listpack_bytes();
+        block.start = block.bytes.len();
+        block
     }
 
     /// The size of Redis's listpack for the same entries.
     pub(super) fn listpack_bytes(&self) -> usize {
-        let counts = [self.live, self.deleted].map(|count| count_element(count).written().len());
-        FRAME_BYTES + counts[0] + counts[1] + self.bytes.len()
+        FRAME_BYTES
+            + count_element(self.live).listpack_bytes()
+            + count_element(self.deleted).listpack_bytes()
+            + self.weight
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
@@ -202,28 +141,48 @@ impl Block {
     /// Appends an entry, whose ID must exceed all others in the block.
     pub(super) fn append<'f>(&mut self, id: Id, fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone) {
         let same = self.names_are(fields.clone().map(|(name, _)| name));
-        let mark = if same { SAME_NAMES } else { 0 };
-        let mut written = Vec::new();
-        Element::Int(mark.into()).write(&mut written);
-        Element::Int(id.ms.wrapping_sub(self.first.ms).cast_signed()).write(&mut written);
-        Element::Int(id.seq.wrapping_sub(self.first.seq).cast_signed()).write(&mut written);
-        let count = fields.clone().count();
-        if !same {
-            push_count(&mut written, count);
-        }
-        for (name, value) in fields {
-            if !same {
-                Element::new(name).write(&mut written);
+        let count = if same { self.names } else { fields.clone().count() };
+        self.push_entry(if same { SAME_NAMES } else { 0 }, id, count, |block| {
+            for (name, value) in fields {
+                if !same {
+                    block.push(Element::Bytes(name));
+                }
+                block.push(Element::Bytes(value));
             }
-            Element::new(value).write(&mut written);
+        });
+    }
+
+    /// Appends an entry of `count` fields, whose elements `fields` pushes.
+    fn push_entry<R>(&mut self, flags: u8, id: Id, count: usize, fields: impl FnOnce(&mut Self) -> R) -> R {
+        let (start, same) = (self.bytes.len(), flags & SAME_NAMES != 0);
+        reserve(&mut self.bytes, 1);
+        self.bytes.push(flags);
+        self.deltas(id).into_iter().for_each(|delta| self.push(delta));
+        if !same {
+            self.push(count_element(count));
         }
-        push_count(&mut written, HEAD_ELEMENTS + if same { count } else { 2 * count + 1 });
-        if self.bytes.capacity() - self.bytes.len() < written.len() {
-            self.bytes.reserve_exact(written.len() + self.bytes.len() / 4);
-        }
-        self.bytes.extend_from_slice(&written);
+        let result = fields(self);
+        let (length, width) = varint::written(self.bytes.len() - start);
+        reserve(&mut self.bytes, width);
+        self.bytes.extend(length[..width].iter().rev());
+        self.weight +=
+            Element::Int(flags.into()).listpack_bytes() + element_count(count, same).listpack_bytes();
         self.last = id;
-        self.live += 1;
+        *(if flags & DELETED == 0 { &mut self.live } else { &mut self.deleted }) += 1;
+        result
+    }
+
+    fn deltas(&self, id: Id) -> [Element<'static>; 2] {
+        [id.ms.wrapping_sub(self.first.ms), id.seq.wrapping_sub(self.first.seq)]
+            .map(|delta| Element::Int(delta.cast_signed()))
+    }
+
+    fn push(&mut self, element: Element<'_>) {
+        let encoded = Encoded::new(element);
+        // Also reserves the entry's length, which would otherwise copy a long value again.
+        reserve(&mut self.bytes, encoded.size() + size_of::<u64>());
+        encoded.write(&mut self.bytes);
+        self.weight += encoded.raw().element().listpack_bytes();
     }
 
     /// Marks an entry as deleted. Returns whether it existed.
@@ -252,7 +211,6 @@ impl Block {
         chosen.into_iter().for_each(|at| self.mark_deleted(at));
     }
 
-    /// An integer below 128 is encoded as its own byte, so the flag can be set in place.
     fn mark_deleted(&mut self, at: usize) {
         self.bytes[at] |= DELETED;
         self.live -= 1;
@@ -272,6 +230,9 @@ impl Block {
         }
         bytes.shrink_to_fit();
         self.bytes = bytes;
+        let mut weight = 0;
+        self.visit_listpack(|element| weight += element.listpack_bytes());
+        self.weight = weight;
         self.deleted = 0;
         self.is_compacted = true;
     }
@@ -304,18 +265,16 @@ impl Block {
 
     fn fields<'a>(&'a self, mut body: &'a [u8], same_names: bool) -> Fields<'a> {
         if same_names {
-            let mut names = self.bytes.as_slice();
-            take_count(&mut names);
-            return Fields { names: Some(names), rest: body, left: self.names };
+            return Fields { names: Some(&self.bytes), rest: body, left: self.names };
         }
         let left = take_count(&mut body);
         Fields { names: None, rest: body, left }
     }
 
     fn names_are<'f>(&self, mut names: impl Iterator<Item = &'f [u8]>) -> bool {
-        let mut rest = self.bytes.as_slice();
-        let count = take_count(&mut rest);
-        (0..count).all(|_| names.next().map(Element::new) == Some(take(&mut rest))) && names.next().is_none()
+        compact::iter(&self.bytes[..self.start])
+            .all(|known| names.next().map(Element::Bytes) == Some(known.element()))
+            && names.next().is_none()
     }
 
     fn raw(&self) -> RawEntries<'_> {
@@ -348,19 +307,16 @@ impl<'a> RawEntries<'a> {
     /// Decodes the entry at offset `start` of `rest`.
     fn read(&self, start: usize) -> Raw<'a> {
         let from = &self.rest[start..];
-        let mut rest = from;
-        let mark = take_number(&mut rest);
-        let has = |bit: u8| mark & i64::from(bit) != 0;
+        let mut rest = &from[1..];
+        let has = |bit: u8| from[0] & bit != 0;
         let ms = self.first.ms.wrapping_add_signed(take_number(&mut rest));
         let seq = self.first.seq.wrapping_add_signed(take_number(&mut rest));
         let body = rest;
         let elements = if has(SAME_NAMES) { self.names } else { 2 * take_count(&mut rest) };
-        for _ in 0..=elements {
-            rest = &rest[entry::first_width(rest)..];
-        }
+        let length = from.len() - compact::skip(rest, elements).len();
         Raw {
             at: self.at + start,
-            width: from.len() - rest.len(),
+            width: length + varint::width(length),
             id: Id { ms, seq },
             deleted: has(DELETED),
             same_names: has(SAME_NAMES),
@@ -388,14 +344,15 @@ impl DoubleEndedIterator for RawEntries<'_> {
         if self.rest.is_empty() {
             return None;
         }
-        let (count, width) = entry::last(self.rest);
-        let Element::Int(count) = count else {
-            unreachable!("an entry ends with how many elements it has");
-        };
-        let mut start = self.rest.len() - width;
-        for _ in 0..count {
-            start -= entry::last_width(&self.rest[..start]);
+        let (mut length, mut width) = (0, 0);
+        for byte in self.rest.iter().rev() {
+            length |= usize::from(byte & 0x7f) << (7 * width);
+            width += 1;
+            if byte & 0x80 == 0 {
+                break;
+            }
         }
+        let start = self.rest.len() - width - length;
         let entry = self.read(start);
         self.rest = &self.rest[..start];
         Some(entry)

@@ -94,11 +94,16 @@ impl Log {
     pub fn written_blocks_from(
         &self,
         first: usize,
-    ) -> impl ExactSizeIterator<Item = (Id, [usize; 2], &[u8], usize)> + DoubleEndedIterator {
+    ) -> impl ExactSizeIterator<Item = (Id, [usize; 2], Vec<u8>, usize)> + DoubleEndedIterator {
         self.blocks.range(first..self.blocks.len()).map(|block| {
             let (bytes, elements) = block.written();
             (block.first, [block.live, block.deleted], bytes, elements)
         })
+    }
+
+    /// The size of all blocks as listpacks.
+    pub(crate) fn listpack_bytes(&self) -> usize {
+        self.blocks.iter().map(Block::listpack_bytes).sum()
     }
 
     /// Appends an untrusted block in the format of `written_blocks_from`. Returns false if it is invalid or its

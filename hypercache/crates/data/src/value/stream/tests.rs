@@ -21,9 +21,9 @@ fn append(log: &mut Log, id: Id, fields: &[(Vec<u8>, Vec<u8>)], limits: &Limits)
 }
 
 fn describe(entry: Entry<'_>) -> (Id, Pairs) {
-    let owned = |(name, value): (crate::value::list::entry::Element<'_>, _)| {
-        let value: crate::value::list::entry::Element<'_> = value;
-        (name.bytes().into_owned(), value.bytes().into_owned())
+    let owned = |(name, value): (crate::value::element::Element<'_>, _)| {
+        let value: crate::value::element::Element<'_> = value;
+        (name.to_vec(), value.to_vec())
     };
     (entry.id, entry.fields.map(owned).collect())
 }

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use crate::value::element::Element;
+use crate::value::element::compact::Raw;
 use crate::value::records::{Layout, Position, Records};
 use crate::value::zset::Pair;
 use crate::value::zset::tree::{Entry, Tree};
@@ -9,14 +11,19 @@ use crate::value::zset::tree::{Entry, Tree};
 /// Bytes of the score before the member.
 const SCORE_BYTES: usize = 8;
 
-/// A record of a score and the member it belongs to.
+/// A record of a score and its member. The member is not encoded, because equal scores are ordered by its bytes.
 #[derive(Debug, Clone)]
 pub(super) struct Scored;
 
 impl Layout for Scored {
-    fn key(record: &[u8]) -> &[u8] {
-        &record[SCORE_BYTES..]
+    #[inline]
+    fn key(record: &[u8]) -> Raw<'_> {
+        key(&record[SCORE_BYTES..])
     }
+}
+
+fn key(member: &[u8]) -> Raw<'_> {
+    Raw { header: 0, payload: member }
 }
 
 /// The pairs.
@@ -28,9 +35,7 @@ pub struct Large {
 
 impl Large {
     pub(super) fn new() -> Self {
-        let mut records = Records::default();
-        records.make_dense();
-        Self { records, tree: Tree::new() }
+        Self { records: Records::new(), tree: Tree::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -38,11 +43,11 @@ impl Large {
     }
 
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
-        Some(pair(self.records.get(self.records.find(member)?)).score)
+        Some(split(self.records.find(key(member))?.1).1)
     }
 
-    pub(super) fn rank(&self, of: Pair<'_>) -> usize {
-        self.tree.rank(&|entry| order(&self.records, entry, of).is_lt())
+    pub(super) fn rank(&self, member: &[u8], score: f64) -> usize {
+        self.tree.rank(&|entry| order(&self.records, entry, member, score).is_lt())
     }
 
     /// See `ZSet::rank_by_score`.
@@ -52,7 +57,7 @@ impl Large {
 
     /// See `ZSet::rank_by_member`.
     pub(super) fn rank_by_member(&self, before: impl Fn(&[u8]) -> bool) -> usize {
-        self.tree.rank(&|entry| before(self.pair(entry.slot).member))
+        self.tree.rank(&|entry| before(split(self.records.get(entry.slot as usize)).0))
     }
 
     pub(super) fn get(&self, rank: usize) -> Pair<'_> {
@@ -61,20 +66,21 @@ impl Large {
 
     /// Adds a pair whose member is not there yet.
     pub(super) fn insert(&mut self, pair: Pair<'_>) {
-        let slot = u32::try_from(self.len()).expect("2^32 members would take more memory than there is");
-        let mut record = Vec::with_capacity(SCORE_BYTES + pair.member.len());
-        record.extend_from_slice(&pair.score.to_le_bytes());
-        record.extend_from_slice(pair.member);
-        self.records.push(&record);
-        self.place(Entry::new(pair.score, slot), pair);
+        let member = pair.member.bytes();
+        self.records.push(&[&pair.score.to_le_bytes(), &member]);
+        self.place(self.len() - 1, &member, pair.score);
     }
 
-    /// Changes a member's score from `old` to `pair.score`.
-    pub(super) fn update(&mut self, pair: Pair<'_>, old: f64) {
-        let place = self.records.find(pair.member).expect("the member is there, or it would have no score");
-        self.tree.remove(self.rank(Pair { score: old, ..pair }));
-        self.records.overwrite(place, &pair.score.to_le_bytes());
-        self.place(Entry::new(pair.score, place.slot()), pair);
+    /// Sets the score of a member if it exists, and returns the old score.
+    pub(super) fn update(&mut self, member: &[u8], score: f64) -> Option<f64> {
+        let (slot, record) = self.records.find(key(member))?;
+        let (_, old) = split(record);
+        if old != score {
+            self.tree.remove(self.rank(member, old));
+            self.records.replace(slot, &[&score.to_le_bytes(), member]);
+            self.place(slot, member, score);
+        }
+        Some(old)
     }
 
     /// Removes the pair of a rank.
@@ -82,10 +88,11 @@ impl Large {
         let (slot, last) = (self.tree.remove(rank).slot, self.len() as u32 - 1);
         if slot != last {
             // The last record moves into the freed slot.
-            let moved = self.rank(self.pair(last));
+            let (member, score) = split(self.records.get(last as usize));
+            let moved = self.rank(member, score);
             self.tree.set_slot(moved, slot);
         }
-        self.records.remove(self.records.nth(slot as usize));
+        self.records.remove(slot as usize);
     }
 
     /// See `Records::scan`.
@@ -103,8 +110,9 @@ impl Large {
         Self { records: self.records.share(), tree: Tree::new() }
     }
 
-    pub(super) fn heap_bytes(&self) -> usize {
-        self.records.heap_bytes() + self.tree.heap_bytes()
+    /// Its bytes, including `Self`.
+    pub(super) fn bytes(&self) -> usize {
+        self.records.bytes() + size_of::<Tree>() + self.tree.heap_bytes()
     }
 
     pub(super) fn range(&self, ranks: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Pair<'_>> {
@@ -122,13 +130,14 @@ impl Large {
         within.filter_map(move |entry| make(entry.score()).map(|made| (self.pair(entry.slot), made)))
     }
 
+    #[inline]
     pub(super) fn pair(&self, slot: u32) -> Pair<'_> {
-        pair(self.records.get(self.records.nth(slot as usize)))
+        pair(self.records.get(slot as usize))
     }
 
-    fn place(&mut self, entry: Entry, pair: Pair<'_>) {
+    fn place(&mut self, slot: usize, member: &[u8], score: f64) {
         let Self { records, tree } = self;
-        tree.insert(entry, &|other| order(records, other, pair).is_lt());
+        tree.insert(Entry::new(score, slot as u32), &|other| order(records, other, member, score).is_lt());
     }
 
     #[cfg(test)]
@@ -137,13 +146,19 @@ impl Large {
     }
 }
 
-fn pair(record: &[u8]) -> Pair<'_> {
+#[inline]
+fn split(record: &[u8]) -> (&[u8], f64) {
     let (score, member) = record.split_first_chunk().expect("a record begins with its score");
-    Pair { member, score: f64::from_le_bytes(*score) }
+    (member, f64::from_le_bytes(*score))
+}
+
+#[inline]
+fn pair(record: &[u8]) -> Pair<'_> {
+    let (member, score) = split(record);
+    Pair { member: Element::Bytes(member), score }
 }
 
 /// Reads the record only if the scores are equal.
-fn order(records: &Records<Scored>, entry: Entry, other: Pair<'_>) -> Ordering {
-    let by_score = entry.score().total_cmp(&other.score);
-    by_score.then_with(|| Scored::key(records.get(records.nth(entry.slot as usize))).cmp(other.member))
+fn order(records: &Records<Scored>, entry: Entry, member: &[u8], score: f64) -> Ordering {
+    entry.score().total_cmp(&score).then_with(|| split(records.get(entry.slot as usize)).0.cmp(member))
 }

@@ -1,14 +1,16 @@
 //! The compact sorted set encoding: sorted pairs in one allocation.
 
+use std::ops::Range;
+
 use crate::value::counted::Counted;
-use crate::value::equality::same_bytes;
-use crate::value::varint;
+use crate::value::element::Element;
+use crate::value::element::compact::{self, Encoded, Raw};
 use crate::value::zset::Pair;
 
-/// The low bits of a pair's header, which give the score's encoding. The other bits are the member's length.
-const KIND_BITS: u32 = 2;
+/// Scores with up to three decimal places, such as prices, are stored as multiples of the inverse of this.
+const FRACTIONS: f64 = 1000.0;
 
-/// Packed pairs, each a header, a score and a member.
+/// Packed pairs, each a member and a score.
 #[derive(Debug, Clone, Default)]
 pub struct Packed(pub(super) Counted);
 
@@ -20,103 +22,122 @@ impl Packed {
     /// Packs sorted pairs with distinct members.
     pub(super) fn of(pairs: &[Pair<'_>]) -> Self {
         let mut bytes = Vec::with_capacity(16 * pairs.len());
-        pairs.iter().for_each(|pair| {
-            write(*pair, |parts| parts.iter().for_each(|part| bytes.extend_from_slice(part)))
-        });
-        let mut all = Counted::default();
-        all.splice(0..0, &[&bytes], pairs.len());
-        Self(all)
+        for pair in pairs {
+            Encoded::new(pair.member).write(&mut bytes);
+            encode_score(pair.score).write(&mut bytes);
+        }
+        Self(Counted::of(&[&bytes], pairs.len()))
     }
 
+    #[inline]
     pub(super) fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.placed().map(|placed| placed.pair())
+        self.range(0..self.len())
+    }
+
+    /// The pairs of these ranks, which are below `len`.
+    #[inline]
+    pub(super) fn range(&self, ranks: Range<usize>) -> impl Iterator<Item = Pair<'_>> {
+        let mut rest = if ranks.is_empty() { &[] } else { compact::skip(self.0.bytes(), 2 * ranks.start) };
+        ranks.map(move |_| Pair {
+            member: compact::take(&mut rest).element(),
+            score: decode_score(compact::take(&mut rest)),
+        })
+    }
+
+    #[inline]
+    pub(super) fn scores(&self) -> impl Iterator<Item = f64> {
+        self.placed().map(|placed| decode_score(placed.score))
     }
 
     /// The rank of a member, and its score.
-    pub(super) fn find(&self, member: &[u8]) -> Option<(usize, f64)> {
-        let (rank, placed) =
-            self.placed().enumerate().find(|(_, placed)| same_bytes(placed.member, member))?;
-        Some((rank, placed.pair().score))
+    pub(super) fn find(&self, member: Element<'_>) -> Option<(usize, f64)> {
+        self.locate(member).map(|(rank, placed)| (rank, decode_score(placed.score)))
+    }
+
+    #[inline(always)]
+    fn locate(&self, member: Element<'_>) -> Option<(usize, Placed<'_>)> {
+        let member = Encoded::new(member);
+        let is_wanted = compact::matcher(member.raw());
+        self.placed().enumerate().find(|(_, placed)| is_wanted(placed.member))
+    }
+
+    /// Sets the score of a member if it exists, and returns the old score.
+    pub(super) fn update(&mut self, pair: Pair<'_>) -> Option<f64> {
+        let (_, Placed { extent, score, .. }) = self.locate(pair.member)?;
+        let old = decode_score(score);
+        if old != pair.score {
+            self.0.splice(extent, &[], self.len() - 1);
+            self.insert(pair);
+        }
+        Some(old)
     }
 
     /// Adds a pair whose member is not there yet.
     pub(super) fn insert(&mut self, pair: Pair<'_>) {
-        let after = self.placed().find(|other| other.pair().order(&pair).is_gt());
-        let (at, len) = (after.map_or(self.0.bytes().len(), |after| after.at), self.len() + 1);
-        write(pair, |parts| self.0.splice(at..at, parts, len));
+        let (member, score) = (Encoded::new(pair.member), encode_score(pair.score));
+        let after = self.placed().find(|other| {
+            let score = decode_score(other.score);
+            score >= pair.score && (score > pair.score || other.member.element() > member.raw().element())
+        });
+        let (at, [head, text]) =
+            (after.map_or(self.0.bytes().len(), |after| after.extent.start), member.parts());
+        self.0.splice(at..at, &[head, text, score.parts()[0]], self.len() + 1);
     }
 
     /// Removes the pairs of these ranks.
-    pub(super) fn remove(&mut self, ranks: std::ops::Range<usize>) {
-        let end = self.0.bytes().len();
-        let mut offsets = self.placed().map(|placed| placed.at);
-        let from = offsets.nth(ranks.start).unwrap_or(end);
-        let to = ranks.len().checked_sub(1).map_or(from, |more| offsets.nth(more).unwrap_or(end));
-        drop(offsets);
-        self.0.splice(from..to, &[], self.len() - ranks.len());
+    pub(super) fn remove(&mut self, ranks: Range<usize>) {
+        if !ranks.is_empty() {
+            let all = self.0.bytes();
+            let from = compact::skip(all, 2 * ranks.start);
+            let extent = all.len() - from.len()..all.len() - compact::skip(from, 2 * ranks.len()).len();
+            self.0.splice(extent, &[], self.len() - ranks.len());
+        }
     }
 
-    #[inline]
+    #[inline(always)]
     fn placed(&self) -> impl Iterator<Item = Placed<'_>> {
         let all = self.0.bytes();
         let mut rest = all;
-        std::iter::from_fn(move || {
-            let at = all.len() - rest.len();
-            let (head, after) = match rest {
-                [] => return None,
-                [head @ 0..0x80, after @ ..] => (usize::from(*head), after),
-                _ => varint::split(rest),
-            };
-            let (score, after) = after.split_at(1 << (head & 3));
-            let member;
-            (member, rest) = after.split_at(head >> KIND_BITS);
-            Some(Placed { at, score, member })
-        })
+        std::iter::from_fn(
+            #[inline(always)]
+            move || {
+                let start = all.len() - rest.len();
+                rest.first()?;
+                let (member, score) = (compact::take(&mut rest), compact::take(&mut rest));
+                Some(Placed { extent: start..all.len() - rest.len(), member, score })
+            },
+        )
     }
 }
 
-/// An encoded pair and its byte offset.
-#[derive(Clone, Copy)]
+/// An encoded pair and its byte range.
 struct Placed<'a> {
-    at: usize,
-    score: &'a [u8],
-    member: &'a [u8],
+    extent: Range<usize>,
+    member: Raw<'a>,
+    score: Raw<'a>,
 }
 
-impl<'a> Placed<'a> {
-    #[inline]
-    fn pair(self) -> Pair<'a> {
-        let score = match *self.score {
-            [a] => i8::from_le_bytes([a]).into(),
-            [a, b] => i16::from_le_bytes([a, b]).into(),
-            [a, b, c, d] => i32::from_le_bytes([a, b, c, d]).into(),
-            [a, b, c, d, e, f, g, h] => f64::from_le_bytes([a, b, c, d, e, f, g, h]),
-            _ => unreachable!("scores are kept in 1, 2, 4 or 8 bytes"),
-        };
-        Pair { member: self.member, score }
+/// An integer, else up to seven bytes of fractions, else the eight bytes of the double.
+fn encode_score(score: f64) -> Encoded<'static> {
+    // The casts saturate, so each comparison shows that decoding gives the same score.
+    let whole = score as i64;
+    if whole as f64 == score {
+        return Encoded::integer(whole);
+    }
+    let fractions = (score * FRACTIONS + 0.5_f64.copysign(score)) as i64;
+    match compact::signed_width(fractions) {
+        width @ ..8 if fractions as f64 / FRACTIONS == score => {
+            Encoded::opaque(fractions.cast_unsigned(), width)
+        }
+        _ => Encoded::opaque(score.to_bits(), 8),
     }
 }
 
-/// Calls `put` with the encoded parts of a pair.
-fn write(pair: Pair<'_>, put: impl FnOnce(&[&[u8]])) {
-    let (kind, score) = written(pair.score);
-    let (head, width) = varint::written(pair.member.len() << KIND_BITS | kind);
-    put(&[&head[..width], &score[..1 << kind], pair.member]);
-}
-
-/// Encodes a score. Returns its kind and a buffer whose first `2^kind` bytes are used.
-fn written(score: f64) -> (usize, [u8; 8]) {
-    // Most scores are small integers. The cast saturates, so the comparison rejects all others.
-    let whole = score as i32;
-    if f64::from(whole) != score {
-        return (3, score.to_le_bytes());
+#[inline(always)]
+fn decode_score(score: Raw<'_>) -> f64 {
+    match (score.element(), score.payload.first_chunk()) {
+        (Element::Int(whole), _) => whole as f64,
+        (_, Some(double)) => f64::from_le_bytes(*double),
+        (_, None) => compact::read_signed(score.payload) as f64 / FRACTIONS,
     }
-    let kind = if i8::try_from(whole).is_ok() {
-        0
-    } else if i16::try_from(whole).is_ok() {
-        1
-    } else {
-        2
-    };
-    (kind, i64::from(whole).to_le_bytes())
 }

@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::value::element::tests::{integer, text};
 
 const SMALL: Limits = Limits { zset_listpack_entries: 6, zset_listpack_value: 5, ..Limits::DEFAULT };
 
@@ -14,8 +15,8 @@ fn zset(pairs: &[(&str, f64)], limits: &Limits) -> ZSet {
     zset
 }
 
-fn members(pairs: impl Iterator<Item = Pair<'static>>) -> Vec<&'static [u8]> {
-    pairs.map(|pair| pair.member).collect()
+fn members(pairs: impl Iterator<Item = Pair<'static>>) -> Vec<Vec<u8>> {
+    pairs.map(|pair| pair.member.to_vec()).collect()
 }
 
 #[test]
@@ -63,7 +64,7 @@ fn small_sets_are_compact_and_large_sets_free_memory() {
         large.set(member.as_bytes(), f64::from(number % 1000), &Limits::DEFAULT);
     }
     let each = large.heap_bytes() / large.len();
-    assert!(each < 75, "{each}");
+    assert!(each < 52, "{each}");
     large.remove_range(10..99_990);
     assert!(large.heap_bytes() < 4000, "{}", large.heap_bytes());
     assert_eq!(large.iter().count(), 20);
@@ -98,17 +99,19 @@ fn pairs(zset: &ZSet) -> Model {
 
 fn score() -> impl Strategy<Value = f64> {
     const EDGES: [f64; 6] = [0.0, -0.0, f64::INFINITY, f64::NEG_INFINITY, f64::MIN_POSITIVE, 1e300];
-    prop_oneof![4 => (-5..5_i32).prop_map(f64::from), 2 => -1e6..1e6_f64, 1 => prop::sample::select(&EDGES[..])]
+    let exact =
+        (integer(), prop::sample::select(&[1.0, 1000.0])).prop_map(|(number, unit)| number as f64 / unit);
+    prop_oneof![2 => exact, 4 => (-5..5_i32).prop_map(f64::from), 2 => -1e6..1e6_f64, 1 => prop::sample::select(&EDGES[..])]
 }
 
 fn check(zset: &ZSet, model: &Model, bound: f64) {
     assert_eq!(&pairs(zset), model);
-    let reversed: Vec<_> = zset.iter().rev().map(|pair| pair.member).collect();
+    let reversed: Vec<_> = zset.iter().rev().map(|pair| pair.member.to_vec()).collect();
     assert!(reversed.iter().eq(model.iter().rev().map(|(_, member)| member)));
     for (rank, (score, member)) in model.iter().enumerate() {
         assert_eq!(zset.rank(member), Some((rank, *score)));
         assert_eq!(zset.score(member), Some(*score));
-        assert_eq!(zset.pick(&[rank])[0].member, member);
+        assert_eq!(zset.pick(&[rank])[0].member, Element::Bytes(member));
     }
     assert_eq!(zset.rank_by_score(|score| score < bound), model.iter().filter(|pair| pair.0 < bound).count());
     assert_eq!(
@@ -117,7 +120,8 @@ fn check(zset: &ZSet, model: &Model, bound: f64) {
     );
     let (scores, doubled) = (bound..bound + 5.0, |score: f64| (score != bound + 1.0).then_some(2.0 * score));
     let within = model.iter().filter(|pair| scores.contains(&pair.0));
-    let wanted: Vec<_> = within.filter_map(|(score, member)| Some((&member[..], doubled(*score)?))).collect();
+    let wanted: Vec<_> =
+        within.filter_map(|(score, member)| Some((Element::Bytes(member), doubled(*score)?))).collect();
     let sifted: Vec<_> = zset.sift(scores, doubled).map(|(pair, made)| (pair.member, made)).collect();
     assert_eq!(sifted, wanted);
     if let Form::Large(large) = &zset.0 {
@@ -131,7 +135,7 @@ proptest! {
     /// Matches a sorted vector in every encoding. The order is independent of the seed.
     #[test]
     fn a_sorted_set_behaves_as_a_sorted_vector(
-        steps in prop::collection::vec((0..8_u8, "[a-e]{0,2}|x{6}", score(), any::<u16>()), 0..80),
+        steps in prop::collection::vec((0..8_u8, prop_oneof!["[a-e]{0,2}|x{6}", text()], score(), any::<u16>()), 0..80),
         limits in prop_oneof![Just(SMALL), Just(Limits::DEFAULT), Just(Limits { zset_listpack_entries: 0, ..SMALL })],
     ) {
         let (mut zsets, mut model) = ([ZSet::new(), ZSet::new()], Model::new());

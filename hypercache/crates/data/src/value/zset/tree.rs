@@ -303,6 +303,7 @@ fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, most: usize, bytes: &mut
         return None;
     }
     let mut upper = if at == items.len() { Vec::new() } else { items.split_off(most / 2) };
+    changed(items, bytes, |items| items.shrink_to(items.len() + items.len() / 4));
     *bytes += upper.capacity() * size_of::<T>();
     match at.checked_sub(items.len()) {
         Some(at) => insert_at(&mut upper, at, item, most, bytes),

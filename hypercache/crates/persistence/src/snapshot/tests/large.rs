@@ -16,7 +16,7 @@ fn large_keyspace() -> Keyspace {
     let (keyspace, mut hash) = (Keyspace::new(1, setup()), Hash::new());
     for number in 0..750_u32 {
         let field = number.to_le_bytes();
-        hash.set(Pair { field: &field, value: &field.repeat(1000), deadline: None }, &Limits::DEFAULT);
+        hash.set(Pair::new(&field, &field.repeat(1000), None), &Limits::DEFAULT);
     }
     set(&keyspace, b"large", hash, Some(NOW + 5), NOW);
     keyspace

@@ -6,18 +6,22 @@ use crate::value::size_class::size_class;
 
 /// Alignment of the words.
 pub(super) const ALIGN: usize = 8;
-/// Bytes of a deadline, a slot or the long lengths; a wide slot has twice as many.
+/// Bytes of a long deadline, a slot or the long lengths; a wide slot has twice as many.
 pub(super) const WORD: usize = 8;
 pub(super) const HEADER_BYTES: usize = 15;
-/// The offset of the first word. Without words, the key follows the header directly.
-pub(super) const WORDS_AT: usize = 16;
+/// The offset of the slot. Without a slot, the next part follows the header directly.
+pub(super) const SLOT_AT: usize = 16;
 pub(super) const KIND_MAX: u16 = 0x1f;
+
+/// A deadline within 2^40 ms after this time, which is from 2023 to 2058, is stored as the difference.
+pub(super) const SHORT_DEADLINE_BASE: u64 = 1_700_000_000_000;
+pub(super) const SHORT_DEADLINE_BYTES: usize = 5;
 
 /// A shorter text stays in the entry, where it costs at most a few bytes more.
 const APART_BYTES_MIN: usize = 96;
 
 /// Bits 0 to 5 are the key's offset. Bit 6: has a deadline. Bit 7: the text is apart. Bits 8 to 12 are the value
-/// kind, and bits 13 and 14 the mark. Bit 15 is free.
+/// kind, and bits 13 and 14 the mark. Bit 15: the deadline is long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(transparent)]
 pub(super) struct Shape(u16);
@@ -25,9 +29,19 @@ pub(super) struct Shape(u16);
 const KEY_AT: u16 = 0x3f;
 const DEADLINE: u16 = 0x40;
 const APART: u16 = 0x80;
+const LONG_DEADLINE: u16 = 0x8000;
 const KIND_SHIFT: u32 = 8;
 const MARK_SHIFT: u32 = 13;
 const MARK_MAX: u16 = 3;
+
+#[inline(always)]
+fn deadline_flags(deadline: Option<u64>) -> u16 {
+    match deadline.map(|deadline| deadline.wrapping_sub(SHORT_DEADLINE_BASE) >> (8 * SHORT_DEADLINE_BYTES)) {
+        None => 0,
+        Some(0) => DEADLINE,
+        Some(_) => DEADLINE | LONG_DEADLINE,
+    }
+}
 
 impl Shape {
     #[inline]
@@ -62,8 +76,25 @@ impl Shape {
     }
 
     #[inline]
-    pub(super) fn slot_at(self) -> usize {
-        WORDS_AT + WORD * usize::from(self.has_deadline())
+    pub(super) fn has_long_deadline(self) -> bool {
+        self.0 & LONG_DEADLINE != 0
+    }
+
+    /// Whether `deadline` can replace the present one in place.
+    #[inline(always)]
+    pub(super) fn suits(self, deadline: Option<u64>) -> bool {
+        self.0 & (DEADLINE | LONG_DEADLINE) == deadline_flags(deadline)
+    }
+
+    #[inline(always)]
+    fn deadline_bytes(self) -> usize {
+        if self.has_long_deadline() { WORD } else { SHORT_DEADLINE_BYTES * usize::from(self.has_deadline()) }
+    }
+
+    /// The offset of the long lengths, if the entry has them.
+    #[inline]
+    pub(super) fn lengths_at(self) -> usize {
+        self.key_at() - self.deadline_bytes() - WORD
     }
 
     #[inline]
@@ -74,7 +105,7 @@ impl Shape {
     /// The bits that determine where the parts are.
     #[inline]
     fn parts(self) -> u16 {
-        self.0 & (KEY_AT | DEADLINE | APART)
+        self.0 & (KEY_AT | DEADLINE | LONG_DEADLINE | APART)
     }
 }
 
@@ -94,20 +125,20 @@ impl Plan {
         slot_words: usize,
         key_len: usize,
         text_len: usize,
-        has_deadline: bool,
+        deadline: Option<u64>,
     ) -> Self {
-        let flags = kind << KIND_SHIFT | if has_deadline { DEADLINE } else { 0 };
+        let flags = kind << KIND_SHIFT | deadline_flags(deadline);
         let bare = Self { shape: Shape(flags), key_len, text_len };
-        let words = usize::from(has_deadline) + slot_words + usize::from(bare.has_long_lengths());
+        let after_slot = WORD * usize::from(bare.has_long_lengths()) + bare.shape.deadline_bytes();
         let with = |flags: u16, words: usize| {
-            let key_at = if words == 0 { HEADER_BYTES } else { WORDS_AT + WORD * words };
+            let key_at = after_slot + if words == 0 { HEADER_BYTES } else { SLOT_AT + WORD * words };
             Self { shape: Shape(flags | key_at as u16), ..bare }
         };
-        let together = with(flags, words);
+        let together = with(flags, slot_words);
         if text_len < APART_BYTES_MIN {
             return together;
         }
-        let apart = with(flags | APART, words + 1);
+        let apart = with(flags | APART, 1);
         if apart.bytes() < together.bytes() { apart } else { together }
     }
 
@@ -115,6 +146,15 @@ impl Plan {
     #[inline(always)]
     pub(super) fn has_long_lengths(self) -> bool {
         self.key_len >= usize::from(u8::MAX) || self.text_len > usize::from(u16::MAX)
+    }
+
+    /// The width of the slot, which must exist.
+    #[inline(always)]
+    pub(super) fn slot_bytes(self) -> usize {
+        self.shape.key_at()
+            - self.shape.deadline_bytes()
+            - WORD * usize::from(self.has_long_lengths())
+            - SLOT_AT
     }
 
     /// The bytes of both allocations.

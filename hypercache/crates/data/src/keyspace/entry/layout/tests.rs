@@ -5,6 +5,9 @@ use crate::value::size_class::size_class;
 
 const ACCESS: Access = Access { touched: 7, written: 3, hits: 9 };
 
+/// The first and the last deadline that take five bytes.
+const SHORT: [u64; 2] = [1_700_000_000_000, 1_700_000_000_000 + (1 << 40) - 1];
+
 /// Sample values, including strings in each representation with lengths around the limits.
 fn values() -> Vec<Value> {
     let limits = Limits::default();
@@ -14,7 +17,7 @@ fn values() -> Vec<Value> {
         .into_iter()
         .flat_map(|len| [Str::Fixed(vec![b'f'; len].into()), Str::Growing(vec![b'g'; len])])
         .collect();
-    strings.extend([0, -1, i64::MIN, i64::MAX].map(Str::Int));
+    strings.extend([0, 255, 256, 1 << 40, -1, i64::MIN, i64::MAX].map(Str::Int));
     let collections: [Value; 7] = [
         Bloom::usual().into(),
         Cuckoo::usual().into(),
@@ -42,11 +45,13 @@ fn check(piece: &Piece, deadline: Option<u64>, key: &[u8], value: &Value) {
     let (slot, text) = match content(value) {
         Content::Short(StrRef::Fixed(text) | StrRef::Growing(text)) => (0, text.len()),
         Content::Own(Value::Hash(_) | Value::List(_) | Value::Set(_) | Value::ZSet(_)) => (2, 0),
+        Content::Short(StrRef::Int(number)) => (0, (number as u64 | 1).ilog(256) as usize + 1),
         _ => (1, 0),
     };
-    let words = slot + usize::from(deadline.is_some()) + usize::from(key.len() >= 255 || text > 65_535);
-    let together = size_class(15 + usize::from(words > 0) + 8 * words + key.len() + text);
-    let apart = size_class(24 + 8 * words + key.len()) + size_class(text);
+    let deadline_bytes = deadline.map_or(0, |at| if (SHORT[0]..=SHORT[1]).contains(&at) { 5 } else { 8 });
+    let rest = deadline_bytes + 8 * usize::from(key.len() >= 255 || text > 65_535) + key.len();
+    let together = size_class(15 + usize::from(slot > 0) + 8 * slot + rest + text);
+    let apart = size_class(24 + rest) + size_class(text);
     assert_eq!(piece.bytes(), if text < 96 { together } else { together.min(apart) });
     assert_eq!(piece.hash().is_some(), matches!(value, Value::Hash(_)));
 }
@@ -79,7 +84,10 @@ fn any_value_can_replace_any_other() {
     for key in [&b""[..], b"12345678", b"a key of 21 bytes    ", &[b'k'; 255]] {
         for old in &values {
             for new in &values {
-                for (before, after) in [(None, None), (None, Some(5)), (Some(5), None), (Some(5), Some(6))] {
+                let kinds = [None, Some(5), Some(SHORT[0])];
+                for (before, after) in
+                    kinds.into_iter().flat_map(|before| kinds.map(|after| (before, after.map(|at| at + 1))))
+                {
                     let mut piece = Piece::new(ACCESS, before, key, content(old));
                     piece.set_mark(2);
                     piece.put(after, content(new));
@@ -97,7 +105,9 @@ fn changing_the_deadline_preserves_the_other_fields() {
         for len in 0..20 {
             let key = vec![b'k'; len];
             let mut piece = Piece::new(ACCESS, None, &key, content(&value));
-            for deadline in [Some(1), Some(u64::MAX), None, None, Some(2)] {
+            for deadline in [1, u64::MAX, 0, 0, SHORT[0], SHORT[1], SHORT[1] + 1, SHORT[1], SHORT[0] - 1]
+                .map(|at| (at > 0).then_some(at))
+            {
                 piece.set_deadline(deadline);
                 piece.relocate();
                 check(&piece, deadline, &key, &value);
@@ -115,7 +125,7 @@ fn no_string_takes_more_memory_than_in_valkey() {
         let embedded = 8 + key + string;
         let valkey =
             if embedded <= 128 { size_class(embedded) } else { size_class(16 + key) + size_class(string) };
-        assert!(bytes_with_text(16, len, false) <= valkey, "{len}");
+        assert!(bytes_with_text(16, len, None) <= valkey, "{len}");
     }
 }
 

@@ -1,17 +1,10 @@
-//! The encoding of elements in lists and stream blocks. It is Redis's listpack entry format, so that sizes,
-//! and therefore encodings, match Redis.
+//! Redis's listpack entry format. Files use it, and its sizes decide the encodings of lists and the blocks of streams.
 //!
 //! An entry is an encoding byte, the string or integer, and a trailing length for reverse traversal
 //! (<https://github.com/antirez/listpack/blob/master/listpack.md>).
 
-use std::borrow::Cow;
-
-use smallvec::SmallVec;
-
-use crate::value::{number, varint};
-
-/// An encoded entry.
-pub type Written = SmallVec<[u8; 64]>;
+use crate::value::element::Element;
+use crate::value::varint;
 
 const SHORT_TEXT: u8 = 0x80;
 const INT_13: u8 = 0xc0;
@@ -22,54 +15,25 @@ const INT_24: u8 = 0xf2;
 const INT_32: u8 = 0xf3;
 const INT_64: u8 = 0xf4;
 
-/// An element in its stored representation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Element<'a> {
-    /// A canonical decimal, kept as a number.
-    Int(i64),
-    /// Any other bytes.
-    Bytes(&'a [u8]),
-}
-
-impl<'a> Element<'a> {
-    /// Uses the integer representation if `bytes` is a canonical decimal.
-    pub fn new(bytes: &'a [u8]) -> Self {
-        number::decimal(bytes).map_or(Self::Bytes(bytes), Self::Int)
-    }
-
-    /// The element's bytes. An integer is formatted as a decimal.
-    pub fn bytes(self) -> Cow<'a, [u8]> {
-        match self {
-            Self::Int(number) => Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()),
-            Self::Bytes(bytes) => Cow::Borrowed(bytes),
-        }
-    }
-
-    /// Encodes the element as an entry.
-    pub fn written(self) -> Written {
-        let mut entry = Written::new();
-        // The header and the trailing length are usually one byte each, which `push` adds without a call.
-        self.write_by(
-            #[inline(always)]
-            |bytes| match bytes {
-                [byte] => entry.push(*byte),
-                _ => entry.extend_from_slice(bytes),
-            },
-        );
-        entry
+impl Element<'_> {
+    /// The size of the entry that `write` appends.
+    #[inline]
+    pub fn listpack_bytes(self) -> usize {
+        let length = match self {
+            Self::Int(number) => write_number(&mut |_| {}, number),
+            _ => write_length(&mut |_| {}, self.text_len()) + self.text_len(),
+        };
+        length + if length < 0x80 { 1 } else { varint::width(length) }
     }
 
     /// Appends the encoded entry to `entries`.
     #[inline]
     pub fn write(self, entries: &mut Vec<u8>) {
-        self.write_by(|bytes| entries.extend_from_slice(bytes));
-    }
-
-    #[inline(always)]
-    fn write_by(self, mut put: impl FnMut(&[u8])) {
+        let mut put = |bytes: &[u8]| entries.extend_from_slice(bytes);
         let length = match self {
             Self::Int(number) => write_number(&mut put, number),
-            Self::Bytes(bytes) => {
+            _ => {
+                let bytes = &*self.bytes();
                 let head = write_length(&mut put, bytes.len());
                 put(bytes);
                 head + bytes.len()
@@ -145,7 +109,7 @@ pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
 }
 
 /// Decodes the first entry and returns it with its size.
-pub(in crate::value) fn first(bytes: &[u8]) -> (Element<'_>, usize) {
+fn first(bytes: &[u8]) -> (Element<'_>, usize) {
     let mark = bytes[0];
     let number = |width: usize| {
         let mut wide = [0; 8];
@@ -170,44 +134,12 @@ pub(in crate::value) fn first(bytes: &[u8]) -> (Element<'_>, usize) {
     (element, length + varint::width(length))
 }
 
-/// The size of the first entry.
-#[inline]
-pub(in crate::value) fn first_width(bytes: &[u8]) -> usize {
-    match bytes[0] {
-        0..SHORT_TEXT => 2,
-        mark @ SHORT_TEXT..INT_13 => 2 + usize::from(mark & 0x3f),
-        _ => first(bytes).1,
-    }
-}
-
-/// The size of the last entry.
-#[inline]
-pub(in crate::value) fn last_width(bytes: &[u8]) -> usize {
-    match bytes[bytes.len() - 1] {
-        length @ 0..0x80 => usize::from(length) + 1,
-        _ => last(bytes).1,
-    }
-}
-
-/// Decodes the last entry and returns it with its size.
-pub(in crate::value) fn last(bytes: &[u8]) -> (Element<'_>, usize) {
-    let (mut length, mut width) = (0, 0);
-    for byte in bytes.iter().rev() {
-        length |= usize::from(byte & 0x7f) << (7 * width);
-        width += 1;
-        if byte & 0x80 == 0 {
-            break;
-        }
-    }
-    first(&bytes[bytes.len() - length - width..])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn entries_have_listpack_sizes_and_decode_from_both_ends() {
+    fn entries_have_listpack_sizes_and_round_trip() {
         let texts = [0, 1, 63, 64, 126, 127, 4095, 4096, 20_000, 3_000_000].map(|len| vec![b'x'; len]);
         let numbers = [
             (0, 2),
@@ -230,10 +162,11 @@ mod tests {
         let text_lengths = [2, 3, 65, 67, 130, 131, 4099, 4103, 20_008, 3_000_009];
         let cases = texts.iter().zip(text_lengths).map(|(text, length)| (Element::new(text), length));
         let cases = cases.chain(numbers.map(|(number, length)| (Element::Int(number), length)));
-        let mut all = vec![7];
+
         for (element, length) in cases {
-            let entry = element.written();
-            assert_eq!(entry.len(), length, "{length}");
+            let mut entry = Vec::new();
+            element.write(&mut entry);
+            assert_eq!((entry.len(), element.listpack_bytes()), (length, length));
             assert_eq!(first(&entry), (element, length));
             assert_eq!(checked_first(&entry), Some((element, length)));
             for cut in [0, 1, length / 2, length - 1] {
@@ -242,9 +175,6 @@ mod tests {
             let mut damaged = entry.clone();
             *damaged.last_mut().unwrap() ^= 1;
             assert_eq!(checked_first(&damaged), None, "{length} damaged");
-            all.extend_from_slice(&entry);
-            assert_eq!(last(&all), (element, length));
-            assert_eq!((first_width(&entry), last_width(&all)), (length, length));
         }
     }
 }
