@@ -44,6 +44,8 @@ enum InjectedBug {
     UncommittedRead,
     /// A new leader ignores the read leases of earlier ones.
     InheritedLease,
+    /// The answer to a forwarded batch reports the entries that the leader has run, whether or not they are confirmed.
+    HastyAnswer,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -19,6 +19,8 @@ pub(super) struct Reads {
 pub(super) enum ReadStep {
     /// A leader grants or renews a replica's lease, and reports what it has confirmed.
     Grant(usize, usize),
+    /// The answer to a forwarded batch reports what was confirmed. It can arrive at any later time, under any leader.
+    Answer(usize),
     /// A lease expires or is revoked.
     End(usize),
     /// A leader learns that a lease has ended.
@@ -32,7 +34,9 @@ impl Model {
     pub(super) fn read_steps(&self) -> Vec<ReadStep> {
         let mut steps = Vec::new();
         for node in (0..self.nodes).filter(|_| self.has_reads) {
-            steps.extend([ReadStep::End(node), ReadStep::Read(node), ReadStep::Unassign(node)]);
+            steps.extend(
+                [ReadStep::Answer, ReadStep::End, ReadStep::Read, ReadStep::Unassign].map(|step| step(node)),
+            );
             for other in (0..self.nodes).filter(|other| *other != node) {
                 steps.extend([ReadStep::Grant(node, other), ReadStep::Forget(node, other)]);
             }
@@ -73,7 +77,7 @@ impl Model {
                     && replica.has_lease
                     && floor & !replica.log == 0
             }
-            ReadStep::End(at) => state.nodes[at].reads.is_leased,
+            ReadStep::Answer(at) | ReadStep::End(at) => state.nodes[at].reads.is_leased,
             ReadStep::Forget(from, to) => {
                 state.nodes[from].reads.holders >> to & 1 == 1 && !state.nodes[to].reads.is_leased
             }
@@ -98,6 +102,10 @@ impl Model {
                 let reads = &mut state.nodes[to].reads;
                 (reads.is_leased, reads.confirmed) = (true, confirmed);
             }
+            ReadStep::Answer(at) if self.flaw == InjectedBug::HastyAnswer => {
+                state.nodes[at].reads.confirmed = (1 << state.written) - 1;
+            }
+            ReadStep::Answer(at) => state.nodes[at].reads.confirmed |= state.acknowledged,
             ReadStep::End(at) => state.nodes[at].reads.end(),
             ReadStep::Forget(from, to) => state.nodes[from].reads.holders &= !(1 << to),
             ReadStep::Read(at) => state.acknowledged |= state.nodes[at].log,
@@ -151,6 +159,7 @@ fn injected_bugs_in_replica_reads_are_found() {
         (with_reads(2, 1, InjectedBug::NoReadLease), STALE),
         // A read has returned the write, but an in-sync replica lacks it.
         (with_reads(3, 0, InjectedBug::UncommittedRead), LOST),
+        (with_reads(3, 0, InjectedBug::HastyAnswer), LOST),
         (Model { may_unassign: true, ..with_reads(2, 1, InjectedBug::InheritedLease) }, STALE),
     ] {
         let found = model.search();
