@@ -11,6 +11,7 @@ resources:
   limits: { memory: 4Gi }
 service:
   annotations: { example.test/internal: true }
+  leader: true
   ports: { resp: 6379 }
 sentinel: { enabled: true }
 spread: { zones: required, nodes: required }

@@ -15,3 +15,4 @@ scripts/generate/kubernetes-manifests.sh --check
 install_python scripts/ci/helm-requirements.txt "$python"
 "$python/bin/python" scripts/ci/helm_test.py
 "$python/bin/python" scripts/ci/helm_upgrade_test.py
+"$python/bin/python" scripts/ci/helm_leader_test.py

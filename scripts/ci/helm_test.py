@@ -22,6 +22,7 @@ IMPOSSIBLE = {
     "replicas=2": "at least 3 nodes",
     "mode=standalone,replicas=3": "cannot have replicas",
     "mode=standalone,cluster.sharded=true": "need mode=cluster",
+    "mode=standalone,service.leader=true": "service.leader needs mode=cluster",
     "cluster.replicationFactor=5": "must not exceed replicas",
     "auth.password=a,auth.existingSecret=b": "only one of",
     "auth.enabled=false,auth.password=a": "need auth.enabled",

@@ -84,6 +84,9 @@ resources:
 service:
   type: ClusterIP
   annotations: {}
+  # For a cluster: also create the ClusterIP Service NAME-leader, which selects only the leader of the
+  # default store. Each pod gets a sidecar of zone.lookupImage, which may patch this release's pods.
+  leader: false
   # The ports of the Service. The pods always listen on the defaults.
   ports:
     resp: 8080
@@ -110,7 +113,7 @@ zone:
   #   node   that label of the Kubernetes node, read by an init container; creates a ClusterRole
   #   none   nowhere
   source: pod
-  # For `node`: an image with sh, sed and curl.
+  # For `node` and for service.leader: an image with sh, sed and curl.
   lookupImage: curlimages/curl:8.16.0
 
 backup:

@@ -9,6 +9,7 @@
 {{- $_ = set $errors "replicas: a standalone node cannot have replicas; set mode=cluster" (and (not $clustered) (gt $replicas 1)) -}}
 {{- $_ = set $errors "cluster.replicationFactor must not exceed replicas" (and $clustered (gt (int .Values.cluster.replicationFactor) $replicas)) -}}
 {{- $_ = set $errors "cluster.sharded, cluster.existingSecret and tls.cluster need mode=cluster" (and (not $clustered) (or .Values.cluster.sharded .Values.cluster.existingSecret .Values.tls.cluster)) -}}
+{{- $_ = set $errors "service.leader needs mode=cluster" (and (not $clustered) .Values.service.leader) -}}
 
 {{- with .Values.auth -}}
 {{- $_ = set $errors "set only one of auth.password and auth.existingSecret" (and .password .existingSecret) -}}

@@ -3,6 +3,7 @@
 {{- $plain := .Values.plainManifests -}}
 {{- $https := include "hypercache.https" . -}}
 {{- $readsZone := eq .Values.zone.source "node" -}}
+{{- $usesApi := or $readsZone .Values.service.leader -}}
 {{- $selector := include "hypercache.selector" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -34,7 +35,7 @@ spec:
         {{- include "hypercache.strings" (merge (dict "checksum/config" $checksum) (.Values.podAnnotations | default dict)) | nindent 8 }}
       {{- end }}
     spec:
-      {{- if $readsZone }}
+      {{- if $usesApi }}
       serviceAccountName: {{ $name }}
       {{- end }}
       automountServiceAccountToken: false
@@ -163,6 +164,9 @@ spec:
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- if .Values.service.leader }}
+        - {{ include "hypercache.leaderSidecar" . | indent 10 | trim }}
+        {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
@@ -201,6 +205,8 @@ spec:
         {{- if $readsZone }}
         - name: zone
           emptyDir: {}
+        {{- end }}
+        {{- if $usesApi }}
         - name: api
           projected:
             sources:

@@ -1,13 +1,7 @@
 {{- if eq .Values.zone.source "node" -}}
 {{- $name := include "hypercache.fullname" . -}}
 {{- $role := printf "hypercache:%s:%s" .Release.Namespace $name -}}
-# Lets the init container read the zone of its Kubernetes node. The server gets no token.
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  {{- include "hypercache.metadata" (dict "root" .) | nindent 2 }}
-automountServiceAccountToken: false
----
+# Lets the init container read the zone of its Kubernetes node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

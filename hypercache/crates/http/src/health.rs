@@ -54,6 +54,7 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
             "state": cluster::state_word(&it.status),
             "reason": fault,
             "quorum": it.has_quorum,
+            "leads_default_store": it.leads_default_store(state),
             "partitions": it.map().used_partitions().count(),
             "unavailable_partitions": it.unavailable_partitions(),
             "unreachable_leaders":
@@ -146,6 +147,13 @@ impl Availability {
         let is_member = |node: &NodeId| self.map().members.contains_key(node);
         let has_joined = view.nodes.contains(me) && view.voters.iter().all(is_member);
         state.has_joined_raft.fetch_or(has_joined, Relaxed) || has_joined
+    }
+
+    /// Whether this node leads a partition of the default store. The Helm chart's leader Service follows this.
+    fn leads_default_store(&self, state: &HttpState) -> bool {
+        let partitions = state.registry.get(0).and_then(|store| self.map().placements.get(&store.group()));
+        self.has_quorum
+            && partitions.into_iter().flatten().any(|partition| partition.leader == Some(self.status.me))
     }
 
     /// Whether no key of any store has a leader.
