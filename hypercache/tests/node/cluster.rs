@@ -16,6 +16,8 @@ mod memory;
 mod migration;
 mod own_invalidations;
 #[cfg(target_os = "linux")]
+mod pipelines;
+#[cfg(target_os = "linux")]
 mod reachability;
 mod recovery;
 mod recovery_of_stores;

@@ -8,7 +8,7 @@ use hypercache_client::transaction::Transaction;
 use hypercache_client::watch::WatchList;
 use hypercache_command::context::Place;
 use hypercache_command::spec::{Access, Flags, Group, Keys, SessionCommand, Spec};
-use hypercache_command::{Call, Execution, ReplyError};
+use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_config::Eviction;
 use hypercache_engine::Engine;
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -93,7 +93,13 @@ pub fn queue(
         // Only the leader can evict, so it checks the memory limit when it gets the transaction.
         Ok(None)
     } else {
-        engine.evict_for(call, session)
+        match engine.evict_for(call, session) {
+            // The commands that wait to be forwarded may free the memory.
+            Err(_) if session.routing.outbox.is_some() => {
+                return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
+            }
+            evicted => evicted,
+        }
     };
     if admitted.is_err() {
         session.fail_transaction();

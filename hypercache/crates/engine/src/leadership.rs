@@ -47,6 +47,22 @@ fn is_any_stuck(streams: &dyn Streams) -> bool {
 }
 
 impl Engine {
+    /// The common case of `check_lead`: the command has one key, whose partition this node leads with enough replicas.
+    #[inline(never)]
+    pub(super) fn leads_only_key(
+        &self,
+        streams: &dyn Streams,
+        (call, store): (&Call<'_>, &Store),
+        locks: &Locks<'_>,
+    ) -> bool {
+        let Some(shard) = locks.only_shard_of(store) else { return false };
+        let partition = self.registry.section(store, shard).partition;
+        call.command.has_one_key(call.args)
+            && !self.registry.has_frozen_store()
+            && streams.leads(partition)
+            && !streams.is_short(partition)
+    }
+
     /// Checks that this node leads a command's locked shards, and that a write has enough in-sync replicas. The cluster
     /// map may have changed since the command was routed.
     pub(super) fn check_lead(

@@ -376,6 +376,9 @@ impl Engine {
         if let Some(streams) = self.registry.streams() {
             // Replication costs far more than this branch, so the standalone path is the hot one.
             cold_path();
+            if self.leads_only_key(streams, (call, store), locks) {
+                return Ok(());
+            }
             let caller = &caller();
             if let Err(error) = self.check_lead(streams, (call, store), caller, locks)
                 && !(error == error::NOT_LED

@@ -135,6 +135,12 @@ impl<E: Executor> Executor for Observed<E> {
         if remote.execution_ns >= EXPENSIVE_NS {
             self.profiler.log.note_stalled(call, session, result, remote.execution_ns);
         }
+        let report_nested = |session: &mut Session| {
+            for (args, nested) in &remote.nested {
+                let inner = Call { command: table().resolve(args.view()), args: args.view(), ..*call };
+                self.recorder().forwarded_nested(&inner, session, nested.clone());
+            }
+        };
         let (deferred, execution_ns) = (session.defer(), remote.execution_ns);
         deferred.waited.extend(remote.waited);
         if let Some(observed) = deferred.next_forwarded() {
@@ -144,6 +150,7 @@ impl<E: Executor> Executor for Observed<E> {
                 Ok(done) => observed.effects = done.effects,
                 Err(error) => observed.error = Some(Box::new(error.clone())),
             }
+            report_nested(session);
             return self
                 .profiler
                 .forwarded(call, session, Measured::new(own_ns, reply_bytes), || changes(result));
@@ -154,10 +161,7 @@ impl<E: Executor> Executor for Observed<E> {
             execution_ns,
             own_ns,
         };
-        for (args, nested) in &remote.nested {
-            let inner = Call { command: table().resolve(args.view()), args: args.view(), ..*call };
-            self.recorder().forwarded_nested(&inner, session, nested.clone());
-        }
+        report_nested(session);
         if session.called {
             self.profiler.forwarded(call, session, took.measured(reply_bytes), || changes(result));
         }

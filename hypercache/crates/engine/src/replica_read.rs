@@ -12,6 +12,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_store::streams::{EXPIRY_MARGIN, ForwardReason, Read, Streams};
+use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;
 
 use crate::{BlockingMode, Engine, know_keys, only_key, prepare_context};
@@ -48,6 +49,25 @@ fn check_key(
     Ok((time, true))
 }
 
+/// Waits for the locks of a command's keys, and returns at least one key.
+#[inline(never)]
+fn lock_keys<'a, 'k>(
+    streams: &dyn Streams,
+    call: &Call<'k>,
+    (registry, store): (&'a Registry, &Store),
+    context: &mut Context<'a>,
+) -> Result<SmallVec<[Key<'k>; 2]>, ForwardReason> {
+    let keys: SmallVec<[_; 2]> =
+        call.keys().map(|bytes| Key { bytes, place: Place::within(store, bytes), is_found: false }).collect();
+    let first = keys.first().ok_or(ForwardReason::Command)?.place;
+    // Without a lease, the shards may be locked for a long time by a full sync.
+    streams.read_time(registry.section(store, first.shard).partition, first.hash, call.received)?;
+    let locked = Locks::of_places(registry, keys.iter().map(|key| key.place).collect());
+    *context.locks() = locked.map_err(|_| ForwardReason::Command)?;
+    know_keys(context, call, [0, 1].map(|at| keys.get(at).and_then(|key| NonZeroU64::new(key.place.hash))));
+    Ok(keys)
+}
+
 impl Engine {
     /// Runs a command of the kind `Access` or `Inspection`, if all its keys can be read at one instant. This node may
     /// lead some of them.
@@ -67,23 +87,20 @@ impl Engine {
         {
             return Err(ForwardReason::Command);
         }
-        let mut keys = SmallVec::<[_; 2]>::new();
-        let mut add = |bytes| keys.push(Key { bytes, place: Place::within(store, bytes), is_found: false });
-        match only_key(call.command, call.args) {
-            Some(key) => add(key),
-            None => call.keys().for_each(add),
-        }
-        let keys = &mut keys[..];
-        let first = keys.first().ok_or(ForwardReason::Command)?.place;
-        let partition = |place: &Place| registry.section(store, place.shard).partition;
-        // Without a lease, the shards may be locked for a long time by a full sync.
-        streams.read_time(partition(&first), first.hash, call.received)?;
         let mut context = Context::unlocked(session.stamp(), registry, store);
-        let locked = match keys {
-            [_] => Locks::of_place(registry, first),
-            _ => Locks::of_places(registry, keys.iter().map(|key| key.place).collect()),
+        let (mut only, mut several);
+        let keys = if let Some(bytes) = only_key(call.command, call.args)
+            && context.try_lock_only(bytes)
+            && let Some(hash) = context.only_hash()
+        {
+            let place = Place { store: store.index(), shard: store.keyspace().shard_of(hash), hash };
+            only = [Key { bytes, place, is_found: false }];
+            &mut only[..]
+        } else {
+            several = lock_keys(streams, call, (registry, store), &mut context)?;
+            &mut several[..]
         };
-        *context.locks() = locked.map_err(|_| ForwardReason::Command)?;
+        let partition = |place: &Place| registry.section(store, place.shard).partition;
         if registry.epoch() != epoch || store.is_frozen() {
             return Err(ForwardReason::NoLease);
         }
@@ -93,9 +110,7 @@ impl Engine {
             (time, key.is_found) = (time.min(leader_time), is_found);
         }
         let lock_wait_ns = self.note_lock_wait(context.locks());
-        let hashes = [0, 1].map(|at| keys.get(at).and_then(|key| NonZeroU64::new(key.place.hash)));
         context.begin_at(time);
-        know_keys(&mut context, call, hashes);
         prepare_context(&mut context, call.command, || session.caller(), BlockingMode::Immediate);
         let mark = reply.len();
         let outcome = self.run(call, &session.client, &mut context, reply);
@@ -106,11 +121,15 @@ impl Engine {
         }
         let mut effects = *context.effects();
         debug_assert_eq!(effects.changes, 0, "{} has changed a replica", call.command.name);
-        if keys.len() > 1 || streams.leads(partition(&first)) {
+        if keys.len() > 1 || streams.leads(partition(&keys[0].place)) {
             // The reply may reveal unconfirmed writes to the keys that this node leads.
             self.commit(context.locks(), session);
         }
-        drop(context);
+        if context.try_empty() {
+            std::mem::forget(context);
+        } else {
+            drop(context);
+        }
         let is_access = call.command.read_kind == ReadKind::Access && !session.client.no_touch();
         for &Key { bytes, place, is_found } in &*keys {
             streams.note_replica_read(partition(&place), store, bytes, Read { is_found, is_access });

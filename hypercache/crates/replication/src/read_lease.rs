@@ -27,6 +27,7 @@ pub use replica::ReplicaReads;
 use serde::{Deserialize, Serialize};
 
 use crate::Replication;
+use crate::message::Confirmed;
 
 /// The longest lease, measured from when its holder sent the request. It ends before a dead or silent replica leaves
 /// the in-sync set, so writes wait no longer for it.
@@ -123,6 +124,19 @@ impl Replication {
     pub(super) fn start_replica_reads(self: &Arc<Self>) {
         self.handle.spawn(holder::run(Arc::downgrade(self), Arc::clone(&self.read_leases.demand)));
         self.handle.spawn(accesses::run(Arc::downgrade(self), Arc::clone(&self.read_leases.reports)));
+    }
+
+    /// What this node has confirmed as a partition's leader, if it has granted leases.
+    pub fn confirmed_for_readers(&self, partition: Partition) -> Option<Confirmed> {
+        let stream = self.stream(partition)?;
+        let (generation, index) = (stream.leased_generation()?, stream.confirmed());
+        // Otherwise the index could be that of a later generation.
+        (stream.leased_generation() == Some(generation)).then_some(Confirmed { partition, generation, index })
+    }
+
+    /// Lets this node's replica serve the writes that its leader has confirmed.
+    pub fn note_confirmed(&self, Confirmed { partition, generation, index }: Confirmed) {
+        self.stream(partition).inspect(|stream| stream.reads.confirm(generation, index));
     }
 
     /// Each store's index and ID. Nodes apply a `SWAPDB` at different times, so a lease needs the same on both.

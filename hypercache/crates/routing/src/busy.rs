@@ -87,11 +87,14 @@ impl Router {
     }
 
     /// Checks a command that this node answers on behalf of the selected store's leader.
+    #[inline]
     pub fn check_leader_not_busy(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
-        if !self.busy.any.load(Relaxed)
-            || session.redirected()
-            || call.command.spec.flags.has(Flags::ALLOW_BUSY)
-        {
+        if self.busy.any.load(Relaxed) { self.check_busy_reports(call, session) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn check_busy_reports(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
+        if session.redirected() || call.command.spec.flags.has(Flags::ALLOW_BUSY) {
             return Ok(());
         }
         let map = self.view.map();

@@ -3,7 +3,7 @@
 //!
 //! Commands for other nodes are collected while their batch runs. Then one forwarded batch goes to each node, concurrently.
 //! Replies keep their order, and so do commands on the same key. A command that changes the connection or blocks is held until
-//! the other nodes have answered.
+//! the other nodes have answered. So is a transaction, unless it can join the batch (`transactions::exec_later`).
 
 mod blocking;
 mod busy;

@@ -41,6 +41,11 @@ pub(super) struct RemoteMonitors {
 }
 
 impl RemoteMonitors {
+    /// Whether a client of any node monitors this one.
+    pub(super) fn any(&self) -> bool {
+        self.profiler.get().is_some_and(|profiler| profiler.monitors.any())
+    }
+
     /// Applies a `MONITOR` or `MONITORED` message. Returns none if it is malformed.
     pub(super) fn apply(&self, args: Args<'_>) -> Option<()> {
         let (monitors, argument) = (&self.profiler.get()?.monitors, args.get(1)?);

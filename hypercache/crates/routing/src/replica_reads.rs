@@ -11,12 +11,13 @@ use hypercache_engine::Executor;
 use hypercache_engine::replica_read::ReplicaRead;
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_replication::Replication;
+use hypercache_replication::message::Confirmed;
 use hypercache_store::streams::{ForwardReason, Partition};
 use hypercache_telemetry::catalogue;
 use metrics::Counter;
 
-use crate::Router;
 use crate::routed::held;
+use crate::{Outbox, Router};
 
 #[derive(Debug)]
 pub(super) struct ReplicaReads {
@@ -36,20 +37,27 @@ impl Router {
         });
     }
 
-    /// Whether a command is a read of an unsharded store that this node does not lead, and is not redirected.
+    /// Whether a store is unsharded, and this node does not lead it.
     #[inline]
-    pub(super) fn reads_from_unsharded_replica(&self, call: &Call<'_>, session: &Session) -> bool {
+    pub fn follows_unsharded(&self, store: usize) -> bool {
         let follows = |group: PlacementGroup| {
             !group.is_sharded()
                 && self.registry.streams().is_some_and(|it| !it.leads(Partition { group, number: 0 }))
         };
+        self.registry.get(store).is_some_and(|store| follows(store.group()))
+    }
+
+    /// Whether a command is a read of an unsharded store that this node does not lead, and is not redirected.
+    #[inline]
+    pub(super) fn reads_from_unsharded_replica(&self, call: &Call<'_>, session: &Session) -> bool {
         call.command.spec.flags.has(Flags::READONLY)
-            && self.registry.get(session.store).is_some_and(|store| follows(store.group()))
+            && self.follows_unsharded(session.store)
             && (!session.redirected() || session.routing.reads_replicas)
             && call.command.read_kind != ReadKind::Other
     }
 
     /// Tries to serve a read whose keys another node leads.
+    #[inline]
     pub(super) fn serve_read(
         &self,
         inner: &impl Executor,
@@ -80,6 +88,26 @@ impl Router {
         Ok(outcome)
     }
 
+    /// Whether this node's replica can probably serve a session's reads, once its forwarded commands have their replies.
+    pub fn expects_to_serve_reads(&self, session: &Session) -> bool {
+        let holds_lease = || {
+            session.routing.outbox.get::<Outbox>()?.leader()?;
+            let partition = Partition { group: self.registry.get(session.store)?.group(), number: 0 };
+            Some(self.replication()?.holds_read_lease(partition, session.timer.last()))
+        };
+        let tracking = &session.client.tracking;
+        tracking.mode().is_none() && !tracking.receives_invalidations() && holds_lease() == Some(true)
+    }
+
+    /// Records the position in a leader's answer.
+    pub(super) fn note_confirmed(&self, confirmed: Confirmed) {
+        self.replication().inspect(|replication| replication.note_confirmed(confirmed));
+    }
+
+    fn replication(&self) -> Option<Arc<Replication>> {
+        self.replica_reads.get()?.replication.upgrade()
+    }
+
     pub(super) fn count_forwarded_read(&self, reason: ForwardReason) {
         self.replica_reads.get().inspect(|reads| reads.forwarded[reason as usize].increment(1));
     }
@@ -92,7 +120,7 @@ impl Router {
         }
         if session.routing.outbox.is_none() {
             session.routing.has_unreported_reads = false;
-            let replication = self.replica_reads.get()?.replication.upgrade()?;
+            let replication = self.replication()?;
             session.hold = Some(Box::new(Hold::until(async move { replication.report_reads().await })));
         }
         Some(held())

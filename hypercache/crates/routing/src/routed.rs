@@ -1,5 +1,6 @@
-//! The executor that routes each command to the nodes that must run it. On a standalone node it costs one branch.
+//! The executor that routes each command to the nodes that must run it. On a standalone node it costs two branches.
 
+use std::hint::cold_path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -29,8 +30,8 @@ use crate::forward::memory;
 use crate::plan::{Anchor, DOWN, Join, Owners, Part, Plan, with_advice, with_cross_slot_advice};
 use crate::relay::RELAY;
 use crate::store_wide::is_store_wide;
-use crate::transactions::{exec, watch};
-use crate::unsharded::common_group;
+use crate::transactions::{can_pipeline, exec, exec_later, watch};
+use crate::unsharded::{common_group, is_plain};
 use crate::waits::is_wait;
 use crate::{Outbox, RemoteSession, Router, blocking, merge};
 
@@ -71,20 +72,51 @@ impl<E: Executor> Executor for Routed<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        match &self.router {
-            None => self.inner.execute(call, session, reply),
-            Some(router) => self.route(router, call, session, reply).map_err(|error| {
-                with_cross_slot_advice(
-                    error,
-                    router.registry.get(session.store).filter(|_| !session.redirected()),
-                )
-            }),
+        if let Some(router) = &self.router
+            && !is_led_in_batch(call, session)
+        {
+            return self.route_with_advice(router, call, session, reply);
         }
+        let mut outcome = self.inner.execute(call, session, reply);
+        if let Err(error) = &outcome
+            && let Some(router) = &self.router
+            && *error == NOT_LED
+        {
+            cold_path();
+            outcome = self.route_with_advice(router, call, session, reply);
+        }
+        outcome
     }
+}
+
+/// Whether an earlier command of the batch has found that this node leads this command's keys. Like a forwarded batch, the
+/// batch then relies on that map and lease. The engine still checks the leadership under each command's locks.
+#[inline]
+fn is_led_in_batch(call: &Call<'_>, session: &Session) -> bool {
+    session.routing.led == Some((call.received, session.selected()))
+        && session.routing.outbox.is_none()
+        && session.transaction.is_none()
+        && is_plain(call.command)
 }
 
 impl<E: Executor> Routed<E> {
     #[inline(never)]
+    fn route_with_advice(
+        &self,
+        router: &Arc<Router>,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        self.route(router, call, session, reply).map_err(|error| {
+            with_cross_slot_advice(
+                error,
+                router.registry.get(session.store).filter(|_| !session.redirected()),
+            )
+        })
+    }
+
+    #[inline(always)]
     fn route(
         &self,
         router: &Arc<Router>,
@@ -106,6 +138,31 @@ impl<E: Executor> Routed<E> {
                 Err(reason) => refusal = Some(reason),
             }
         }
+        if let Some(leader) = session.routing.outbox.get().and_then(Outbox::leader)
+            && is_plain(call.command)
+            && !session.redirected()
+            && (refusal.is_some() || call.command.read_kind == ReadKind::Other)
+            && !session.client.tracking.caching()
+        {
+            memory::check_request(call.args)?;
+            refusal.into_iter().for_each(|reason| router.count_forwarded_read(reason));
+            let forwarded =
+                ForwardedCommand::new(call, vec![Part::new(Some(leader), Anchor::Keys)], Join::One);
+            return Ok(forward_later(router, None, session, forwarded, reply));
+        }
+        self.plan_and_run(router, refusal, call, session, reply)
+    }
+
+    /// Routes any command. `refusal` is why this node's replica has not served it.
+    #[inline(never)]
+    fn plan_and_run(
+        &self,
+        router: &Arc<Router>,
+        refusal: Option<ForwardReason>,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
         let map = match session.routing.outbox.get::<Outbox>() {
             Some(outbox) => {
                 reply.expect_copies(memory::COPIES);
@@ -117,6 +174,12 @@ impl<E: Executor> Routed<E> {
             Err(refusal) if router.expects_leader(&map, &refusal) => return Ok(router.hold(&map, session)),
             plan => plan?,
         };
+        let is_led = matches!(plan, Plan::Here)
+            && is_plain(call.command)
+            && !session.redirected()
+            && !session.routing.reads_replicas
+            && router.planner(&map).unsharded(session.store).is_some();
+        session.routing.led = is_led.then(|| (call.received, session.selected()));
         if matches!(call.command.spec.run, Run::Script(_)) && router.is_unsharded(session.store) {
             if !matches!(plan, Plan::Here) {
                 router.scripts.record(call.command, call.args);
@@ -232,8 +295,7 @@ impl<E: Executor> Routed<E> {
             reply.raw(&delivered.reply?);
             return Ok(Execution { effects, ..Execution::default() });
         }
-        forwarded.mark = reply.len();
-        Ok(forward_later(router, map, session, forwarded))
+        Ok(forward_later(router, Some(map), session, forwarded, reply))
     }
 
     /// Queues a command for `EXEC`.
@@ -284,8 +346,17 @@ impl<E: Executor> Routed<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        if session.routing.outbox.is_some() && !matches!(command, SessionCommand::Ping | SessionCommand::Echo)
+        if command == SessionCommand::Exec
+            && let Some(forwarded) = exec_later(router, call, session, reply)
         {
+            return Ok(forwarded);
+        }
+        let may_overtake = |outbox: &Outbox| match command {
+            SessionCommand::Ping | SessionCommand::Echo => true,
+            SessionCommand::Multi => outbox.leader().is_some() && can_pipeline(router, session),
+            _ => false,
+        };
+        if !session.routing.outbox.get().is_none_or(may_overtake) {
             return Ok(held());
         }
         match command {
@@ -422,18 +493,25 @@ fn is_relay(part: &Part) -> bool {
     part.requests.first().is_some_and(|request| request.view().get(0) == Some(RELAY))
 }
 
-/// Adds a command to those that are forwarded at the end of the batch.
-fn forward_later(
+/// Adds a command to those that are forwarded at the end of the batch. The first one brings the map of its plan.
+#[inline(always)]
+pub(super) fn forward_later(
     router: &Arc<Router>,
-    map: Guard<Arc<ClusterMap>>,
+    map: Option<Guard<Arc<ClusterMap>>>,
     session: &mut Session,
     mut forwarded: ForwardedCommand,
+    reply: &ReplyWriter,
 ) -> Execution {
+    forwarded.mark = reply.len();
     forwarded.wanted = session.reply_mode == ReplyMode::On;
     session.reply_mode = session.reply_mode.next();
     let mut outbox = match session.routing.outbox.take::<Outbox>() {
         Some(outbox) => outbox,
-        None => Box::new(Outbox::new(router, Guard::into_inner(map), session)),
+        None => Box::new(Outbox::new(
+            router,
+            Guard::into_inner(map.unwrap_or_else(|| router.view().map())),
+            session,
+        )),
     };
     let me = router.view().me();
     outbox.note_own(forwarded.parts.iter().any(|part| part.to == me && part.reply.is_none()));

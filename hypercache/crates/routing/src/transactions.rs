@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arc_swap::Guard;
 use hypercache_client::transaction::Queued;
 use hypercache_client::watch::WatchList;
 use hypercache_client::{Session, Slot};
@@ -13,9 +14,55 @@ use hypercache_store::Store;
 
 use crate::forward::command::ForwardedCommand;
 use crate::plan::{Anchor, CROSS_SLOT, DOWN, Join, NOT_SERVED, Owners, Part, Planner};
-use crate::routed::park;
+use crate::routed::{forward_later, park};
 use crate::unsharded::common_group;
 use crate::{Outbox, RemoteSession, Router};
+
+/// Whether a session's transactions can be forwarded with the other commands of their pipeline.
+pub fn can_pipeline(router: &Router, session: &Session) -> bool {
+    session.may_wait() && session.link == 0 && !session.redirected() && session.routing.remote.is_none() && !watches_here(session)
+&& session.client.tracking.mode().is_none()
+// This node shows `MULTI` to the monitors, and the leader shows the rest.
+&& !router.monitors.any()
+}
+
+/// Adds a transaction to the outbox, if another node leads its unsharded store and it leaves the connection unchanged.
+/// Otherwise returns none, and has no effect.
+pub fn exec_later(
+    router: &Arc<Router>,
+    call: &Call<'_>,
+    session: &mut Session,
+    reply: &ReplyWriter,
+) -> Option<Execution> {
+    let queued =
+        &session.transaction.as_ref().filter(|it| !it.has_failed && can_pipeline(router, session))?.queued;
+    let map = match session.routing.outbox.get::<Outbox>() {
+        Some(outbox) if outbox.is_full() => return None,
+        Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
+        None => router.view().map(),
+    };
+    let planner = router.planner(&map);
+    let leader = planner.remote_leader(session.store)?;
+    movable(queued, false).and_then(|()| router.check_leader_not_busy(call, session)).ok()?;
+    if check_stores(&planner, queued, session) != Ok(true)
+        || planner.owners_of_all(requests(queued), session.store, Owners::NoKeys) != Owners::One(Some(leader))
+    {
+        return None;
+    }
+    requests(queued).for_each(|(command, args)| router.scripts.record(command, args));
+    let queued = session.transaction.take()?.queued;
+    session.end_transaction();
+    let forwarded = as_forwarded(call, queued, Part::new(Some(leader), Anchor::Keys));
+    Some(forward_later(router, Some(map), session, forwarded, reply))
+}
+
+/// An `EXEC` whose only part is the whole transaction.
+fn as_forwarded(call: &Call<'_>, queued: Vec<Queued>, mut part: Part) -> ForwardedCommand {
+    let commands = queued.into_iter().map(|queued| queued.args);
+    part.requests =
+        [OwnedArgs::new(["MULTI"])].into_iter().chain(commands).chain([call.args.to_owned()]).collect();
+    ForwardedCommand::new(call, vec![part], Join::One)
+}
 
 /// Routes an `EXEC` whose keys another node leads, or is about to. Returns none if this node runs it.
 pub fn exec(
@@ -85,17 +132,13 @@ pub fn exec(
     let last = requests(&queued)
         .fold(session.store, |store, (command, args)| planner.store_after(command, args, store));
     let selects = planner.registry.get(last).filter(|_| last != session.store).map(Store::selected);
-    let mut part = Part::new(Some(node), if remote.is_some() { Anchor::Node } else { Anchor::Keys });
-    part.requests.push(OwnedArgs::new(["MULTI"]));
-    part.requests.extend(queued.into_iter().map(|queued| queued.args));
-    part.requests.push(call.args.to_owned());
-    let outbox = Outbox::new(router, map, session).all_or_none();
+    let part = Part::new(Some(node), if remote.is_some() { Anchor::Node } else { Anchor::Keys });
+    let outbox = Outbox::new(router, map, session);
     let outbox = match remote {
         Some(remote) => outbox.with_remote_session(*remote, false),
         None => outbox,
     };
-    let forwarded = ForwardedCommand::new(call, vec![part], Join::One);
-    Ok(Some(park(call, session, outbox, forwarded, None, selects)))
+    Ok(Some(park(call, session, outbox, as_forwarded(call, queued, part), None, selects)))
 }
 
 fn requests(queued: &[Queued]) -> impl Iterator<Item = (&'static Command, Args<'_>)> + Clone {

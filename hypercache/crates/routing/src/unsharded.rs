@@ -30,6 +30,18 @@ pub fn uses_store(command: &Command) -> bool {
     command.spec.answered_by_keys() || is_store_wide(command)
 }
 
+/// Whether a command uses only the keys that it names in the selected store, and never waits. On an unsharded store, all
+/// such commands have the same plan.
+#[inline]
+pub fn is_plain(command: &Command) -> bool {
+    let spec = command.spec;
+    matches!(spec.run, Run::Data(_))
+        && !spec.flags.has_any(Flags::BLOCKING.and(Flags::WRAPPED))
+        && spec.other_store.is_none()
+        && spec.undeclared_keys.is_none()
+        && spec.answered_by_keys()
+}
+
 /// Whether a command uses no store, but is best run by an unsharded store's leader if it is part of a transaction.
 pub fn prefers_leader(command: &Command) -> bool {
     use ScriptCommand::{ScriptExists, ScriptFlush, ScriptLoad, ScriptShow};
@@ -71,6 +83,12 @@ impl Planner<'_> {
     #[inline]
     pub fn leader(&self, group: PlacementGroup) -> Option<NodeId> {
         self.map.placements.get(&group)?.first()?.leader
+    }
+
+    /// The leader of a store, if the store is unsharded and another node leads it.
+    #[inline]
+    pub fn remote_leader(&self, store: usize) -> Option<NodeId> {
+        self.leader(self.unsharded(store)?).filter(|leader| Some(*leader) != self.me)
     }
 
     /// The store that is selected after a command.

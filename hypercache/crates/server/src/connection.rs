@@ -10,6 +10,7 @@ mod sending;
 mod state;
 #[cfg(test)]
 mod tests;
+mod trailing_reads;
 mod waiting;
 
 use std::cell::Cell;
@@ -25,13 +26,14 @@ use hypercache_client::pending_commit::PendingCommit;
 use hypercache_client::session::ReplyMode;
 use hypercache_client::{Activity, Client, CloseReason, Session, pause};
 use hypercache_command::context::ahead;
-use hypercache_command::spec::{NodeCommand, Run, SessionCommand};
+use hypercache_command::spec::{Flags, NodeCommand, Run, SessionCommand};
 use hypercache_command::table::Recent;
 use hypercache_command::{Call, Command, Execution, Flow, ReplyError};
 use hypercache_engine::{Executor, transaction};
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_protocol::resp::request::{Parser, ProtocolError, is_http_word};
 use hypercache_protocol::resp::written::Written;
+use hypercache_routing::Router;
 use hypercache_telemetry::events::connection::{CrossProtocolBlocked, ProtocolViolated};
 use hypercache_telemetry::{BatchSample, Event, Sent};
 pub(super) use state::{Admission, ConnectionState};
@@ -43,6 +45,7 @@ use crate::connection::gathering::Gathering;
 use crate::connection::invalidations::CachingBatch;
 use crate::connection::measuring::Backlog;
 use crate::connection::state::Closing;
+use crate::connection::trailing_reads::TrailingReads;
 use crate::worker::Buffers;
 use crate::{Shared, round};
 
@@ -94,7 +97,8 @@ pub(super) fn serve<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let ConnectionState { session, assignment, parser, pending, closing } = *state;
+    let ConnectionState { session, assignment, parser, pending, trailing_reads, deferred_batches, closing } =
+        *state;
     let names = if session.on_sentinel_port() { &shared.sentinel_names } else { &shared.names };
     let recent = Recent::of(names.clone());
     let mut connection = Connection {
@@ -106,9 +110,10 @@ where
         parser,
         pending,
         gathering: None,
+        trailing_reads,
         caching: None,
         backlog: None,
-        deferred_batches: 0,
+        deferred_batches,
         unsent: Written::default(),
         unflushed: 0,
         awaited: None,
@@ -119,7 +124,6 @@ where
         recent,
         closing,
     };
-    connection.expect_waits();
     async move {
         let ended = connection.run().await;
         connection.leave(ended)
@@ -137,6 +141,7 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if one does.
     gathering: Option<Box<Gathering>>,
+    trailing_reads: TrailingReads,
     /// Set from the start of a batch until its replies are ready, if the client receives invalidations.
     caching: Option<CachingBatch>,
     backlog: Option<Box<Backlog>>,
@@ -251,8 +256,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.session.emit_records(&self.shared.telemetry, self.sent);
             return None;
         }
-        let Self { session, assignment, parser, pending, closing, .. } = self;
-        Some(Box::new(ConnectionState { session, assignment, parser, pending, closing }))
+        let Self { session, assignment, parser, pending, trailing_reads, deferred_batches, closing, .. } =
+            self;
+        Some(Box::new(ConnectionState {
+            session,
+            assignment,
+            parser,
+            pending,
+            trailing_reads,
+            deferred_batches,
+            closing,
+        }))
     }
 
     /// Moves pending push messages to the output, if the client may receive them now.
@@ -312,8 +326,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         let arrived = self.begin_batch(reply);
         let (mut commands, mut last) = (0, self.session.client.last_command());
-        let shared = &*self.shared;
-        let executor = &*shared.executor;
+        let (shared, executor) = (&*self.shared, &*self.shared.executor);
         // A client that exceeds its output limit must run no more of its batch.
         let hard = self.session.client.output_limit().hard_bytes;
         let reply_limit = if hard == 0 { REPLY_BYTES_MAX } else { hard.min(REPLY_BYTES_MAX as u64) as usize };
@@ -327,13 +340,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             let args = self.parser.args(input);
             let command = self.recent.resolve(args);
-            if shared.pause.is_active()
-                && let Some(writes) = self.may_be_held(command)
-                && shared.pause.holds(writes)
-            {
+            if let Some(writes) = self.is_paused(command) {
                 cold_path();
                 self.parser.rewind();
                 break Progress::Paused { writes };
+            }
+            if self.session.routing.outbox.is_some()
+                && self.trailing_reads.hold(command, (&self.parser, input), &self.session, shared)
+            {
+                self.parser.rewind();
+                break Progress::Run;
             }
             if reports_query_buffer(command) {
                 cold_path();
@@ -388,6 +404,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.resume_backlog(arrived);
         }
         arrived
+    }
+
+    /// If `CLIENT PAUSE` holds a command, returns whether it may change data.
+    #[inline(always)]
+    fn is_paused(&self, command: &Command) -> Option<bool> {
+        let pause = &self.shared.pause;
+        pause.is_active().then(|| self.may_be_held(command).filter(|writes| pause.holds(*writes)))?
     }
 
     /// Returns none if `CLIENT PAUSE` does not apply to a command, and otherwise whether it may change data. It does
@@ -479,7 +502,13 @@ fn parse(
     let is_complete = parser.advance(input, &limits)?;
     if is_complete && parser.unread(input) > 0 {
         let command = recent.resolve(parser.args(input));
-        ahead::parse_and_prefetch(command, (parser, input, &limits), &shared.registry, session.store);
+        let follows = |router: &Arc<Router>| router.follows_unsharded(session.store);
+        if command.spec.flags.has(Flags::WRITE) && shared.router.as_ref().is_some_and(follows) {
+            // They are forwarded, so this thread does not look their keys up.
+            parser.parse_ahead(input, &limits, ahead::TOGETHER - 1);
+        } else {
+            ahead::parse_and_prefetch(command, (parser, input, &limits), &shared.registry, session.store);
+        }
     }
     Ok(is_complete)
 }

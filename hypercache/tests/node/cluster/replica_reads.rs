@@ -18,22 +18,22 @@ fn builder() -> ClusterBuilder {
 }
 
 /// The leader of the default store, and its replicas.
-fn roles(cluster: &Cluster) -> [usize; 3] {
+pub(super) fn roles(cluster: &Cluster) -> [usize; 3] {
     cluster.wait_until_settled();
     let leader = cluster.leader_of("default", 0);
     [leader, (leader + 1) % 3, (leader + 2) % 3]
 }
 
-fn served(node: &TestNode) -> f64 {
+pub(super) fn served(node: &TestNode) -> f64 {
     value_of(&node.metrics(), "hypercache_cluster_replica_reads_total")
 }
 
-fn forwarded(node: &TestNode, reason: &str) -> f64 {
+pub(super) fn forwarded(node: &TestNode, reason: &str) -> f64 {
     value_of(&node.metrics(), &format!("hypercache_cluster_forwarded_reads_total{{reason=\"{reason}\"}}"))
 }
 
 /// Repeats a read until the node has served it itself, and returns that reply.
-fn read_locally(node: &TestNode, command: &str) -> String {
+pub(super) fn read_locally(node: &TestNode, command: &str) -> String {
     let (mut client, mut count) = (node.client(), served(node));
     wait_for(&format!("the replica serves {command}"), || {
         // The first read asks for a lease, so a scrape after each would be too slow on a busy machine.

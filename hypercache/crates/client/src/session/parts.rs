@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
+use hypercache_store::Selected;
 use hypercache_store::streams::Partition;
 use hypercache_telemetry::{CommandRecord, Peer, TraceContext};
 
@@ -40,6 +41,8 @@ pub struct Routing {
     pub reads_replicas: bool,
     /// It has read from a replica, and the leader may not have counted that access yet.
     pub has_unreported_reads: bool,
+    /// The arrival of the last batch that found this node to lead an unsharded store, and that store.
+    pub led: Option<(Instant, Selected)>,
     /// `routing::Outbox`, while the current batch has commands to forward.
     pub outbox: Slot,
     /// `routing::RemoteSession`, while it watches keys on another node.

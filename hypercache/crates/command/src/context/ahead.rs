@@ -3,7 +3,7 @@
 use hypercache_data::keyspace::table::ahead;
 use hypercache_data::keyspace::table::ahead::Ahead;
 pub use hypercache_data::keyspace::table::ahead::TOGETHER;
-use hypercache_protocol::resp::request::{KeysAhead, Limits, Parser};
+use hypercache_protocol::resp::request::{Limits, Parser};
 use hypercache_store::Registry;
 use smallvec::SmallVec;
 
@@ -49,48 +49,6 @@ pub fn parse_and_prefetch(
             store.keyspace().prefetch_keys(&keys[..count]);
         }
     }
-}
-
-/// Prefetches the entries for a pipeline's requests, `TOGETHER` at a time, without advancing the parser.
-#[derive(Debug, Default)]
-pub struct Lookahead {
-    /// The number of upcoming requests that have already been prefetched.
-    expected: usize,
-}
-
-impl Lookahead {
-    /// Call before running each request that the parser has found in `input`. Assumes that the following
-    /// requests have their keys at the same argument positions.
-    #[inline(always)]
-    pub fn step(
-        &mut self,
-        command: &Command,
-        (parser, input): (&Parser, &[u8]),
-        registry: &Registry,
-        store: usize,
-    ) {
-        if self.expected > 0 {
-            self.expected -= 1;
-        } else if let Some(places) = command.places_of_few_keys(parser.args(input))
-            && parser.unread(input) > 0
-        {
-            self.expected = TOGETHER - 1;
-            for place in places {
-                expect_keys(
-                    registry,
-                    store,
-                    KeysAhead::new(&input[input.len() - parser.buffered_bytes(input)..], place),
-                );
-            }
-        }
-    }
-}
-
-#[inline(never)]
-fn expect_keys(registry: &Registry, store: usize, keys: KeysAhead<'_>) {
-    let Some(store) = registry.get(store) else { return };
-    let keys: SmallVec<[&[u8]; TOGETHER]> = keys.take(TOGETHER).flatten().collect();
-    store.keyspace().prefetch_keys(&keys);
 }
 
 /// Prefetches the entries at the first `TOGETHER` places. Skips shards that another thread has locked.

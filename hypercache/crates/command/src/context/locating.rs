@@ -47,6 +47,12 @@ impl Context<'_> {
         true
     }
 
+    /// The cached hash of the command's only key.
+    #[inline]
+    pub fn only_hash(&self) -> Option<u64> {
+        if let Known::Only(known) = &self.known { Some(known.hash) } else { None }
+    }
+
     /// Like `try_lock_only`, for two keys. After a failure, one of the shards may be locked.
     #[inline(never)]
     pub fn try_lock_pair(&mut self, keys: [&[u8]; 2]) -> bool {

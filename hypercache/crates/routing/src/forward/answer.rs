@@ -1,7 +1,9 @@
 //! Builds the answer to a forwarded batch.
 
 use bytes::Bytes;
-use hypercache_command::ReplyError;
+use hypercache_client::Session;
+use hypercache_command::spec::{Run, SessionCommand};
+use hypercache_command::{Command, ReplyError};
 use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
 
 use crate::forward::protocol::Outcome;
@@ -9,12 +11,19 @@ use crate::forward::report::{BatchReport, CommandReport};
 use crate::merge;
 use crate::relay::{Receipt, Relay};
 
+/// The initial capacity, which holds the replies to a short pipeline of writes.
+const BYTES_RESERVED: usize = 512;
+/// A batch with transactions ends at an answer of this size, so that each has nearly the whole `memory::AnswerLimit`.
+const BYTES_BEFORE_TRANSACTION_MAX: usize = 1 << 20;
+
 /// The outcomes so far.
 #[derive(Default)]
 pub struct BatchAnswer {
     outcomes: Vec<u8>,
     /// The relayed messages, each with the offset in `outcomes` where its reply belongs. A pipeline of them waits only once.
     relayed: Vec<(usize, Vec<Receipt>)>,
+    /// Whether the last request was between `MULTI` and `EXEC`.
+    in_transaction: bool,
     /// Why the first command of a transaction was not queued.
     refusal: Option<ReplyError>,
     /// Whether the sender wants the measurements.
@@ -28,7 +37,7 @@ pub struct BatchAnswer {
 impl BatchAnswer {
     /// An empty answer, with or without measurements.
     pub fn new(reports: bool) -> Self {
-        Self { reports, ..Self::default() }
+        Self { reports, outcomes: Vec::with_capacity(BYTES_RESERVED), ..Self::default() }
     }
 
     /// Adds an outcome.
@@ -45,9 +54,29 @@ impl BatchAnswer {
         self.outcomes.len()
     }
 
-    /// Takes the reply to each request of a transaction. The client sees only that of `EXEC`, so if a command was not queued,
-    /// this puts the reason into the `EXECABORT`.
-    pub fn explain_abort(&mut self, reply: &mut ReplyWriter) {
+    /// Whether a batch with transactions ends before its next request. The sender then sends the rest again.
+    pub fn is_full(&self) -> bool {
+        !self.in_transaction && self.bytes() >= BYTES_BEFORE_TRANSACTION_MAX
+    }
+
+    /// Takes the reply to each request of a batch with transactions. The client sees only that of `EXEC`, so if a command was
+    /// not queued, this puts the reason into the `EXECABORT`.
+    pub fn follow_transaction(
+        &mut self,
+        command: &Command,
+        session: Option<&mut Session>,
+        reply: &mut ReplyWriter,
+    ) {
+        match command.spec.run {
+            Run::Session(SessionCommand::Multi) => (self.in_transaction, self.refusal) = (true, None),
+            Run::Session(SessionCommand::Exec) => {
+                self.in_transaction = false;
+                // A denied `EXEC` leaves its transaction open, which would queue the rest of the batch.
+                session.into_iter().for_each(|session| session.transaction = None);
+            }
+            _ if !self.in_transaction => return,
+            _ => {}
+        }
         let Some(error) = merge::error_of(reply.bytes()) else { return };
         match &self.refusal {
             Some(refusal) if error.prefix == "EXECABORT" => {

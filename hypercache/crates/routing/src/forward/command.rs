@@ -41,7 +41,7 @@ pub struct ForwardedCommand {
     /// The error of the last attempt, if it had its own. It becomes the reply unless a retry succeeds.
     last_error: Option<ReplyError>,
     /// The keys found so far, if the command is a `SCAN`.
-    pages: Option<ClusterScan>,
+    pages: Option<Box<ClusterScan>>,
     /// The combined effects of its parts.
     pub effects: Effects,
     /// The time that its parts took.
@@ -53,6 +53,7 @@ pub struct ForwardedCommand {
 }
 
 impl ForwardedCommand {
+    #[inline]
     pub fn new(call: &Call<'_>, parts: Vec<Part>, join: Join) -> Self {
         Self {
             command: call.command,
@@ -116,12 +117,18 @@ impl ForwardedCommand {
     }
 
     /// Builds the reply. All parts must be answered.
-    pub fn finish(self, protocol: Protocol) -> Delivered {
-        if let (Join::One, None, [Part { reply: Some(reply), .. }]) =
-            (self.join, &self.pages, &self.parts[..])
-            && reply.first().is_some_and(|first| *first != b'-')
+    #[inline]
+    pub fn finish(mut self, protocol: Protocol) -> Delivered {
+        let reply = self.take_reply(protocol);
+        let Self { command, args, received, position, effects, remote, mark, wanted, .. } = self;
+        Delivered { command, args, received, position, effects, remote, place: (mark, wanted), reply }
+    }
+
+    fn take_reply(&mut self, protocol: Protocol) -> Result<Bytes, ReplyError> {
+        if let (Join::One, None, [part]) = (self.join, &self.pages, &mut self.parts[..])
+            && let Some(reply) = part.reply.take_if(|reply| reply.first().is_some_and(|first| *first != b'-'))
         {
-            return Delivered { reply: Ok(reply.clone()), forwarded: self };
+            return Ok(reply);
         }
         let mut reply = ReplyWriter::new(protocol);
         let joined = match &self.pages {
@@ -131,7 +138,7 @@ impl ForwardedCommand {
             }
             None => merge::join(&self.parts, self.join, &mut reply),
         };
-        Delivered { reply: joined.map(|()| reply.take().into()), forwarded: self }
+        joined.map(|()| reply.take().into())
     }
 
     /// Whether no more requests are needed.
@@ -184,7 +191,7 @@ impl ForwardedCommand {
             && matches!(self.command.spec.answered_by(), Route::Members(merge) if missable.contains(&merge))
     }
 
-    fn is_exec(&self) -> bool {
+    pub(super) fn is_exec(&self) -> bool {
         matches!(self.command.spec.run, Run::Session(SessionCommand::Exec))
     }
 
@@ -333,37 +340,43 @@ impl ForwardedCommand {
 /// A forwarded command with its result.
 #[derive(Debug)]
 pub struct Delivered {
-    forwarded: ForwardedCommand,
+    command: &'static Command,
+    args: OwnedArgs,
+    received: Instant,
+    position: u32,
+    effects: Effects,
+    remote: Remote,
+    place: (usize, bool),
     pub reply: Result<Bytes, ReplyError>,
 }
 
 impl Delivered {
     pub fn call(&self) -> Call<'_> {
         Call {
-            command: self.forwarded.command,
-            args: self.forwarded.args.view(),
-            received: self.forwarded.received,
-            position: self.forwarded.position,
+            command: self.command,
+            args: self.args.view(),
+            received: self.received,
+            position: self.position,
         }
     }
 
     /// The offset of its reply in the batch's output, and whether the client wants the reply.
     pub fn place(&self) -> (usize, bool) {
-        (self.forwarded.mark, self.forwarded.wanted)
+        self.place
     }
 
     /// Passes its result and its measurements to the executor that deferred it.
     pub fn measure(&self, executor: &dyn Executor, session: &mut Session) {
         let reply_bytes = self.reply.as_ref().map_or(0, Bytes::len);
-        executor.forwarded(&self.call(), session, &self.result(), &self.forwarded.remote, reply_bytes);
+        executor.forwarded(&self.call(), session, &self.result(), &self.remote, reply_bytes);
     }
 
     pub fn take_remote(&mut self) -> Remote {
-        std::mem::take(&mut self.forwarded.remote)
+        std::mem::take(&mut self.remote)
     }
 
     pub fn result(&self) -> Result<Execution, ReplyError> {
-        let ended = Execution { effects: self.forwarded.effects, ..Execution::default() };
+        let ended = Execution { effects: self.effects, ..Execution::default() };
         self.reply.as_ref().map(|_| ended).map_err(Clone::clone)
     }
 }

@@ -14,11 +14,12 @@ use hypercache_client::identity::Identity;
 use hypercache_client::pause::Pause;
 use hypercache_client::pubsub::Broker;
 use hypercache_client::settings::Settings;
+use hypercache_client::timing::BatchTimer;
 use hypercache_client::{Client, Session, parked, pause};
 use hypercache_cluster::host::Host;
 use hypercache_cluster::peers::{Answer, Kind, Request, RespondShared};
 use hypercache_cluster::{NodeId, View};
-use hypercache_command::context::ahead::Lookahead;
+use hypercache_command::context::ahead;
 use hypercache_command::context::wait::Unserved;
 use hypercache_command::error::{Cause, LOADING, NO_LONGER_LED, NOT_LED};
 use hypercache_command::families::database::unused_databases;
@@ -31,6 +32,8 @@ use hypercache_engine::observed::blocks_on_request;
 use hypercache_engine::{Executor, gate};
 use hypercache_protocol::resp::request::{Limits, Parser};
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_store::Store;
+use hypercache_store::streams::Partition;
 use hypercache_telemetry::{Sent, Telemetry, TraceContext, nanoseconds};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -47,11 +50,16 @@ use crate::relay::{RELAY, Relay};
 use crate::routed::held;
 use crate::store_wide::needs_planned_leaders;
 use crate::tracking::follow_leaders;
+use crate::unsharded::is_plain;
 use crate::{Router, blocking, relay};
 
 /// The stack size of a handler thread. A transaction may contain a script, whose data can be nested thousands of levels
 /// deep.
 const STACK_BYTES: usize = 32 << 20;
+
+/// Up to this many commands in a row share one reading of the clocks, if each takes less than `QUICK_NS`.
+const SAME_TIME_COMMANDS: u32 = 16;
+const QUICK_NS: u64 = 50_000;
 
 /// The refusal of a request that was not started.
 ///
@@ -261,12 +269,10 @@ impl ForwardHandler {
         }
         let (mut answer, mut reply, mut position) =
             (BatchAnswer::new(head.reports), ReplyWriter::new(head.protocol), 0);
-        let (mut recent, mut lookahead, relayed) =
-            (Recent::default(), Lookahead::default(), self.relay.queued());
-        while parser.advance(body, &limits).map_err(|error| error.to_string())? {
+        let (mut recent, relayed) = (Recent::default(), self.relay.queued());
+        while parser.advance_ahead() || self.parse((parser, &mut recent), body, &limits, store.index)? {
             let args = parser.args(body);
             let command = recent.resolve(args);
-            lookahead.step(command, (parser, body), &self.router.registry, store.index);
             if matches!(command.spec.run, Run::Unknown) && !elsewhere && args.get(0) == Some(RELAY) {
                 answer.relay(&self.relay, args.from(1));
                 continue;
@@ -274,6 +280,7 @@ impl ForwardHandler {
             if command.spec.flags.has(Flags::NAMES_DATABASE) && !elsewhere {
                 catch_up(|| unused_databases(command, args, registry).next().is_none()).await;
             }
+            elsewhere |= head.together && answer.is_full();
             memory::begin_reply(&mut reply, head, command, answer.bytes());
             let is_as_planned = || {
                 head.leadership == 0
@@ -294,7 +301,7 @@ impl ForwardHandler {
                 None => reply_for_ended_session(command, &mut reply),
             }
             if head.together {
-                answer.explain_abort(&mut reply);
+                answer.follow_transaction(command, session.as_deref_mut(), &mut reply);
             }
             // All commands on an unsharded store keep their order, with or without keys.
             elsewhere |= !has_run && ownership.planner.unsharded(store.index).is_some();
@@ -310,6 +317,22 @@ impl ForwardHandler {
             self.relay.delivered_to(from).await;
         }
         Ok(answer.finish().await)
+    }
+
+    /// Parses the next request and some that follow it, and prefetches their keys. Returns false at the end of the batch.
+    fn parse(
+        &self,
+        (parser, recent): (&mut Parser, &mut Recent),
+        body: &[u8],
+        limits: &Limits,
+        store: usize,
+    ) -> Result<bool, String> {
+        let is_complete = parser.advance(body, limits).map_err(|error| error.to_string())?;
+        if is_complete && parser.unread(body) > 0 {
+            let command = recent.resolve(parser.args(body));
+            ahead::parse_and_prefetch(command, (parser, body, limits), &self.router.registry, store);
+        }
+        Ok(is_complete)
     }
 
     /// Waits until the writes of a batch of `size` commands are acknowledged, and stores its remote session, if it has one.
@@ -335,6 +358,11 @@ impl ForwardHandler {
         session.end_batch(size);
         session.emit_records(&self.dependencies.telemetry, Sent::default());
         committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
+        let group =
+            self.router.registry.get(session.store).map(Store::group).filter(|group| !group.is_sharded());
+        if let Some((replication, group)) = self.dependencies.durability.replication().zip(group) {
+            answer.batch.confirmed = replication.confirmed_for_readers(Partition { group, number: 0 });
+        }
         if key.1 != 0 {
             self.hosted.put_back(key, session);
         }
@@ -388,10 +416,14 @@ impl ForwardHandler {
         withdrawn: &CancellationToken,
         (reply, answer): (&mut ReplyWriter, &mut BatchAnswer),
     ) -> Result<bool, String> {
+        let mut shares_time = !position.is_multiple_of(SAME_TIME_COMMANDS)
+            && is_plain(command)
+            && session.timer.total_ns() < QUICK_NS;
         if let Some(writes) = pause::concerns(command.spec)
             && self.dependencies.pause.holds(writes)
         {
-            self.dependencies.pause.released(writes).await;
+            Box::pin(self.dependencies.pause.released(writes)).await;
+            shares_time = false;
         }
         if matches!(command.spec.run, Run::Script(_)) {
             let missing: Vec<_> = self.router.scripts.missing(command, args).collect();
@@ -405,8 +437,12 @@ impl ForwardHandler {
         {
             return Ok(false);
         }
-        let received = Instant::now();
-        session.begin_batch(received);
+        let received = if shares_time { session.timer.last() } else { Instant::now() };
+        if shares_time {
+            session.timer = BatchTimer::new(received);
+        } else {
+            session.begin_batch(received);
+        }
         let call = Call { command, args, received, position };
         reply.set_protocol(session.protocol());
         let mut result = gate::shape(command, args).map(|()| Execution::default());
@@ -415,7 +451,8 @@ impl ForwardHandler {
         }
         answer.command.execution_ns = session.timer.total_ns();
         if matches!(result, Ok(Execution { flow: Flow::Wait, .. })) {
-            result = self.wait(&call, session, withdrawn, (reply, answer)).await?;
+            result = Box::pin(self.wait(&call, session, withdrawn, (reply, answer))).await?;
+            session.begin_batch(Instant::now());
         }
         if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
             return Ok(false);
@@ -529,9 +566,10 @@ impl RespondShared for ForwardHandler {
         let open = (!self.closed.is_cancelled()).then(|| self.runtime_for(from));
         let withdrawn = CancellationToken::new();
         let withdraw = withdrawn.clone().drop_guard();
-        // A separate task finishes the request even if the sender stops waiting, and isolates a panic.
-        let running =
-            open.map(|runtime| runtime.spawn(async move { handler.serve(from, request, &withdrawn).await }));
+        // A separate task finishes the request even if the sender stops waiting, and isolates a panic. Its future is
+        // large, and the runtime would copy it several times.
+        let serve = Box::pin(async move { handler.serve(from, request, &withdrawn).await });
+        let running = open.map(|runtime| runtime.spawn(serve));
         Box::pin(async move {
             let _guards = (unanswered, withdraw);
             match running {

@@ -17,7 +17,7 @@ use hypercache_telemetry::{TraceContext, nanoseconds, operation};
 pub use crate::forward::command::Delivered;
 use crate::forward::command::ForwardedCommand;
 use crate::forward::failure::Failure;
-use crate::forward::protocol::{BatchHeader, ForwardRequest, Outcome};
+use crate::forward::protocol::{BatchHeader, Outcome};
 use crate::forward::report::{BatchReport, CommandReport, Rounds};
 use crate::forward::{memory, protocol};
 use crate::plan::Join;
@@ -27,7 +27,7 @@ use crate::{RemoteSession, Router, merge};
 /// The limits on the commands and bytes in an outbox. Further commands wait until it is delivered.
 const COMMANDS_MAX: usize = 4096;
 const BYTES_MAX: usize = 1 << 20;
-/// The initial capacity of an outbox.
+/// An outbox starts with the capacity for its client's previous batch, up to this many commands.
 const COMMANDS_RESERVED: usize = 16;
 /// Bytes that are reserved in a forwarded batch for its header, and for the framing of each command.
 const HEADER_BYTES: usize = 192;
@@ -52,6 +52,8 @@ pub struct Outbox {
     map: Arc<ClusterMap>,
     head: BatchHeader,
     store: usize,
+    /// The leader of the store, if that is unsharded and another node leads it.
+    leader: Option<NodeId>,
     trace: Option<TraceContext>,
     commands: Vec<ForwardedCommand>,
     bytes: usize,
@@ -73,11 +75,12 @@ impl Outbox {
     pub fn new(router: &Arc<Router>, map: Arc<ClusterMap>, session: &Session) -> Self {
         Self {
             router: Arc::clone(router),
+            leader: router.planner(&map).remote_leader(session.store),
             map,
             head: BatchHeader::of(session, &router.registry),
             store: session.store,
             trace: session.trace().cloned(),
-            commands: Vec::with_capacity(COMMANDS_RESERVED),
+            commands: Vec::with_capacity((session.batch_size() as usize).clamp(1, COMMANDS_RESERVED)),
             bytes: 0,
             has_own: false,
             remote_session: None,
@@ -88,6 +91,12 @@ impl Outbox {
     /// The map that all commands of the batch are planned with.
     pub fn map(&self) -> &Arc<ClusterMap> {
         &self.map
+    }
+
+    /// The other node that runs all commands on the store's keys, if there is one and the outbox takes more commands.
+    #[inline]
+    pub fn leader(&self) -> Option<NodeId> {
+        self.leader.filter(|_| !self.is_full())
     }
 
     /// Whether the outbox must be delivered before it takes more commands.
@@ -110,19 +119,18 @@ impl Outbox {
             && !spec.flags.has(Flags::BLOCKING)
     }
 
+    #[inline]
     pub fn push(&mut self, forwarded: ForwardedCommand) {
         self.bytes += forwarded.args.view().bytes();
+        if forwarded.is_exec() {
+            self.head.together = true;
+            let requests = forwarded.parts.iter().flat_map(|part| &part.requests);
+            self.bytes += requests.map(|args| args.view().bytes() + FRAMING_BYTES).sum::<usize>();
+        }
         if needs_planned_leaders(forwarded.command) {
             self.head.leadership = self.map.leadership();
         }
         self.commands.push(forwarded);
-    }
-
-    /// Makes the leader run all the requests or none.
-    #[must_use]
-    pub fn all_or_none(mut self) -> Self {
-        self.head.together = true;
-        self
     }
 
     /// Runs the requests in a remote session. With `begins`, they open it.
@@ -150,6 +158,7 @@ impl Outbox {
     /// Sends the commands, with retries, and returns their results.
     pub async fn deliver(mut self) -> Vec<Delivered> {
         let (began, mut rounds, mut failing_since) = (Instant::now(), Rounds::default(), None);
+        let mut unsettled = self.commands.len();
         loop {
             if self.head.begins {
                 self.head.lease = self.router.view().lease_left();
@@ -179,8 +188,15 @@ impl Outbox {
             if self.turn_pages() {
                 continue;
             }
-            if self.commands.iter().all(ForwardedCommand::is_settled) {
+            let before =
+                std::mem::replace(&mut unsettled, self.commands.iter().filter(|it| !it.is_settled()).count());
+            if unsettled == 0 {
                 break;
+            }
+            if self.head.together && unsettled < before {
+                // The leader may have stopped only because its answer was large.
+                failing_since = None;
+                continue;
             }
             if failing_since.get_or_insert_with(Instant::now).elapsed() >= FAILOVER_WAIT {
                 self.commands.iter_mut().for_each(ForwardedCommand::give_up);
@@ -232,7 +248,7 @@ impl Outbox {
                 let batch = batches.entry(to).or_insert_with(|| {
                     let count = self.commands.len();
                     let mut body = Vec::with_capacity(HEADER_BYTES + count * FRAMING_BYTES + self.bytes);
-                    ForwardRequest::Run(self.head.clone()).write(&mut body);
+                    self.head.write(&mut body);
                     ForwardedBatch { body, parts: Vec::with_capacity(count) }
                 });
                 let requests = forwarded.requests(part);
@@ -250,6 +266,13 @@ impl Outbox {
         mut answer: Result<Bytes, CallError>,
     ) -> Option<BatchReport> {
         let take = |answer: &mut Bytes| Some((CommandReport::take(answer), Outcome::take(answer)?));
+        // On an unsharded store, a read that is repeated must not see a later write of its own batch.
+        let writes = |&(number, at, _): &(usize, usize, usize)| {
+            let forwarded = &self.commands[number];
+            (!forwarded.is_repeatable(&forwarded.parts[at])).then_some(number)
+        };
+        let is_ordered = answer.is_err() && self.router.is_unsharded(self.store);
+        let last_write = if is_ordered { parts.iter().rev().find_map(writes) } else { None };
         let is_too_large = answer.as_ref().is_ok_and(|answer| !memory::can_deliver(answer));
         for (number, at, requests) in parts {
             let forwarded = &mut self.commands[*number];
@@ -271,6 +294,7 @@ impl Outbox {
                     Failure::NoStore if self.router.registry.find_by_name(&self.head.store).is_none() => {
                         Failure::Final(error::NO_STORE)
                     }
+                    Failure::Unknown(error) if Some(*number) < last_write => Failure::Final(error),
                     failure => failure,
                 },
             };
@@ -284,7 +308,9 @@ impl Outbox {
                 forwarded.fail(*at, failure);
             }
         }
-        BatchReport::take(&mut answer.ok()?)
+        let report = BatchReport::take(&mut answer.ok()?)?;
+        report.confirmed.into_iter().for_each(|confirmed| self.router.note_confirmed(confirmed));
+        Some(report)
     }
 
     /// Replans the unanswered parts with a newer map.

@@ -8,7 +8,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use hypercache_client::Session;
 use hypercache_client::session::Frontend;
 use hypercache_client::tracking_mode::Mode;
@@ -71,7 +71,8 @@ pub struct BatchHeader {
     pub tracks: bool,
     /// The sender understands measurements in the answer.
     pub reports: bool,
-    /// One node runs all the requests, or none of them.
+    /// The batch has transactions, so a node begins it only if it leads all its keys. It skips all that follows a request
+    /// that it has not run.
     pub together: bool,
     /// The ID of the remote session, or 0 for none.
     pub session_id: u64,
@@ -154,6 +155,23 @@ impl BatchHeader {
             | (lease_millis(self.lease) << LEASE_SHIFT) as i64
     }
 
+    /// Writes it as the first request of a batch.
+    pub(super) fn write(&self, batch: &mut Vec<u8>) {
+        let [mut flags, mut client, mut session_id, mut link] = [itoa::Buffer::new(); 4];
+        let parts = [
+            "RUN",
+            flags.format(self.flags()),
+            client.format(self.client),
+            &address_text(self.address),
+            &self.name,
+            &self.user,
+            &self.store,
+            session_id.format(self.session_id),
+            link.format(self.link),
+        ];
+        push(batch, parts[..parts.len() - usize::from(self.link == 0)].iter().map(|part| part.as_bytes()));
+    }
+
     fn read(args: Args<'_>) -> Option<Self> {
         if !(8..=9).contains(&args.len()) {
             return None;
@@ -193,6 +211,17 @@ pub fn own_client_id(from: NodeId, forwarded: u64) -> Option<u64> {
     (forwarded >> CLIENT_BITS == u64::from(from.0.max(1))).then_some(forwarded & ((1 << CLIENT_BITS) - 1))
 }
 
+/// The same as `to_string`, which takes about 2,000 instructions.
+fn address_text(address: SocketAddr) -> String {
+    let SocketAddr::V4(address) = address else { return address.to_string() };
+    let (mut text, mut digits) = (String::with_capacity("255.255.255.255:65535".len()), itoa::Buffer::new());
+    for (octet, separator) in address.ip().octets().into_iter().zip(['.', '.', '.', ':']) {
+        text.push_str(digits.format(octet));
+        text.push(separator);
+    }
+    text + digits.format(address.port())
+}
+
 fn lease_millis(left: Duration) -> u64 {
     left.as_millis().min(LEASE_MILLIS_MAX.into()) as u64
 }
@@ -212,26 +241,7 @@ impl ForwardRequest {
     /// Writes the first request of a batch.
     pub fn write(&self, batch: &mut Vec<u8>) {
         match self {
-            Self::Run(head) => {
-                let (flags, client, session_id) =
-                    (head.flags().to_string(), head.client.to_string(), head.session_id.to_string());
-                let (address, mut digits) = (head.address.to_string(), itoa::Buffer::new());
-                let parts = [
-                    "RUN",
-                    &flags,
-                    &client,
-                    &address,
-                    &head.name,
-                    &head.user,
-                    &head.store,
-                    &session_id,
-                    digits.format(head.link),
-                ];
-                push(
-                    batch,
-                    parts[..parts.len() - usize::from(head.link == 0)].iter().map(|part| part.as_bytes()),
-                );
-            }
+            Self::Run(head) => head.write(batch),
             Self::Stay(remote_sessions) => {
                 let numbers: Vec<String> = remote_sessions.iter().map(u64::to_string).collect();
                 let parts = std::iter::once(&b"STAY"[..]).chain(numbers.iter().map(String::as_bytes));
@@ -273,10 +283,16 @@ impl ForwardRequest {
 /// Appends a request to a batch.
 pub fn push<'a>(batch: &mut Vec<u8>, args: impl ExactSizeIterator<Item = &'a [u8]> + Clone) {
     batch.reserve(args.clone().map(|arg| arg.len() + 16).sum::<usize>() + 16);
-    let header = |batch: &mut Vec<u8>, mark: u8, number: usize| {
-        batch.push(mark);
-        batch.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-        batch.extend_from_slice(b"\r\n");
+    let header = |batch: &mut Vec<u8>, mark: u8, number: usize| match number {
+        0..10 => batch.extend_from_slice(&[mark, b'0' + number as u8, b'\r', b'\n']),
+        10..100 => {
+            batch.extend_from_slice(&[mark, b'0' + number as u8 / 10, b'0' + number as u8 % 10, b'\r', b'\n'])
+        }
+        _ => {
+            batch.push(mark);
+            batch.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+            batch.extend_from_slice(b"\r\n");
+        }
     };
     header(batch, b'*', args.len());
     for arg in args {
@@ -320,7 +336,7 @@ impl Outcome {
         if answer.len() - 5 < length {
             return None;
         }
-        drop(answer.split_to(5));
+        answer.advance(5);
         let bytes = answer.split_to(length);
         match mark {
             b'+' => Some(Self::Ran(bytes)),

@@ -6,7 +6,10 @@
 use bytes::{Buf, Bytes};
 use hypercache_client::deferred::Nested;
 use hypercache_command::context::Effects;
+use hypercache_config::PlacementGroup;
 use hypercache_data::value::varint;
+use hypercache_replication::message::Confirmed;
+use hypercache_store::streams::Partition;
 use hypercache_telemetry::Waited;
 
 use crate::merge;
@@ -87,7 +90,7 @@ impl CommandReport {
     }
 }
 
-/// The leader's waits for a whole batch, in nanoseconds.
+/// The leader's waits for a whole batch, in nanoseconds, and what it had confirmed after them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BatchReport {
     /// For its WAL.
@@ -96,12 +99,22 @@ pub struct BatchReport {
     pub replication_ns: u64,
     /// In blocking commands.
     pub blocked_ns: u64,
+    /// The position of an unsharded store that has read leases.
+    pub confirmed: Option<Confirmed>,
 }
 
 impl BatchReport {
     /// Adds it to an answer.
     pub fn write(self, answer: &mut Vec<u8>) {
-        write(answer, BATCH, &[self.log_ns, self.replication_ns, self.blocked_ns], &[]);
+        let [generation, group, index] = self
+            .confirmed
+            .map_or([0; 3], |it| [it.generation.into(), it.partition.group.id().into(), it.index]);
+        write(
+            answer,
+            BATCH,
+            &[self.log_ns, self.replication_ns, self.blocked_ns, generation, group, index],
+            &[],
+        );
     }
 
     /// Takes it from the front of an answer, if the leader sent one.
@@ -110,6 +123,13 @@ impl BatchReport {
             log_ns: number(body),
             replication_ns: number(body),
             blocked_ns: number(body),
+            confirmed: Some(number(body) as u32).filter(|generation| *generation != 0).map(|generation| {
+                Confirmed {
+                    generation,
+                    partition: Partition { group: PlacementGroup::from_id(number(body) as u8), number: 0 },
+                    index: number(body),
+                }
+            }),
         })
     }
 }
@@ -137,7 +157,7 @@ impl Rounds {
 
     /// Ends a round that took `ns`.
     pub fn end(&mut self, ns: u64) {
-        let BatchReport { log_ns, replication_ns, blocked_ns } = std::mem::take(&mut self.slowest);
+        let BatchReport { log_ns, replication_ns, blocked_ns, .. } = std::mem::take(&mut self.slowest);
         self.waited.extend(Waited { log_ns, replication_ns, ..Waited::default() });
         if !std::mem::take(&mut self.is_incomplete) {
             self.active_ns += ns.saturating_sub(blocked_ns);
@@ -167,6 +187,7 @@ fn take<T>(answer: &mut Bytes, tag: u8, read: impl FnOnce(&mut &[u8]) -> T) -> O
     Some(value)
 }
 
+#[inline]
 fn number(body: &mut &[u8]) -> u64 {
     let (mut number, mut shift) = (0, 0);
     while shift < u64::BITS
@@ -189,6 +210,14 @@ mod tests {
     use super::*;
     use crate::forward::protocol::Outcome;
 
+    #[test]
+    fn the_report_of_an_older_leader_confirms_nothing() {
+        let mut answer = Vec::new();
+        write(&mut answer, BATCH, &[1, 2, 3], &[]);
+        let expected = BatchReport { log_ns: 1, replication_ns: 2, blocked_ns: 3, confirmed: None };
+        assert_eq!(BatchReport::take(&mut answer.into()), Some(expected));
+    }
+
     proptest! {
         #[test]
         fn an_answer_is_read_with_or_without_reports(
@@ -202,7 +231,9 @@ mod tests {
             });
             let effects = Effects { hits: short[1], departed: short, evicted_bytes: long[1], ..Effects::default() };
             let command = reports.then(|| CommandReport { execution_ns: long[0], effects, nested: nested.collect() });
-            let batch = reports.then_some(BatchReport { log_ns: long[1], replication_ns: long[2], blocked_ns: long[3] });
+            let partition = Partition { group: PlacementGroup::from_id(short[1] as u8), number: 0 };
+            let confirmed = (short[0] % 2 == 1).then_some(Confirmed { partition, generation: short[0], index: long[0] });
+            let batch = reports.then_some(BatchReport { log_ns: long[1], replication_ns: long[2], blocked_ns: long[3], confirmed });
             let (outcome, mut answer) = (Outcome::Ran(Bytes::from("#t\r\n")), Vec::new());
             command.iter().for_each(|report| report.write(&mut answer));
             outcome.write(&mut answer);

@@ -12,6 +12,8 @@ use crate::connection::{Connection, Progress};
 /// A read waits if a later command of its pipeline does, which is not known when it runs. So a connection defers whole batches
 /// until this many in a row have not waited. After that, it defers only from the first command that waits.
 const DEFERRED_BATCHES: u8 = 128;
+/// The same for a connection that has not waited yet. Deferring adds about a quarter to the cost of a pipelined read.
+pub(super) const FIRST_DEFERRED_BATCHES: u8 = 16;
 
 /// Commands that were read with one batch, but run in a later one.
 pub(super) struct Backlog {
@@ -22,12 +24,6 @@ pub(super) struct Backlog {
 }
 
 impl<S> Connection<S> {
-    /// Defers the next batches, if replies can wait on this node.
-    pub(super) fn expect_waits(&mut self) {
-        self.session.defers = self.shared.durability.can_delay();
-        self.deferred_batches = if self.session.defers { DEFERRED_BATCHES } else { 0 };
-    }
-
     /// Reports the deferred commands, unless their replies still wait. It precedes the replies, so a client that has its
     /// reply finds the command in the statistics.
     #[inline(never)]

@@ -12,6 +12,8 @@ use hypercache_telemetry::{Event, Telemetry, nanoseconds};
 use crate::Shared;
 use crate::assignments::Assignment;
 use crate::connection::end_reason::EndReason;
+use crate::connection::measuring::FIRST_DEFERRED_BATCHES;
+use crate::connection::trailing_reads::TrailingReads;
 
 /// An accepted client.
 pub(crate) struct Admission {
@@ -27,6 +29,8 @@ pub(crate) struct ConnectionState {
     pub(super) parser: Parser,
     /// An incomplete request.
     pub(super) pending: Vec<u8>,
+    pub(super) trailing_reads: TrailingReads,
+    pub(super) deferred_batches: u8,
     pub(super) closing: Closing,
 }
 
@@ -38,9 +42,19 @@ impl ConnectionState {
         let mut session =
             Session::new(client, Frontend::Resp, shared.authenticator.anonymous(), rand::random());
         session.port = port;
+        session.defers = shared.durability.can_delay();
+        let deferred_batches = if session.defers { FIRST_DEFERRED_BATCHES } else { 0 };
         let closing =
             Closing { registration, telemetry: shared.telemetry.clone(), end_reason: EndReason::Error };
-        Box::new(Self { session, assignment, parser: Parser::default(), pending: Vec::new(), closing })
+        Box::new(Self {
+            session,
+            assignment,
+            parser: Parser::default(),
+            pending: Vec::new(),
+            trailing_reads: TrailingReads::default(),
+            deferred_batches,
+            closing,
+        })
     }
 }
 

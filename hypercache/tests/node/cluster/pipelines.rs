@@ -1,0 +1,154 @@
+//! Pipelines on an unsharded store, through a node that does not lead it.
+
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_test_support::{
+    Client, Cluster, ClusterBuilder, STABLE_LEADERS, TestNode, text, wait_for, wait_until, wire,
+};
+
+use super::replica_reads::{forwarded, read_locally, roles, served};
+
+fn builder() -> ClusterBuilder {
+    Cluster::builder().factor(3).sharded(false)
+}
+
+/// Sends commands that each end with a semicolon, in one write. Returns their number.
+fn send(client: &mut Client, commands: &str) -> usize {
+    let encode = |command: &str| wire(&command.split_whitespace().collect::<Vec<_>>());
+    let commands: Vec<_> = commands.split_terminator(';').map(encode).collect();
+    client.send(commands.concat());
+    commands.len()
+}
+
+fn pipeline(client: &mut Client, commands: &str) -> Vec<Frame> {
+    (0..send(client, commands)).map(|_| client.reply()).collect()
+}
+
+/// The number in a reply, or in the reply of a transaction's only command.
+fn number(reply: &Frame) -> Option<u64> {
+    match reply {
+        Frame::Array(replies) => number(replies.first()?),
+        Frame::Error(_) => panic!("{reply:?}"),
+        _ => text(reply).parse().ok(),
+    }
+}
+
+fn numbers(client: &mut Client, commands: &str) -> Vec<u64> {
+    pipeline(client, commands).iter().filter_map(number).collect()
+}
+
+fn batches(node: &TestNode) -> u64 {
+    let page = node.metrics();
+    let series = page.lines().filter(|line| line.starts_with("hypercache_cluster_forwarded_batches_total"));
+    series.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+}
+
+#[test]
+fn transactions_and_scripts_share_one_forwarded_batch() {
+    let cluster = builder().yaml(STABLE_LEADERS).start();
+    let node = &cluster[roles(&cluster)[1]];
+    let (mut client, before) = (node.client(), batches(node));
+    let commands = "MULTI; INCRBY n 1; EXEC; EVAL return(redis.call('incr','n')) 0; INCR n;".repeat(40);
+    assert_eq!(numbers(&mut client, &commands), Vec::from_iter(1..=120));
+    assert_eq!(batches(node) - before, 1);
+    let statistics = node.query("INFO commandstats");
+    for command in ["multi", "incrby", "exec"] {
+        assert!(statistics.contains(&format!("cmdstat_{command}:calls=40,")), "{statistics}");
+    }
+
+    // The leader returns large replies in several answers.
+    assert_eq!(client.text("SETRANGE large 600000 x"), "600001");
+    let before = batches(node);
+    assert_eq!(numbers(&mut client, &"MULTI; INCR m; GET large; EXEC;".repeat(6)), Vec::from_iter(1..=6));
+    assert_eq!(batches(node) - before, 3);
+}
+
+#[test]
+fn pipelined_transactions_get_the_replies_of_a_single_server() {
+    let (cluster, single) = (builder().yaml(STABLE_LEADERS).start(), TestNode::start());
+    let [leader, other, _] = roles(&cluster);
+    for commands in [
+        "SET a x; INCR a; MULTI; INCR a; INCR b; EXEC; MULTI; EXEC; MULTI; PING; EXEC; GET b;",
+        "INCR a; MULTI; INCR a; NONSENSE; EXEC; MULTI; INCR a; DISCARD; EXEC; MULTI; MULTI; INCR a; EXEC; GET a;",
+        "INCR a; MULTI; INCR a; SELECT 1; INCR a; EXEC; MULTI; INCR a; EXEC; GET a; SELECT 0; GET a;",
+        "WATCH a; INCR a; MULTI; INCR a; EXEC; MULTI; INCR a; EXEC; WATCH a; MULTI; INCR a; EXEC; GET a;",
+        "MULTI; INCR a; EXEC; DBSIZE; MULTI; FLUSHDB; EXEC; PUBLISH c m; MULTI; INCR b; KEYS *; EXEC; MGET a b;",
+        "MULTI; BLPOP l 0; RPUSH l x y; EXEC; BLPOP l 0; MULTI; LPOP l; EXEC; EXISTS l;",
+    ] {
+        let [expected, at_leader, elsewhere] = [&single, &cluster[leader], &cluster[other]]
+            .map(|node| pipeline(&mut node.client(), &format!("FLUSHALL; {commands}")));
+        assert_eq!((&at_leader, &elsewhere), (&expected, &expected), "{commands}");
+    }
+    let mut client = cluster[other].client();
+    send(&mut client, "CLIENT REPLY OFF; MULTI; INCR quiet; EXEC; GET quiet; CLIENT REPLY ON; GET quiet;");
+    assert_eq!([text(&client.reply()), text(&client.reply())], ["OK", "1"]);
+}
+
+#[test]
+fn a_replica_serves_the_reads_after_the_last_write() {
+    let cluster = builder().yaml(STABLE_LEADERS).start();
+    let node = &cluster[roles(&cluster)[1]];
+    let mut count = 0;
+    // A lease can lapse on a busy machine. The replies must be right then too.
+    wait_until("only the reads before a write are forwarded", || {
+        read_locally(node, "GET other");
+        let (mut client, before) = (node.client(), (served(node), forwarded(node, "order"), batches(node)));
+        for _ in 0..5 {
+            let replies = numbers(&mut client, "INCR n; GET n; MULTI; INCR n; EXEC; GET n; MGET n other;");
+            assert_eq!(replies, [1, 1, 2, 2, 2].map(|added| count + added));
+            count += 2;
+        }
+        (served(node), forwarded(node, "order"), batches(node))
+            == (before.0 + 10.0, before.1 + 5.0, before.2 + 5)
+    });
+
+    // Only the leader serves a deleted key, so the connection stops paying for a second round trip.
+    let (mut client, before) = (node.client(), batches(node));
+    (0..100).for_each(|_| assert_eq!(numbers(&mut client, "SET n 1; DEL n; EXISTS n;"), [1, 0]));
+    assert!(batches(node) - before < 110);
+}
+
+#[test]
+fn pipelined_transactions_run_once_and_in_order_while_the_leader_stops() {
+    let mut cluster = builder().yaml(STABLE_LEADERS).start();
+    let [leader, other, _] = roles(&cluster);
+    let (mut client, mut count) = (cluster[other].client(), 0);
+    let leading = |cluster: &Cluster| -> Vec<usize> {
+        let leads =
+            |node: &usize| cluster[*node].get("/health").json()["cluster"]["leads_default_store"] == true;
+        (0..3).filter(|node| cluster.is_running(*node)).filter(leads).collect()
+    };
+    assert_eq!(leading(&cluster), [leader]);
+    std::thread::scope(|scope| {
+        let stopping = scope.spawn(|| cluster.stop(leader));
+        while !stopping.is_finished() {
+            let replies = numbers(&mut client, &("MULTI; INCR n; EXEC; INCR n;".repeat(50) + "GET n;"));
+            assert_eq!(replies, Vec::from_iter((count + 1..=count + 100).chain([count + 100])));
+            count += 100;
+        }
+    });
+    wait_until("only the new leader reports that it leads", || {
+        leading(&cluster) == [cluster.leader_of("default", other)]
+    });
+}
+
+#[test]
+fn a_batch_whose_leader_dies_is_not_repeated() {
+    let mut cluster = builder().yaml("cluster: {election_timeout: 3s}").start();
+    let [leader, other, third] = roles(&cluster);
+    let mut client = cluster[other].client();
+    assert_eq!(client.text_when_served("SET n 0"), "OK");
+    // The script never ends, so the leader dies in the middle of the batch.
+    let mut request: Vec<_> = ["MULTI", "GET n", "EXEC", "MULTI", "INCR n", "EXEC"]
+        .map(|line| wire(&Vec::from_iter(line.split(' '))))
+        .into();
+    request.extend([wire(&["EVAL", "while true do end", "0"]), wire(&["INCR", "n"]), wire(&["GET", "n"])]);
+    client.send(request.concat());
+    for node in [other, third] {
+        wait_until("the replica has the transaction", || cluster[node].query("READONLY; GET n") == "1");
+    }
+    cluster.kill(leader);
+    // If the first transaction were repeated, it would see the write of the second.
+    let replies: Vec<_> = std::iter::from_fn(|| client.try_reply()).map(|reply| text(&reply)).collect();
+    assert_eq!(replies, ["OK", "QUEUED"]);
+    assert_eq!(wait_for("there is a new leader", || cluster[other].query("GET n").parse::<u64>().ok()), 1);
+}
