@@ -9,6 +9,7 @@ mod caller;
 mod linearizable;
 mod list;
 mod operation;
+mod pipeline;
 mod register;
 mod worker;
 

@@ -74,7 +74,7 @@ impl Analysis {
 
     fn add(&mut self, history: KeyHistory, duration: u64) {
         let KeyHistory { key, kind, log, found, silent } = history;
-        let OperationLog { operations, pushes, errors } = log;
+        let OperationLog { operations, pushes, order_fault, errors } = log;
         self.count(&operations);
         self.count(&pushes);
         for (error, count) in errors {
@@ -82,7 +82,9 @@ impl Analysis {
         }
         let fault = match kind {
             KeyKind::Register | KeyKind::Lock => linearizability_fault(&operations),
-            KeyKind::Counter => linearizability_fault(&operations).or_else(|| count_fault(&operations)),
+            KeyKind::Counter => {
+                linearizability_fault(&operations).or_else(|| count_fault(&operations)).or(order_fault)
+            }
             KeyKind::List => found.iter().find_map(|found| list::check(&pushes, found).err()),
         };
         let is_silent = |_: &_| format!("{} did not respond to the final read", silent.join(" and "));

@@ -1,4 +1,4 @@
-//! A client that sends one command at a time and records each outcome.
+//! A client that sends one command or pipeline at a time and records each outcome.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,18 @@ use crate::plan::ClientOptions;
 use crate::request::write_command;
 
 /// Error codes which guarantee that the command did not run and never will.
-const REFUSALS: &[&str] =
-    &["CLUSTERDOWN", "LOADING", "MISCONF", "MOVED", "NOREPLICAS", "NOSTORE", "OOM", "READONLY", "TRYAGAIN"];
+const REFUSALS: &[&str] = &[
+    "CLUSTERDOWN",
+    "EXECABORT",
+    "LOADING",
+    "MISCONF",
+    "MOVED",
+    "NOREPLICAS",
+    "NOSTORE",
+    "OOM",
+    "READONLY",
+    "TRYAGAIN",
+];
 
 /// Large enough for any list that a run can build.
 const LIMITS: FrameLimits =
@@ -51,6 +61,12 @@ impl Caller {
 
     /// Sends a command and returns its call time and outcome. Returns `None` if it could not connect to send it.
     pub async fn query(&mut self, arguments: &[&[u8]]) -> Option<(u64, Outcome<Frame>)> {
+        let (called, mut outcomes) = self.pipeline(&[arguments]).await?;
+        Some((called, outcomes.pop()?))
+    }
+
+    /// As `query`, for commands that are sent together.
+    pub async fn pipeline(&mut self, commands: &[&[&[u8]]]) -> Option<(u64, Vec<Outcome<Frame>>)> {
         let common = Arc::clone(&self.common);
         if self.connection.is_none() {
             let target = &common.targets[self.server % common.targets.len()];
@@ -64,25 +80,27 @@ impl Caller {
         }
         let connection = self.connection.as_mut()?;
         let mut request = Vec::new();
-        write_command(&mut request, arguments);
-        let mut response = None;
+        commands.iter().for_each(|arguments| write_command(&mut request, arguments));
+        let mut responses = Vec::new();
         let called = Instant::now();
         let deadline = called + common.timeout;
         let exchanged = connection
-            .exchange(&request, 1, deadline, |_, raw, _, at| {
-                response = decode(raw, &LIMITS).ok().flatten().map(|(frame, _)| (at, frame));
+            .exchange(&request, commands.len(), deadline, |_, raw, _, at| {
+                responses.push(decode(raw, &LIMITS).ok().flatten().map(|(frame, _)| (at, frame)));
             })
             .await;
         if let Err(error) = exchanged {
             self.count_error(error.label());
             self.switch_server();
         }
-        let outcome = match response {
+        responses.resize(commands.len(), None);
+        let outcome = |response| match response {
             Some((_, Frame::Error(text))) => self.failed(&String::from_utf8_lossy(&text)),
             Some((at, response)) => Outcome::Answered { at: self.time(at), response },
             None => Outcome::Unknown,
         };
-        Some((self.time(called), outcome))
+        let outcomes = responses.into_iter().map(outcome).collect();
+        Some((self.time(called), outcomes))
     }
 
     fn failed(&mut self, text: &str) -> Outcome<Frame> {
@@ -100,7 +118,7 @@ impl Caller {
     }
 
     fn switch_server(&mut self) {
-        self.connection = None;
-        self.server += 1;
+        // Once for a pipeline, however many of its commands fail.
+        self.server += usize::from(self.connection.take().is_some());
     }
 }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use crate::history::caller::Caller;
 use crate::history::list::Push;
 use crate::history::operation::{Operation, Outcome};
+use crate::history::pipeline;
 use crate::history::register::{Action, Response};
 
 /// The distance between written values, so large that increments never turn one into another.
@@ -29,7 +30,7 @@ named_enum! {
     pub enum KeyKind as plural {
         /// Takes every `Action` except `Release`.
         Register = "registers",
-        /// Takes increments and reads.
+        /// Takes increments and reads, also in pipelines and transactions.
         Counter = "counters",
         List = "lists",
         Lock = "locks",
@@ -41,6 +42,8 @@ named_enum! {
 pub struct OperationLog {
     pub operations: Vec<Operation<Action, Response>>,
     pub pushes: Vec<Push>,
+    /// Describes a pipeline whose commands ran out of order.
+    pub order_fault: Option<String>,
     /// Counts by error message.
     pub errors: BTreeMap<String, u64>,
 }
@@ -50,6 +53,7 @@ impl OperationLog {
     pub fn add(&mut self, other: Self) {
         self.operations.extend(other.operations);
         self.pushes.extend(other.pushes);
+        self.order_fault = self.order_fault.take().or(other.order_fault);
         for (error, count) in other.errors {
             *self.errors.entry(error).or_default() += count;
         }
@@ -85,6 +89,12 @@ impl Worker {
                         held = still_held(&operation);
                         log.operations.push(operation);
                     }
+                }
+                KeyKind::Counter if self.rng.random_bool(0.5) => {
+                    let steps = pipeline::SHAPES[self.rng.random_range(..pipeline::SHAPES.len())];
+                    let operations = pipeline::run(&mut caller, &self.key, steps).await;
+                    log.order_fault = log.order_fault.or_else(|| pipeline::order_fault(&operations));
+                    log.operations.extend(operations);
                 }
                 KeyKind::Register | KeyKind::Counter => {
                     let action = if self.only_reads { Action::Get } else { self.draw(seen) };
@@ -160,7 +170,7 @@ pub async fn run(caller: &mut Caller, key: &str, action: Action) -> Option<Opera
 }
 
 /// Interprets a reply. Returns `None` if it is not valid for the action.
-fn response(action: Action, reply: &Frame) -> Option<Response> {
+pub fn response(action: Action, reply: &Frame) -> Option<Response> {
     match (action, reply) {
         (Action::Get, Frame::Null) => Some(Response::Value(None)),
         (Action::Get, Frame::Bulk(text)) => number(text).map(|value| Response::Value(Some(value))),

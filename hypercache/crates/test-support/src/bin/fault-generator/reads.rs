@@ -11,6 +11,7 @@ use hypercache_test_support::Cluster;
 use crate::operations::Trait;
 use crate::run::Run;
 
+const READ: &str = "ZSCORE register number";
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 const READ_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -43,14 +44,20 @@ pub fn start<'scope>(run: &'scope Run<'_>, scope: &'scope Scope<'scope, '_>) {
     }
 }
 
-/// With `GT`, a write that takes effect late cannot lower the number.
+/// Sends pipelines that read their own writes. With `GT`, a write that takes effect late cannot lower the number.
 fn write(run: &Run<'_>, node: usize) {
     let (register, mut connection) = (&run.load.register, run.connect(node));
-    while !run.load.is_stopped() {
-        let number = register.last_sent.fetch_add(1, SeqCst) + 1;
-        let reply = run.load.unless_paused(|| connection.run(&format!("ZADD register GT {number} number")));
-        if reply.is_some_and(|reply| reply.is_ok()) {
+    for has_transactions in [false, true].into_iter().cycle().take_while(|_| !run.load.is_stopped()) {
+        let number = register.last_sent.fetch_add(2, SeqCst) + 2;
+        let [first, last] = [number - 1, number].map(|number| format!("ZADD register GT {number} number"));
+        let pipeline = if has_transactions {
+            format!("MULTI; {first}; EXEC; MULTI; {last}; EXEC; {READ}")
+        } else {
+            format!("{first}; {last}; {READ}")
+        };
+        if let Some(Ok(reply)) = run.load.unless_paused(|| connection.text(&pipeline)) {
             register.floor.fetch_max(number, SeqCst);
+            check(run, node, &reply, number);
         }
         thread::sleep(WRITE_INTERVAL);
     }
@@ -61,16 +68,23 @@ fn read(run: &Run<'_>, node: usize) {
     while !run.load.is_stopped() {
         thread::sleep(READ_INTERVAL);
         let floor = register.floor.load(SeqCst);
-        let Ok(reply) = connection.text("ZSCORE register number") else { continue };
-        let number = match reply.parse() {
-            Ok(number) => number,
-            Err(_) if run.scenario.shape.evicts() || register.is_flushed.load(SeqCst) => continue,
-            Err(_) => 0,
-        };
-        if number < floor {
-            let name = Cluster::name(node);
-            run.fail("stale-read", &format!("{name} returned {reply} after a client had seen {floor}"));
+        if let Ok(reply) = connection.text(READ) {
+            check(run, node, &reply, floor);
         }
-        register.floor.fetch_max(number, SeqCst);
     }
+}
+
+/// Checks the reply to a read that follows the write of `floor`.
+fn check(run: &Run<'_>, node: usize, reply: &str, floor: u64) {
+    let register = &run.load.register;
+    let number = match reply.parse() {
+        Ok(number) => number,
+        Err(_) if run.scenario.shape.evicts() || register.is_flushed.load(SeqCst) => return,
+        Err(_) => 0,
+    };
+    if number < floor {
+        let name = Cluster::name(node);
+        run.fail("stale-read", &format!("{name} returned {reply} after a client had seen {floor}"));
+    }
+    register.floor.fetch_max(number, SeqCst);
 }
