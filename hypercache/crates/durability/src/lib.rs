@@ -14,7 +14,7 @@ use hypercache_client::pending_commit::PendingCommit;
 use hypercache_command::ReplyError;
 use hypercache_command::error::Cause;
 use hypercache_config::{Fsync, Persistence, PersistenceMode};
-use hypercache_engine::commit::{wait_for_wal, write_wal};
+use hypercache_engine::commit::{wait_for_wal, write_wal, yield_to_writers};
 use hypercache_persistence::log::{LogFailure, Sequence};
 use hypercache_persistence::{Log, Manifest};
 use hypercache_replication::{LocalStorage, Replication};
@@ -210,7 +210,8 @@ impl Durability {
         self.log().is_some() || self.replication().is_some()
     }
 
-    /// Like `committed`, and adds the wait or its failure to the session's deferred commands.
+    /// Like `committed`, for a thread that serves clients. It sends the entries to the replicas itself, and adds the wait
+    /// or its failure to the session's deferred commands.
     pub async fn commit_batch(
         &self,
         due: &PendingCommit,
@@ -219,7 +220,12 @@ impl Durability {
     ) -> Result<(), Uncertain> {
         let (deferred, began) = (session.defer(), Instant::now());
         deferred.is_delayed = true;
-        let committed = self.committed(due).await;
+        if let Some(replication) = self.replication().filter(|_| !due.replicated.is_empty()) {
+            replication.send_flushed(&due.replicated);
+            yield_to_writers().await;
+            replication.send(&due.replicated);
+        }
+        let committed = self.committed_since(due, began).await;
         let waited = match &committed {
             Ok(waited) => *waited,
             Err(Uncertain::Log(_)) => Waited { log_ns: nanoseconds(began.elapsed()), ..Waited::default() },
@@ -234,13 +240,15 @@ impl Durability {
 
     /// Waits until the writes meet their fsync policy and the replicas have acknowledged them. Returns the time spent.
     pub async fn committed(&self, due: &PendingCommit) -> Result<Waited, Uncertain> {
-        let (mut waited, began) = (Waited::default(), Instant::now());
-        let replication = self.replication.get().filter(|_| !due.replicated.is_empty());
-        if let Some(replication) = replication {
-            // The other ready tasks of this thread run first, so that one message and one WAL write serve them all.
-            tokio::task::yield_now().await;
+        if let Some(replication) = self.replication() {
             due.replicated.iter().for_each(|awaited| replication.flush(*awaited));
         }
+        self.committed_since(due, Instant::now()).await
+    }
+
+    async fn committed_since(&self, due: &PendingCommit, began: Instant) -> Result<Waited, Uncertain> {
+        let mut waited = Waited::default();
+        let replication = self.replication().filter(|_| !due.replicated.is_empty());
         if let Some((wal, (sequence, fsync))) = self.log().zip(due.logged) {
             let logged = match replication {
                 None => wait_for_wal(wal, sequence, fsync).await,

@@ -7,11 +7,13 @@
 //!    transaction or a script therefore commits once, atomically.
 //! 3. The connection releases the locks and holds the reply until `Durability::committed` confirms the `PendingCommit`.
 
+mod group;
 mod record;
 
 use std::hint::cold_path;
 use std::sync::Arc;
 
+pub use group::yield_to_writers;
 use hypercache_client::Session;
 use hypercache_client::pending_commit::PendingCommit;
 use hypercache_command::context::Locks;
@@ -62,7 +64,7 @@ pub async fn wait_for_wal(wal: &Arc<Log>, sequence: Sequence, fsync: Fsync) -> R
         return wal.until_synced(sequence).await;
     }
     if wal.written() < sequence {
-        tokio::task::yield_now().await;
+        yield_to_writers().await;
     }
     write_wal(wal, sequence)
 }

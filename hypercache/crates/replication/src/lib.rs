@@ -41,13 +41,14 @@ pub mod verify;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use hypercache_client::pending_commit::PendingCommit;
+use hypercache_cluster::host::RoamingTasks;
 use hypercache_cluster::{NodeId, Peers, View, features, map};
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -72,9 +73,9 @@ use crate::handler::ReceiverThread;
 use crate::isr::MetadataClient;
 use crate::positions::{Place, Positions};
 use crate::signal::SenderSignal;
-use crate::stream::{Over, Stream};
+use crate::stream::{FLUSH_ENTRIES, Over, Stream};
 
-/// The threads that run the senders and the role managers.
+/// The threads that run the role managers, and the senders while no writing thread does.
 const THREADS: usize = 1;
 
 /// How long a stopping node waits for its partitions to be handed over.
@@ -121,6 +122,8 @@ pub struct Replication {
     feature_level: AtomicU32,
     /// By placement group and partition number. A group's streams are created when it first appears in the map.
     streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
+    /// No group from this id on has streams. Senders visit all streams for each message.
+    groups_end: AtomicUsize,
     positions: Arc<Positions>,
     memory: Arc<memory::Memory>,
     read_leases: read_lease::ReadLeases,
@@ -139,6 +142,8 @@ pub struct Replication {
     /// Cancelled when the node is about to stop and must hand over its partitions.
     retires: CancellationToken,
     senders: Mutex<BTreeMap<NodeId, Arc<SenderSignal>>>,
+    /// The senders and their connections.
+    sending: Arc<RoamingTasks>,
     /// The receiver threads, by node and kind of request.
     followers: Mutex<BTreeMap<(NodeId, u8), Arc<ReceiverThread>>>,
     runtime: Mutex<Option<Runtime>>,
@@ -162,6 +167,8 @@ impl Replication {
             .thread_name("replication")
             .enable_all()
             .build()?;
+        let sending = RoamingTasks::start(runtime.handle());
+        deps.peers.replicate_on(&sending);
         let flow = |entries, bytes| Flow {
             entries: catalogue::REPLICATION_ENTRIES.of(&[entries]),
             bytes: catalogue::REPLICATION_BYTES.of(&[bytes]),
@@ -185,11 +192,13 @@ impl Replication {
             metadata_client: OnceLock::new(),
             feature_level: AtomicU32::new(0),
             streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
+            groups_end: AtomicUsize::new(0),
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
             was_in_sync: AtomicBool::new(false),
             retires: CancellationToken::new(),
             senders: Mutex::default(),
+            sending,
             followers: Mutex::default(),
             handle: runtime.handle().clone(),
             runtime: Mutex::new(Some(runtime)),
@@ -278,6 +287,7 @@ impl Replication {
             if slot.get().is_some() {
                 continue;
             }
+            self.groups_end.fetch_max(usize::from(group.id()) + 1, AcqRel);
             let shards = self.deps.registry.shards_per_partition(group);
             // An unreplicated partition starts out led, so that routing alone decides who serves it.
             let stream = |number| {
@@ -314,7 +324,8 @@ impl Replication {
     }
 
     pub fn streams(&self) -> impl Iterator<Item = &Stream> {
-        self.streams.iter().filter_map(OnceLock::get).flat_map(|streams| streams.iter())
+        let groups = &self.streams[..self.groups_end.load(Acquire)];
+        groups.iter().filter_map(OnceLock::get).flat_map(|streams| streams.iter())
     }
 
     /// The streams that accept entries.
@@ -401,16 +412,37 @@ impl Replication {
         let mut senders = self.senders.lock();
         let signal = senders.entry(to).or_insert_with(|| {
             let signal = Arc::<SenderSignal>::default();
-            self.handle.spawn(sender::run(Arc::downgrade(self), to, Arc::clone(&signal)));
+            self.sending.spawn(sender::run(Arc::downgrade(self), to, Arc::clone(&signal)));
             signal
         });
         Arc::clone(signal)
     }
 
-    /// Sends the entries up to this one to the replicas now.
+    /// Wakes the senders for the entries up to this one.
     pub fn flush(&self, awaited: Awaited) {
         if let Some(stream) = self.stream(awaited.partition) {
             stream.flush(awaited.index);
+        }
+    }
+
+    /// Flushes all streams and sends their entries on this thread, unless an earlier flush has covered `awaited`. See
+    /// `RoamingTasks::run_here` for the threads that may call it.
+    pub fn send(&self, awaited: &[Awaited]) {
+        let is_due =
+            |it: &Awaited| self.stream(it.partition).is_some_and(|stream| stream.flushed() < it.index);
+        if awaited.iter().any(is_due) {
+            self.sending.run_here(|| self.open_streams().for_each(|stream| stream.flush(stream.last())));
+        }
+    }
+
+    /// Like `send`, for the entries that a stream has flushed by itself. The thread that was woken for them may be this
+    /// one, in the middle of a long round.
+    pub fn send_flushed(&self, awaited: &[Awaited]) {
+        let is_far = |it: &Awaited| {
+            self.stream(it.partition).is_some_and(|stream| it.index >= stream.confirmed() + FLUSH_ENTRIES)
+        };
+        if self.sending.is_waiting() && awaited.iter().any(is_far) {
+            self.sending.run_here(|| {});
         }
     }
 

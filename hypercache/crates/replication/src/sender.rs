@@ -2,6 +2,8 @@
 //!
 //! Entries that are flushed while an answer is outstanding go out in one message, so the message rate adapts to the
 //! replica. A replica at another position gets the missing entries from the backlog or the spool, or a full sync.
+//!
+//! A sender is one of the `RoamingTasks`, so it usually runs on an I/O thread and must not block.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -26,6 +28,8 @@ use crate::{Replication, catch_up, full_sync, message};
 
 /// The entry bytes per message. A single larger entry is sent alone.
 const MESSAGE_BYTES: usize = 1 << 20;
+/// From this size, a message is copied and encrypted on the replication thread, where it delays no client.
+const LARGE_MESSAGE_BYTES: usize = 256 << 10;
 /// The limit of messages in flight.
 const IN_FLIGHT_MAX: usize = 4;
 /// With this many entries waiting, another message is sent before the last is acknowledged.
@@ -131,7 +135,7 @@ pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderS
         {
             let Some(replication) = replication.upgrade() else { return };
             signal.set_idle(true);
-            while sender.may_send(&replication) && sender.send(&replication) {}
+            while sender.may_send(&replication) && sender.send(&replication).await {}
             sender.begin_transfer(&replication);
             if !sender.messages.is_empty() {
                 signal.set_idle(false);
@@ -169,7 +173,7 @@ impl ReplicaSender {
     }
 
     /// Sends one message. Returns false if there was nothing to send.
-    fn send(&mut self, replication: &Arc<Replication>) -> bool {
+    async fn send(&mut self, replication: &Arc<Replication>) -> bool {
         let (mut portions, mut about, mut bytes_left) = (Vec::new(), Vec::new(), MESSAGE_BYTES);
         let seen = replication.version();
         for stream in replication.open_streams() {
@@ -184,6 +188,9 @@ impl ReplicaSender {
         }
         if portions.is_empty() {
             return false;
+        }
+        if MESSAGE_BYTES - bytes_left >= LARGE_MESSAGE_BYTES {
+            replication.sending.return_to_base().await;
         }
         let entries: usize = portions.iter().map(|portion| portion.run.entries.len()).sum();
         let body = Bytes::from(self.message(replication, portions).write());
@@ -248,7 +255,8 @@ impl ReplicaSender {
             _ => return None,
         };
         let state = stream.state();
-        let follower = state.followers.get(&self.to)?;
+        // The role manager runs on another thread, and may have reopened the stream.
+        let follower = state.followers.get(&self.to).filter(|_| stream.term() == term)?;
         let is_late = follower.seen < seen && self.messages.is_empty();
         let question = |pos: Position| Run { after: pos, era: pos.era, entries: Vec::new() };
         let run = match sent {

@@ -5,8 +5,7 @@ use std::sync::atomic::Ordering::AcqRel;
 
 use tokio::sync::Notify;
 
-/// Waking the sender's thread costs a system call and two context switches. A sender that waits for an answer checks
-/// for new entries when it arrives, so writers wake only an idle sender.
+/// A sender that waits for an answer checks for new entries when it arrives, so writers wake only an idle sender.
 #[derive(Debug, Default)]
 pub struct SenderSignal {
     notify: Notify,

@@ -48,7 +48,7 @@ const CHUNK_BYTES: usize = 8 << 10;
 /// Longer entries get their own allocation, so that little of a chunk is wasted.
 const SHARING_BYTES_MAX: usize = CHUNK_BYTES / 8;
 /// A stream flushes itself after this many entries, so that replicas work in parallel with a long batch.
-const FLUSH_ENTRIES: u64 = 256;
+pub(super) const FLUSH_ENTRIES: u64 = 256;
 
 /// How many bytes of acknowledged entries a backlog keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,12 +3,15 @@
 //! Passing a request between threads costs more than most requests do, so the connection moves to the thread that does
 //! the work.
 
+mod roaming;
+
 use std::io;
 use std::sync::mpsc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Instant;
 
 use parking_lot::Mutex;
+pub use roaming::RoamingTasks;
 use tokio::runtime;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;

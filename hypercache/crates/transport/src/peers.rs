@@ -14,6 +14,7 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 
 use crate::NodeId;
+use crate::host::RoamingTasks;
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -137,9 +138,12 @@ pub type Answer<E> = Pin<Box<dyn Future<Output = Result<Bytes, E>> + Send>>;
 
 /// Sends requests to other nodes. Requests may be reordered; a caller that needs an order must wait for each response.
 pub trait Peers: Debug + Send + Sync {
-    /// Sends a request. The future may be awaited on any runtime, or dropped to cancel. On a hot lane (`Lane::is_hot`),
+    /// Sends a request. The future may be awaited on any runtime, or dropped to cancel. On the data lane,
     /// the calling runtime does the I/O, so it must not block while it waits.
     fn call(&self, to: NodeId, request: Request) -> Answer<CallError>;
+
+    /// Lets these tasks do the I/O of the replication lane. Call it before that lane's first request.
+    fn replicate_on(&self, _tasks: &Arc<RoamingTasks>) {}
 }
 
 /// Handles the requests of one kind. An error refuses the request, with the reason as text.

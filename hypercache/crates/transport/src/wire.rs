@@ -1,5 +1,6 @@
 //! The node-to-node protocol: framed requests and responses over TCP. A node opens one connection per lane to each peer
-//! that it sends requests to. On hot lanes each runtime has its own connection, so that no other thread has to wake up.
+//! that it sends requests to. So that no other thread has to wake up, each runtime has its own connection on the data lane,
+//! and that of the replication lane moves between runtimes.
 
 pub mod conversation;
 pub mod frame;
@@ -15,7 +16,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -31,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::claim::{Admission, Claim};
+use crate::host::RoamingTasks;
 use crate::identity::Identity;
 use crate::network::{Connector, Listener};
 use crate::peers::{Answer, CallError, Kind, Lane, Request, Respond};
@@ -126,6 +128,8 @@ struct Inner {
     /// Cancelled when the node stops accepting requests.
     leaving: CancellationToken,
     runtime: Handle,
+    /// Serves the lines of the replication lane.
+    replication: OnceLock<Arc<RoamingTasks>>,
 }
 
 /// The client and the server of the node protocol. Clones share all state.
@@ -166,6 +170,7 @@ impl Wire {
                 conversations: TaskTracker::new(),
                 leaving: CancellationToken::new(),
                 runtime: runtime.clone(),
+                replication: OnceLock::new(),
             }),
         };
         runtime.spawn(wire.clone().listen(listener));
@@ -267,7 +272,7 @@ impl Wire {
 
     /// The line that the calling runtime uses for a node and lane.
     fn line(&self, to: NodeId, lane: Lane) -> Arc<Line> {
-        let own = Handle::try_current().ok().filter(|_| lane.is_hot());
+        let own = (lane == Lane::Data).then(Handle::try_current).and_then(Result::ok);
         // The line, or else the runtime that is to serve a new one.
         let find = |lines: &Lines| {
             let lines = lines.get(&(to, lane)).map_or(&[][..], Vec::as_slice);
@@ -284,7 +289,14 @@ impl Wire {
                 let line = Arc::new(Line::new(to, lane, runtime.id(), Arc::clone(&self.inner.tally)));
                 lines.entry((to, lane)).or_default().push(Arc::clone(&line));
                 self.inner.lines.store(Arc::new(lines));
-                runtime.spawn(self.clone().serve(Served(Arc::clone(&line))));
+                let serving = self.clone().serve(Served(Arc::clone(&line)));
+                if let Some(tasks) = self.inner.replication.get().filter(|_| lane == Lane::Replication) {
+                    let line = Arc::clone(&line);
+                    tasks.spawn(Arc::clone(tasks).follow_home(move |home| line.move_to(home)));
+                    tasks.spawn(serving);
+                } else {
+                    runtime.spawn(serving);
+                }
                 line
             })
         })
@@ -420,6 +432,10 @@ impl Peers for Wire {
             return Box::pin(std::future::ready(Err(CallError::Refused(reason))));
         }
         self.line(to, request.kind.lane()).call(&request)
+    }
+
+    fn replicate_on(&self, tasks: &Arc<RoamingTasks>) {
+        self.inner.replication.get_or_init(|| Arc::clone(tasks));
     }
 }
 

@@ -221,6 +221,27 @@ fn replicas_that_apply_a_slow_script_stay_in_sync() {
 }
 
 #[test]
+fn replicas_stay_in_sync_while_a_script_blocks_the_thread_that_sends_to_them() {
+    let cluster = unsharded("disabled").yaml(STABLE_LEADERS).start();
+    let [leader, ..] = roles(&cluster);
+    let (mut client, version) = (cluster[leader].client(), cluster[leader].status()["map_version"].take());
+    // A script that writes and has no loop stays on the I/O thread. The search takes quadratic time.
+    let script = "redis.call('INCR', KEYS[1]) return string.find(string.rep('a', ARGV[1]), 'a-b') or 'done'";
+    let (mut length, mut took) = (4000, std::time::Duration::ZERO);
+    while took.as_millis() < 1500 {
+        // Frequent writes move the senders to the client's thread. The last one is unsent when the script begins.
+        (0..100).for_each(|_| assert_eq!(client.text("SET key 1"), "OK"));
+        let commands: [&[&str]; 2] =
+            [&["SET", "key", "2"], &["EVAL", script, "1", "counter", &length.to_string()]];
+        let began = std::time::Instant::now();
+        client.send(commands.map(hypercache_test_support::wire).concat());
+        assert_eq!([text(&client.reply()), text(&client.reply())], ["OK", "done"]);
+        (length, took) = (length * 3 / 2, began.elapsed());
+    }
+    assert_eq!(cluster[leader].status()["map_version"], version, "the in-sync set has changed");
+}
+
+#[test]
 fn a_script_stays_atomic_when_its_replicas_are_dropped() {
     // Raft needs a quorum without the two replicas.
     let cluster = unsharded("disabled").size(5).start();

@@ -96,7 +96,8 @@ impl InboundConnection {
 
     /// Registers the connection with another runtime's I/O driver.
     pub fn register_with(&mut self, runtime: &Handle) {
-        self.stream.register_with(runtime);
+        // A failure only costs speed.
+        drop(self.stream.register_with(runtime));
     }
 
     /// Sends a keepalive without reading requests.

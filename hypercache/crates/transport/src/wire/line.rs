@@ -41,7 +41,7 @@ const ROUNDS: usize = 16;
 pub struct Line {
     pub to: NodeId,
     pub lane: Lane,
-    /// The runtime that does its I/O.
+    /// The runtime that it belongs to.
     pub runtime: runtime::Id,
     state: Mutex<State>,
     /// Wakes the I/O task.
@@ -66,6 +66,8 @@ struct State {
     /// connection.
     is_given_up: bool,
     is_closed: bool,
+    /// The runtime that the socket must be registered with, if the line moves between runtimes.
+    home: Option<runtime::Handle>,
 }
 
 impl State {
@@ -113,6 +115,12 @@ impl Line {
         Box::pin(Waiting { line: Arc::clone(self), number, answered, is_over: false })
     }
 
+    /// Makes another runtime watch the socket. The connection and its requests are not affected.
+    pub(super) fn move_to(&self, home: runtime::Handle) {
+        self.state.lock().home = Some(home);
+        self.writer.wake();
+    }
+
     /// Waits until there is something to send.
     pub(super) async fn wanted(&self) {
         poll_fn(|context| {
@@ -138,6 +146,7 @@ impl Line {
             pings: 0,
             begins_at,
             answers: Vec::new(),
+            registered: None,
         };
         // A stopping node sends its shutdown frame right after the handshake, so it may already be buffered.
         let reason = match exchange.deliver() {
@@ -269,14 +278,21 @@ struct Exchange<'a> {
     begins_at: u64,
     /// Responses that are about to be delivered.
     answers: Vec<(Waiter, Result<Bytes, CallError>)>,
+    /// The `State::home` that the socket is registered with.
+    registered: Option<runtime::Id>,
 }
 
 impl Exchange<'_> {
-    /// Takes the queued bytes, once all earlier ones are written.
+    /// Follows a move of the line. Takes the queued bytes, once all earlier ones are written.
     fn fetch(&mut self) -> io::Result<()> {
         let mut state = self.line.state.lock();
         if state.is_given_up {
             return Err(io::Error::other("the node is marked down"));
+        }
+        if let Some(home) = state.home.as_ref().filter(|home| self.registered != Some(home.id()))
+            && self.stream.register_with(home).is_ok()
+        {
+            self.registered = Some(home.id());
         }
         if self.stream.outgoing.is_empty() {
             std::mem::swap(&mut self.stream.outgoing, &mut state.queued);

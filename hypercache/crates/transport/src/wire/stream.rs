@@ -39,10 +39,10 @@ impl FramedStream {
         self.stream.certifies(name)
     }
 
-    /// Registers the connection with another runtime's I/O driver. A failure only costs speed.
-    pub fn register_with(&mut self, runtime: &Handle) {
+    /// Registers the connection with another runtime's I/O driver. After a failure, the previous one still serves it.
+    pub fn register_with(&mut self, runtime: &Handle) -> io::Result<()> {
         let _there = runtime.enter();
-        drop(self.stream.connection().listen_here());
+        self.stream.connection().listen_here()
     }
 
     pub fn has_outgoing(&self) -> bool {

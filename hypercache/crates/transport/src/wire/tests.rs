@@ -264,6 +264,42 @@ async fn a_stalled_caller_does_not_consider_its_peer_lost() {
     assert_eq!(asking.await.unwrap(), Ok("late".into()));
 }
 
+/// Blocks a thread until the result is dropped.
+async fn block(host: &Host) -> std::sync::mpsc::Sender<()> {
+    let ((begin, begun), (release, released)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel());
+    host.runtime().spawn(async move {
+        begin.send(()).unwrap();
+        released.recv().unwrap_err();
+    });
+    begun.await.unwrap();
+    release
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_replication_connection_moves_to_its_caller_and_leaves_it_when_it_blocks() {
+    let (one, two, base, caller) = (node(1, "s"), node(2, "s"), host("base"), host("caller"));
+    let tasks = RoamingTasks::start(base.runtime());
+    one.wire.replicate_on(&tasks);
+    one.wire.learn(TWO, two.endpoint.clone());
+    two.wire.answer(Kind::Replicate, Arc::new(Echo { calls: Arc::clone(&two.calls), stuck: Arc::default() }));
+    let ask = |body: &[u8]| {
+        timeout(6 * SOON, one.wire.call(TWO, Request { kind: Kind::Replicate, ..request(body, 6 * SOON) }))
+    };
+    assert_eq!(ask(b"first").await, Ok(Ok("first".into())));
+
+    let blocked_base = block(&base).await;
+    let visiting = Arc::clone(&tasks);
+    caller.runtime().spawn(async move { visiting.visit() }).await.unwrap();
+    assert_eq!(ask(b"visit").await, Ok(Ok("visit".into())));
+
+    let _blocked_caller = block(&caller).await;
+    let in_flight = ask(b"late");
+    tasks.run_here(|| {});
+    drop(blocked_base);
+    assert_eq!(in_flight.await, Ok(Ok("late".into())));
+    assert_eq!((two.calls.load(Relaxed), two.wire.inner.conversations.len()), (3, 1));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runtimes_have_lines_of_their_own_which_end_with_them() {
     let (one, two) = (node(1, "s"), node(2, "s"));
