@@ -3,7 +3,8 @@
 
 At replication factor 3, "another node" is an in-sync replica. At factor 2, it has no replica.
 The nodes write a WAL and the Valkey servers an AOF, all synced once per second. valkey-benchmark
-sends GET and SET, and loadgen sends 90 % GET with 10 % SET on Zipf keys.
+sends GET and SET, and loadgen sends 90 % GET with 10 % SET on Zipf keys. "Valkey with WAIT" waits for
+all replicas after each batch, as the nodes do: WAIT 2 at factor 3, and WAIT 1 at factor 2.
 
 The two sides of a case run one after the other, and a ratio compares runs of the same round. CPU
 time is the sum over all processes of a side. "Local reads" is the share that a replica served.
@@ -46,12 +47,12 @@ PERSISTENCE = {"mode": "aof_only", "fsync": "periodic", "rewrite_percentage": 0,
 # In percent of one core.
 IDLE_TARGET = 2.0
 
-LEADER, OTHER_NODE, VALKEY, VALKEY_WAIT = "the leader", "another node", "Valkey", "Valkey with WAIT 1"
+LEADER, OTHER_NODE, VALKEY, VALKEY_WAIT = "the leader", "another node", "Valkey", "Valkey with WAIT"
 
 
 @dataclasses.dataclass(frozen=True)
 class Endpoint:
-    """Where a load is sent. With `waits`, the client sends WAIT 1 after each batch."""
+    """Where a load is sent. With `waits`, the client waits for all replicas after each batch."""
 
     name: str
     address: str
@@ -90,8 +91,8 @@ class Case:
     target: float | None
 
 
-def against_valkey(load: Load, at_leader: float | None, elsewhere: float | None) -> tuple[Case, Case]:
-    return Case(load, LEADER, VALKEY, at_leader), Case(load, OTHER_NODE, VALKEY, elsewhere)
+def against(base: str, load: Load, at_leader: float | None = None, elsewhere: float | None = None) -> tuple[Case, Case]:
+    return Case(load, LEADER, base, at_leader), Case(load, OTHER_NODE, base, elsewhere)
 
 
 # By replication factor.
@@ -106,13 +107,17 @@ CASES = {
         Case(Load("SET", 16), OTHER_NODE, LEADER, 0.7),
     ),
     3: (
-        *against_valkey(Load("GET", 1), 1.0, 1.0),
-        *against_valkey(Load("GET", 16), 1.0, 1.0),
-        *against_valkey(Load("GET", 1, connections=1), 0.95, 0.95),
-        *against_valkey(Load("SET", 1), 0.9, 0.7),
-        *against_valkey(Load("SET", 16), 0.9, 0.7),
-        *against_valkey(Load(ZIPF, 1), None, None),
-        *against_valkey(Load(ZIPF, 16), None, None),
+        *against(VALKEY, Load("SET", 1, connections=1)),
+        *against(VALKEY_WAIT, Load("SET", 1, connections=1), 1.2, 0.8),
+        *against(VALKEY, Load("SET", 1), 0.85, 0.7),
+        *against(VALKEY_WAIT, Load("SET", 1)),
+        *against(VALKEY, Load("SET", 16), 1.1, 0.85),
+        *against(VALKEY_WAIT, Load("SET", 16)),
+        *against(VALKEY, Load("GET", 1, connections=1), 0.95, 0.95),
+        *against(VALKEY, Load("GET", 1), 1.0, 1.0),
+        *against(VALKEY, Load("GET", 16), 1.2, 1.2),
+        *against(VALKEY, Load(ZIPF, 1)),
+        *against(VALKEY, Load(ZIPF, 16), 1.0, 0.75),
     ),
 }
 
@@ -174,7 +179,8 @@ def send(chosen: argparse.Namespace, endpoint: Endpoint, load: Load, requests: i
         return generate(chosen.loadgen, endpoint, load, requests)
     command, pipeline = load.command, load.pipeline
     batch = pipeline + endpoint.waits
-    words = [str(pipeline), *COMMANDS[command], ";", "WAIT", "1", "0"] if endpoint.waits else COMMANDS[command]
+    wait = ("WAIT", str(chosen.factor - 1), "0")
+    words = [str(pipeline), *COMMANDS[command], ";", *wait] if endpoint.waits else COMMANDS[command]
     host, port = endpoint.address.rsplit(":", 1)
     # For a sequence of commands, -P counts sequences, and -n counts commands.
     depth = 1 if endpoint.waits else pipeline
