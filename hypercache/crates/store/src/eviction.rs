@@ -10,6 +10,7 @@ mod settings;
 mod tally;
 
 use std::cell::Cell;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -28,16 +29,10 @@ use crate::Store;
 const STRIPES: usize = 8;
 
 /// A store's eviction state.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Evictions {
-    stripes: [Mutex<Stripe>; STRIPES],
-}
-
-impl Default for Evictions {
-    fn default() -> Self {
-        let stripe = |number| Mutex::new(Stripe { random_state: number as u64, ..Stripe::default() });
-        Self { stripes: std::array::from_fn(stripe) }
-    }
+    /// Allocated on first use: most of the registry's slots never evict.
+    stripes: [OnceLock<Box<Mutex<Stripe>>>; STRIPES],
 }
 
 /// One thread's eviction state.
@@ -64,7 +59,7 @@ impl Evictions {
     /// Returns the counts since the previous call.
     pub fn take_tally(&self) -> Tally {
         let mut sum = Tally::default();
-        for stripe in &self.stripes {
+        for stripe in self.used_stripes() {
             let mut stripe = stripe.lock();
             stripe.keys_reported += stripe.tally.keys;
             sum.add(&std::mem::take(&mut stripe.tally));
@@ -82,14 +77,18 @@ impl Evictions {
         self.sum(|stripe| stripe.keys_reported + stripe.tally.keys)
     }
 
+    fn used_stripes(&self) -> impl Iterator<Item = &Mutex<Stripe>> {
+        self.stripes.iter().filter_map(|stripe| stripe.get().map(Box::as_ref))
+    }
+
     fn sum(&self, count: impl Fn(&Stripe) -> u64) -> u64 {
-        self.stripes.iter().map(|stripe| count(&stripe.lock())).sum()
+        self.used_stripes().map(|stripe| count(&stripe.lock())).sum()
     }
 
     /// Resets the state for a new store in the slot. The caller may hold shard locks: evictors only try-lock shards, so
     /// this cannot deadlock.
     pub(super) fn begin(&self) {
-        for stripe in &self.stripes {
+        for stripe in self.used_stripes() {
             let mut stripe = stripe.lock();
             stripe.keys_reported += std::mem::take(&mut stripe.tally).keys;
             stripe.keys_before = stripe.keys_reported;
@@ -106,7 +105,9 @@ impl Evictions {
         }
         let own = OWN.get().unwrap_or_else(|| NEXT.fetch_add(1, Relaxed));
         OWN.set(Some(own));
-        self.stripes[own % STRIPES].lock()
+        let number = own % STRIPES;
+        let new = || Box::new(Mutex::new(Stripe { random_state: number as u64, ..Stripe::default() }));
+        self.stripes[number].get_or_init(new).lock()
     }
 }
 

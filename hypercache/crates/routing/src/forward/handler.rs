@@ -552,9 +552,10 @@ async fn report_leases(view: Arc<View>, router: Weak<Router>) {
     view.newer_than(0).await;
     while let Some(router) = router.upgrade() {
         router.joined.get_or_init(Instant::now);
-        let pause = router.report_lease();
+        let (pause, in_use) = (router.report_lease(), router.remote_sessions.in_use());
         drop(router);
         tokio::time::sleep(pause).await;
+        in_use.await;
     }
 }
 

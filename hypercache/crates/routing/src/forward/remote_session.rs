@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_config::PlacementGroup;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::Router;
 use crate::forward::protocol::ForwardRequest;
@@ -31,16 +32,27 @@ pub struct RemoteSessions {
     process: u64,
     last: AtomicU64,
     open: Mutex<BTreeMap<u64, NodeId>>,
+    opened: Arc<Notify>,
 }
 
 impl Default for RemoteSessions {
     fn default() -> Self {
         let process = rand::random_range(1..1 << (i64::BITS - 1 - COUNTER_BITS));
-        Self { process, last: AtomicU64::new(0), open: Mutex::default() }
+        Self { process, last: AtomicU64::new(0), open: Mutex::default(), opened: Arc::default() }
     }
 }
 
 impl RemoteSessions {
+    /// Completes once a remote session may be open. The future does not keep the router alive.
+    pub(crate) fn in_use(&self) -> impl Future<Output = ()> + use<> {
+        let opened = self.open.lock().is_empty().then(|| Arc::clone(&self.opened));
+        async move {
+            if let Some(opened) = opened {
+                opened.notified().await;
+            }
+        }
+    }
+
     /// Moves a remote session to another node, which has taken over before anything was begun.
     pub fn follow(&self, session_id: u64, node: NodeId) {
         if let Some(known) = self.open.lock().get_mut(&session_id) {
@@ -71,6 +83,7 @@ impl RemoteSession {
     pub fn new(router: &Arc<Router>, node: NodeId) -> Self {
         let session = Self::lost(router);
         router.remote_sessions.open.lock().insert(session.number, node);
+        router.remote_sessions.opened.notify_one();
         session
     }
 
