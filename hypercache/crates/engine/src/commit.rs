@@ -20,6 +20,7 @@ use hypercache_command::context::Locks;
 use hypercache_config::Fsync;
 use hypercache_persistence::Log;
 use hypercache_persistence::log::{LogFailure, Sequence};
+use hypercache_store::streams::Streams;
 
 use crate::Engine;
 
@@ -27,9 +28,19 @@ impl Engine {
     /// Commits the writes made under `locks`, and makes the session's replies wait for them.
     #[inline(always)]
     pub(super) fn commit(&self, locks: &mut Locks<'_>, session: &mut Session) {
-        if !locks.writes.is_nothing() || self.registry.streams().is_some() {
+        if !locks.writes.is_nothing()
+            || self.registry.streams().is_some_and(|streams| !self.is_confirmed(streams, locks))
+        {
             session.await_commit(self.submit(locks));
         }
+    }
+
+    /// Whether shards are locked, and the replicas have acknowledged all writes to them.
+    #[inline(never)]
+    fn is_confirmed(&self, streams: &dyn Streams, locks: &Locks<'_>) -> bool {
+        let unconfirmed =
+            |(store, shard)| streams.unconfirmed(self.registry.section(self.registry.get(store)?, shard));
+        !locks.is_empty() && locks.places().all(|place| unconfirmed(place).is_none())
     }
 
     /// Submits the pending writes to the WAL and the replicas. Returns the positions that must be acknowledged before
