@@ -62,6 +62,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   forwarding    pipelined transactions, scripts and BullMQ with a 2 ms round trip between three
                 nodes, at the leader and at another node. --baseline PROGRAM compares another
                 build. 3 min; requires node, npm and root
+  idle          the CPU use and wake-ups of three idle nodes, and GET's p99 latency in the first
+                second of a load, relative to Valkey. 3 min; requires valkey-server
   resync        the time until a restarted replica of 1 GB is in sync again under load, against a
                 Valkey replica. 10 min; requires valkey-server
   follower      a full sync of a million keys from a Valkey primary, and its stream under load,
@@ -130,6 +132,7 @@ case $what in
     tools+=(node npm ip)
     smoke=(--rounds 1 --pipelines 5)
     ;;
+  idle) smoke=(--rounds 1 --rest 0 --idle 2) ;;
   resync) smoke=(--rounds 1 --keys 50000) ;;
   follower) smoke=(--rounds 1 --requests 20000 --keys 20000) ;;
   sentinel) smoke=(--rounds 1) ;;
@@ -173,7 +176,7 @@ case $what in
   speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | forwarding | growth | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
+  families | follower | forwarding | growth | idle | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
   persistence)
     program=persistence_bench.py
     options=(--loadgen "$target/dist/loadgen" --log-append "$target/dist/examples/log_append"

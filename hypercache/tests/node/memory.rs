@@ -214,6 +214,18 @@ fn clients_with_large_buffers_are_evicted_first() {
     assert_eq!(shed["hypercache.connections"], 1);
 }
 
+/// A table or queue that is allocated at its full capacity would show here.
+#[test]
+fn an_empty_node_allocates_little() {
+    let node = TestNode::start_with(|command| {
+        command.envs([("HYPERCACHE_IO_THREADS", "2"), ("TOKIO_WORKER_THREADS", "2")]);
+    });
+    let memory = &node.get("/stats").json()["memory"];
+    // The pages of the miss history are not resident until keys are removed.
+    let [tables, caches] = ["tables", "thread_caches"].map(|name| memory["areas"][name].as_u64().unwrap());
+    assert!(memory["allocated_bytes"].as_u64().unwrap() < tables + caches + (5 << 19), "{memory}");
+}
+
 #[test]
 fn memory_areas_add_up_to_the_allocated_bytes() {
     let node = limited("0");
