@@ -203,8 +203,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     next_signal.set(client.until(&poll_signal));
                     continue;
                 }
-                // Forwarded commands still get their replies.
-                () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => return Some(EndReason::Shutdown),
+                // Forwarded commands still get their replies, and so do those whose commit was postponed.
+                () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => match self.awaited {
+                    Some(_) => Ok(Progress::End(EndReason::Shutdown)),
+                    None => return Some(EndReason::Shutdown),
+                },
             };
             if matches!(step, Ok(Progress::Arrived)) {
                 round::yield_to_round().await;
@@ -220,20 +223,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if std::mem::take(&mut self.yields) {
                 round::yield_to_round().await;
             }
-            if let Some(due) = self.awaited.take()
-                && let Err(end_reason) = Box::pin(self.wait_for_commit(due, &client)).await
+            if self.awaited.is_some()
+                && let Ok(next) = step
+                && self.postpones_commit(progress, next)
             {
-                return Some(end_reason);
+                progress = next;
+                continue;
             }
-            let unsent = self.unsent.len() + std::mem::take(&mut self.unflushed);
-            // A shutdown waits for replies that are being sent. Only a disconnect interrupts them.
-            let flushed = tokio::select! {
-                biased;
-                flushed = self.flush() => flushed,
-                reason = wait_while_blocked(&shared, &client, unsent) => return Some(EndReason::Disconnected(reason)),
-            };
-            self.report_sent();
-            match continuation(flushed.and(step), &client) {
+            match self.release_replies(&shared, &client).await.and_then(|()| continuation(step, &client)) {
                 Ok(next) => progress = next,
                 Err(end_reason) => return Some(end_reason),
             }
@@ -246,6 +243,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 return None;
             }
         }
+    }
+
+    /// Waits for the commit of the buffered replies, and sends them.
+    #[inline(always)]
+    async fn release_replies(&mut self, shared: &Shared, client: &Client) -> Result<(), EndReason> {
+        if let Some(due) = self.awaited.take() {
+            Box::pin(self.wait_for_commit(due, client)).await?;
+        }
+        let unsent = self.unsent.len() + std::mem::take(&mut self.unflushed);
+        // A shutdown waits for replies that are being sent. Only a disconnect interrupts them.
+        let flushed = tokio::select! {
+            biased;
+            flushed = self.flush() => flushed,
+            reason = wait_while_blocked(shared, client, unsent) => return Err(EndReason::Disconnected(reason)),
+        };
+        self.report_sent();
+        flushed.map_err(|_| EndReason::Error)
     }
 
     /// Releases the thread's resources. Returns the connection's state, unless it has ended.

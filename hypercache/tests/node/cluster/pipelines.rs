@@ -1,4 +1,4 @@
-//! Pipelines on an unsharded store, through a node that does not lead it.
+//! Pipelines on an unsharded store: their order, and the round trips that they take.
 
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_test_support::{
@@ -6,6 +6,7 @@ use hypercache_test_support::{
 };
 
 use super::replica_reads::{forwarded, read_locally, roles, served};
+use crate::telemetry_support::value_of;
 
 fn builder() -> ClusterBuilder {
     Cluster::builder().factor(3).sharded(false)
@@ -81,6 +82,25 @@ fn pipelined_transactions_get_the_replies_of_a_single_server() {
     let mut client = cluster[other].client();
     send(&mut client, "CLIENT REPLY OFF; MULTI; INCR quiet; EXEC; GET quiet; CLIENT REPLY ON; GET quiet;");
     assert_eq!([text(&client.reply()), text(&client.reply())], ["OK", "1"]);
+}
+
+#[test]
+fn scripts_on_the_script_thread_wait_for_the_replicas_together() {
+    let cluster = builder().yaml(STABLE_LEADERS).start();
+    let [leader, other, _] = roles(&cluster).map(|node| &cluster[node]);
+    // While there is a monitor, every script runs on the script thread.
+    let (mut monitor, mut client) = (leader.client(), leader.client());
+    assert_eq!((monitor.text("MONITOR"), client.text("SET n 0")), ("OK".to_owned(), "OK".to_owned()));
+    let waits = || value_of(&leader.metrics(), "hypercache_replication_wait_seconds_count");
+    let (before, script) = (waits(), "EVAL return(redis.call('incr','n')) 1 n;");
+    assert_eq!(numbers(&mut client, &format!("{script} INCR n;").repeat(20)), Vec::from_iter(1..=40));
+    assert!(waits() - before <= 1.0);
+    assert_eq!(other.query("READONLY; GET n"), "40");
+
+    // Neither a script that fails nor a command that blocks holds the earlier replies.
+    send(&mut client, &format!("{script} EVAL error() 0; {script} BLPOP empty 0;"));
+    let replies = [(); 3].map(|()| client.reply());
+    assert!(matches!(replies, [Frame::Integer(41), Frame::Error(_), Frame::Integer(42)]), "{replies:?}");
 }
 
 #[test]

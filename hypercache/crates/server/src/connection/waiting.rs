@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hypercache_client::parked::{Answer, Parked};
 use hypercache_command::context::wait::Unserved;
+use hypercache_command::spec::Run;
 use hypercache_command::{Execution, Flow};
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_routing::routed;
@@ -16,7 +17,35 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use crate::connection::end_reason::EndReason;
 use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, conclude, oversized};
 
+/// A commit is not postponed once this many commands or bytes of replies wait for it.
+const POSTPONED_COMMANDS_MAX: usize = 128;
+const POSTPONED_BYTES_MAX: usize = 64 << 10;
+
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Whether the pipeline goes on before the replicas have its writes so far. Each script that runs on the script thread
+    /// ends a batch, and would otherwise cost a round trip to them.
+    pub(super) fn postpones_commit(&mut self, last: Progress, next: Progress) -> bool {
+        let runs_script = |parked: &Parked| {
+            matches!(parked.call().command.spec.run, Run::Script(command) if command.is_call())
+                && parked.error().is_none()
+        };
+        let goes_on = match next {
+            Progress::Waiting => self.session.waiting().is_some_and(|waiting| runs_script(&waiting.parked)),
+            Progress::Run => last == Progress::Waiting,
+            _ => false,
+        };
+        let may_wait = goes_on
+            && !self.session.receives()
+            && self.unsent.len() < POSTPONED_BYTES_MAX
+            && self.session.deferred.as_ref().is_some_and(|it| it.commands.len() < POSTPONED_COMMANDS_MAX);
+        let Some(due) = self.awaited.as_ref().filter(|due| may_wait && !due.replicated.is_empty()) else {
+            return false;
+        };
+        // As within one batch, a read at a replica must not overtake these writes.
+        self.session.await_commit(due.clone());
+        true
+    }
+
     /// Waits until the parked command is answered or the client disconnects, and buffers input meanwhile. Cancel safe.
     pub(super) async fn wait(&mut self) -> io::Result<Progress> {
         let limit = self.shared.settings.max_query_buffer();
@@ -37,6 +66,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Sends the parked command's reply. The buffered input then runs as a new batch.
     fn resume(&mut self, cx: &mut Context<'_>) -> Progress {
+        if self.awaited.is_some() && self.session.waiting().is_some_and(|it| it.parked.error().is_some()) {
+            // The script may be sent to another leader, which must have the earlier writes first.
+            return Progress::Waiting;
+        }
         let mut flow = Flow::Continue;
         if let Some(waiting) = self.session.unpark() {
             if routed::resend(&waiting, &mut self.session) {
