@@ -1,5 +1,6 @@
 //! The process stays within `node.memory_limit` with compressed data, and starts again.
 
+mod field_names;
 mod large_values;
 
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@
 
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::key::HashedKey;
-use hypercache_data::value::hash::Hash;
+use hypercache_data::value::hash::{Hash, NAMES_BYTES_MAX};
 use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
@@ -88,10 +88,9 @@ impl Context<'_> {
     /// It may use the memory that other writes leave for reads.
     pub fn charge_field_names(&self, key: &[u8]) -> Result<(), ReplyError> {
         if self.budgeted
-            && self.registry.pressure_limit().is_some()
             && self.seen(key).and_then(|entry| entry.plain()?.as_hash()).is_some_and(Hash::shares_names)
         {
-            drop(BUDGET.reserve(Purpose::Reply, BYTES_MIN)?);
+            drop(BUDGET.charge(Purpose::Reply, NAMES_BYTES_MAX)?);
         }
         Ok(())
     }

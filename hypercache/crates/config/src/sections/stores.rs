@@ -30,7 +30,7 @@ settings! {
         /// per store.
         // The minimum is a cache line for each of 1024 shards.
         miss_history: u64 as Size = 1 << 20, range(bytes(64 * KB, 64 * GB).or_zero());
-        /// Number of key events (writer, time, reason for removal) retained for `WHY`. Each uses 96 bytes. It
+        /// Number of key events (writer, time, reason for removal) retained for `WHY`. Each uses 48 to 95 bytes. It
         /// is reduced like `miss_history`.
         // Bounded because a lookup scans all journal entries of the key's shard.
         key_journal: usize = 16_384, range(count(0, 262_144));

@@ -8,7 +8,7 @@ mod shapes;
 mod times;
 
 pub use pair::Pair;
-pub use shapes::Shapes;
+pub use shapes::{NAMES_BYTES_MAX, Shapes};
 use smallvec::SmallVec;
 
 use crate::value::DataType;

@@ -8,7 +8,7 @@ use crate::value::hash::{Form, Hash};
 
 const SHAPES_MAX: usize = 64;
 /// Longer names are not shared. This bounds the memory of the shapes, and what a hash gains when it leaves one.
-const NAMES_BYTES_MAX: usize = 512;
+pub const NAMES_BYTES_MAX: usize = 512;
 /// The unshared hashes that are remembered.
 const CANDIDATES: usize = 32;
 

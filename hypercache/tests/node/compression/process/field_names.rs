@@ -1,0 +1,62 @@
+//! Hashes that fit only because they share their field names.
+
+use super::*;
+
+const FIELDS: usize = 8;
+
+fn name(field: usize) -> String {
+    format!("{field:_<60}")
+}
+
+fn hset(key: u64) -> Vec<u8> {
+    let fields = (0..FIELDS).flat_map(|field| [name(field), "7".into()]);
+    wire(&["HSET".into(), format!("row:{key}")].into_iter().chain(fields).collect::<Vec<_>>())
+}
+
+#[test]
+fn shared_names_count_once_also_after_a_restart() {
+    let keys = 3 * LIMIT / 500;
+    let mut cluster = standalone(&limited("none", LIMIT))
+        .env("HYPERCACHE_VALUE_COMPRESSION", "no")
+        .persistence("hybrid")
+        .start();
+    all_succeed(&cluster[0], (0..keys).map(hset));
+    assert_eq!(cluster[0].client().text("SAVE"), "OK");
+    all_succeed(
+        &cluster[0],
+        (0..keys).step_by(2).map(|key| wire(&["HDEL", &format!("row:{key}"), &name(3)])),
+    );
+    let digest = cluster[0].client().text("DEBUG DIGEST");
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    let mut client = cluster[0].client();
+    assert_eq!(client.text("DEBUG DIGEST"), digest);
+    let sizes =
+        pipelined(&mut client, (0..keys).map(|key| wire(&["MEMORY", "USAGE", &format!("row:{key}")])));
+    assert!(sizes.iter().map(|size| text(size).parse::<u64>().unwrap()).sum::<u64>() < 100 * keys);
+    all_succeed(&cluster[0], (keys..keys + 100).map(hset));
+}
+
+/// 255 subsets of the fields are more shapes than a shard keeps.
+#[test]
+fn deleting_fields_cannot_take_a_full_node_beyond_its_limit() {
+    let (cluster, keys) =
+        (standalone(&yaml("none", ROOM)).env("HYPERCACHE_VALUE_COMPRESSION", "no").start(), 60_000);
+    let (node, mut client) = (&cluster[0], cluster[0].client());
+    all_succeed(node, (0..keys).map(hset));
+    let is_refused = |key: &u64| {
+        text(&client.command(&[b"SET", key.to_string().as_bytes(), &noise(*key)])).starts_with("OOM")
+    };
+    (0..20_000).find(is_refused).unwrap();
+
+    let hdel = |key: u64| {
+        let fields = (0..FIELDS).filter(|field| (key % 255 + 1) >> field & 1 == 1).map(name);
+        wire(&["HDEL".into(), format!("row:{key}")].into_iter().chain(fields).collect::<Vec<_>>())
+    };
+    let replies = pipelined(&mut client, (0..keys).map(hdel));
+    let refused = replies.iter().position(|reply| text(reply).starts_with("OOM")).unwrap();
+    assert_eq!(client.text(&format!("HLEN row:{refused}")), "8");
+    assert_eq!(client.text(&format!("DEL row:{refused}")), "1");
+    assert_peak_within(node, ROOM);
+}
