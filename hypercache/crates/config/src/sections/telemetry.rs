@@ -81,7 +81,7 @@ settings! {
         /// CA certificates for verifying an https:// endpoint, in PEM. Empty uses the system's trust store.
         ca_cert_file: Option<PathBuf>;
         /// Which commands are traced: `adaptive`, `all`, `parent` (only those sampled by the caller) or
-        /// `off`. `adaptive` traces every failed, slow and parent-sampled command and the first of each kind,
+        /// `off`. `adaptive` traces failed, slow and parent-sampled commands and the first of each kind,
         /// and samples the rest to `span_budget`.
         mode: TracingMode = TracingMode::Adaptive, env("HYPERCACHE_TRACING_MODE"),
             flag("MODE", "Which commands are traced: adaptive, all, parent or off");

@@ -124,13 +124,13 @@ impl Counted {
 }
 
 /// The length of the concatenation of `parts`.
-#[inline]
+#[inline(always)]
 pub fn total(parts: &[&[u8]]) -> usize {
     parts.iter().map(|part| part.len()).sum()
 }
 
 /// Overwrites the start of `target` with the concatenation of `parts`.
-#[inline]
+#[inline(always)]
 pub fn fill(mut target: &mut [u8], parts: &[&[u8]]) {
     for part in parts {
         match part {

@@ -5,6 +5,7 @@
 
 mod large;
 mod packed;
+mod scores;
 mod tree;
 
 use std::cmp::Ordering;
@@ -125,7 +126,7 @@ impl ZSet {
     /// The number of leading pairs whose scores satisfy `before`, which must hold for a prefix of the order.
     pub fn rank_by_score(&self, before: impl Fn(f64) -> bool) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.scores().take_while(|score| before(*score)).count(),
+            Form::Packed(packed) => packed.rank_by_score(before),
             Form::Large(large) => large.rank_by_score(before),
         }
     }
@@ -191,11 +192,13 @@ impl ZSet {
         make: impl Fn(f64) -> Option<T> + Copy,
     ) -> impl Iterator<Item = (Pair<'_>, T)> {
         let (packed, large) = match &self.0 {
-            Form::Packed(packed) => (Some(packed.iter()), None),
+            Form::Packed(packed) => {
+                (Some(packed.range(packed.rank_by_score(|score| score < scores.start)..packed.len())), None)
+            }
             Form::Large(large) => (None, Some(large.sift(scores.clone(), make))),
         };
         let within = packed.into_iter().flatten().take_while(move |pair| pair.score < scores.end);
-        let within = within.filter(move |pair| pair.score >= scores.start);
+
         within.filter_map(move |pair| Some((pair, make(pair.score)?))).chain(large.into_iter().flatten())
     }
 
@@ -206,10 +209,7 @@ impl ZSet {
     /// The pairs of these ranks, each below `len`.
     pub fn pick(&self, ranks: &[usize]) -> Vec<Pair<'_>> {
         match &self.0 {
-            Form::Packed(packed) => {
-                let pairs: Vec<_> = packed.iter().collect();
-                ranks.iter().map(|rank| pairs[*rank]).collect()
-            }
+            Form::Packed(packed) => packed.pick(ranks),
             Form::Large(large) => ranks.iter().map(|rank| large.get(*rank)).collect(),
         }
     }
@@ -247,14 +247,14 @@ impl DataType for ZSet {
 
     fn heap_bytes(&self) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.0.heap_bytes(),
+            Form::Packed(packed) => packed.bytes.heap_bytes(),
             Form::Large(large) => large.bytes(),
         }
     }
 
     fn address(&self) -> Option<*const u8> {
         match &self.0 {
-            Form::Packed(packed) => packed.0.address(),
+            Form::Packed(packed) => packed.bytes.address(),
             Form::Large(large) => Some(std::ptr::from_ref(&**large).cast()),
         }
     }

@@ -81,6 +81,12 @@ impl<'a> Raw<'a> {
         }
     }
 
+    /// See `Element::listpack_bytes`.
+    #[inline(always)]
+    pub fn listpack_bytes(self) -> usize {
+        if self.header < 0x40 { 2 + self.payload.len() } else { self.element().listpack_bytes() }
+    }
+
     #[inline]
     fn uncommon_element(self) -> Element<'a> {
         match (self.header, self.payload.first_chunk()) {
@@ -93,7 +99,7 @@ impl<'a> Raw<'a> {
 }
 
 /// Reads a little-endian integer of 1 to 8 bytes.
-#[inline]
+#[inline(always)]
 pub fn read_signed(bytes: &[u8]) -> i64 {
     let spare = 64 - 8 * bytes.len();
     (read_le(bytes) << spare).cast_signed() >> spare
@@ -224,12 +230,6 @@ impl<'a> Encoded<'a> {
             let width = signed_width(number);
             Self::with(SIGNED + width as u8 - 1, bits, width, &[])
         }
-    }
-
-    /// The lowest `width` bytes of `bits`, which are read back as `Element::Bytes`.
-    #[inline]
-    pub fn opaque(bits: u64, width: usize) -> Self {
-        Self::with(width as u8, bits, width, &[])
     }
 
     #[inline(always)]

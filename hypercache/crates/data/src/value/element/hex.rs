@@ -1,4 +1,6 @@
-//! Packs lowercase hexadecimal digits, two to a byte. The loops have fixed lengths, so that they are vectorized.
+//! Packs lowercase hexadecimal digits, two to a byte.
+
+use wide::u8x16;
 
 /// The digits of a SHA-256 hash.
 pub(super) const DIGITS_MAX: usize = 2 * BYTES_MAX;
@@ -11,26 +13,32 @@ const GROUPS: [(usize, usize); 5] = [(0, 8), (8, 4), (12, 4), (16, 4), (20, 12)]
 
 #[inline(always)]
 fn unpack_step(packed: &[u8], digits: &mut [u8]) {
-    let pairs: [[u8; 2]; STEP] = std::array::from_fn(|at| {
-        let byte = u16::from(packed[..STEP][at]);
-        let nibbles = (byte >> 4 | byte << 8) & 0x0f0f;
-        let letters = (nibbles + 0x0606) >> 4 & 0x0101;
-        (nibbles + 0x3030 + letters * u16::from(b'a' - b'0' - 10)).to_le_bytes()
-    });
-    digits[..2 * STEP].copy_from_slice(pairs.as_flattened());
+    let mut bytes = [0; 2 * STEP];
+    bytes[..STEP].copy_from_slice(&packed[..STEP]);
+    let (bytes, high) = (u8x16::from(bytes), u8x16::from((u128::from_le_bytes(bytes) >> 4).to_le_bytes()));
+    let nibbles = u8x16::interleave_low(high, bytes) & u8x16::splat(0xf);
+    let is_letter = nibbles.max(u8x16::splat(10)).simd_eq(nibbles);
+    let text = nibbles + u8x16::splat(b'0') + (is_letter & u8x16::splat(b'a' - b'0' - 10));
+    digits[..2 * STEP].copy_from_slice(&text.to_array());
 }
 
 /// Returns false if one of the characters is not a digit.
 #[inline(always)]
 fn pack_step(digits: &[u8], packed: &mut [u8]) -> bool {
-    let digits = &digits[..2 * STEP];
-    let bytes: [u8; STEP] = std::array::from_fn(|at| {
-        let pair = u16::from_le_bytes([digits[2 * at], digits[2 * at + 1]]);
-        let nibbles = (pair & 0x0f0f) + (pair >> 6 & 0x0101) * 9;
-        (nibbles << 4 | nibbles >> 8) as u8
-    });
-    packed[..STEP].copy_from_slice(&bytes);
-    digits.iter().fold(true, |all, digit| all & is_digit(*digit))
+    let mut text = [0; 2 * STEP];
+    text.copy_from_slice(&digits[..2 * STEP]);
+    let (decimals, letters) =
+        (u8x16::from(text) - u8x16::splat(b'0'), u8x16::from(text) - u8x16::splat(b'a'));
+    let is_digit =
+        decimals.min(u8x16::splat(9)).simd_eq(decimals) | letters.min(u8x16::splat(5)).simd_eq(letters);
+    let nibbles = decimals.min(letters + u8x16::splat(10)).to_array();
+    for (four, eight) in packed[..STEP].as_chunks_mut().0.iter_mut().zip(nibbles.as_chunks().0) {
+        let eight = u64::from_le_bytes(*eight);
+        let bytes = (eight << 4 | eight >> 8) & 0x00ff_00ff_00ff_00ff;
+        let pairs = (bytes | bytes >> 8) & 0x0000_ffff_0000_ffff;
+        *four = ((pairs | pairs >> 16) as u32).to_le_bytes();
+    }
+    is_digit.all()
 }
 
 #[inline(always)]
@@ -61,7 +69,9 @@ pub(super) fn pack(digits: &[u8], packed: &mut [u8]) -> bool {
 
 #[inline]
 pub(super) fn unpack(packed: &[u8], digits: &mut [u8]) {
-    steps(packed.len()).for_each(|at| unpack_step(&packed[at..], &mut digits[2 * at..]));
+    for at in steps(packed.len()) {
+        unpack_step(&packed[at..], &mut digits[2 * at..]);
+    }
 }
 
 /// Returns false unless `text` is a lowercase UUID with hyphens.
@@ -74,13 +84,14 @@ pub(super) fn pack_uuid(text: &[u8], packed: &mut [u8]) -> bool {
     for (hyphens, (at, len)) in GROUPS.iter().enumerate() {
         digits[*at..][..*len].copy_from_slice(&text[at + hyphens..][..*len]);
     }
-    pack(&digits, packed)
+    pack_step(&digits, packed) & pack_step(&digits[2 * STEP..], &mut packed[STEP..])
 }
 
 #[inline]
 pub(super) fn unpack_uuid(packed: &[u8; 16]) -> [u8; UUID_CHARS] {
     let (mut digits, mut text) = ([0; 32], [b'-'; UUID_CHARS]);
-    unpack(packed, &mut digits);
+    unpack_step(packed, &mut digits);
+    unpack_step(&packed[STEP..], &mut digits[2 * STEP..]);
     for (hyphens, (at, len)) in GROUPS.iter().enumerate() {
         text[at + hyphens..][..*len].copy_from_slice(&digits[*at..][..*len]);
     }

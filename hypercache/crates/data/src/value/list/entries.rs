@@ -25,7 +25,7 @@ impl<'a> NewEntry<'a> {
     #[inline(always)]
     pub fn new(element: Element<'a>) -> Self {
         let encoded = Encoded::new(element);
-        Self { weight: encoded.raw().element().listpack_bytes(), encoded }
+        Self { weight: encoded.raw().listpack_bytes(), encoded }
     }
 }
 
@@ -98,20 +98,30 @@ impl<'a> Entries<'a> {
     pub fn iter_from(self, number: usize) -> Elements<'a> {
         let mut all = self.iter();
         if number <= self.len / 2 {
-            (0..number).for_each(|_| _ = all.take_first());
+            for _ in 0..number {
+                all.take_first();
+            }
             return all;
         }
-        (number..self.len).for_each(|_| _ = all.take_last());
-        let rest = &self.bytes[all.rest.len() - 1..];
-        Elements { rest, before: rest[0] ^ all.after, after: 0 }
+        for _ in number..self.len {
+            all.take_last();
+        }
+        Elements::at_link(&self.bytes[all.rest.len() - 1..], all.after)
     }
 
     /// Plans to replace the entries in an index range with one entry or none.
     #[inline(always)]
     pub fn edit<'e>(self, numbers: Range<usize>, entry: Option<&'e NewEntry<'e>>) -> Edit<'e> {
-        let mut at = self.iter_from(numbers.start);
+        let mut at = match numbers.start {
+            0 => self.iter(),
+            start if start == self.len => Elements::at_link(&self.bytes[self.bytes.len() - 1..], 0),
+            start => self.iter_from(start),
+        };
         let (start, before) = (self.bytes.len() - at.rest.len(), at.before);
-        let removed: usize = numbers.clone().map(|_| at.take_first().element().listpack_bytes()).sum();
+        let mut removed = 0;
+        for _ in numbers.clone() {
+            removed += at.take_first().listpack_bytes();
+        }
         Edit {
             range: start..self.bytes.len() - at.rest.len().saturating_sub(1),
             links: [before, at.rest.first().map_or(0, |link| link ^ at.before)],
@@ -142,7 +152,7 @@ impl<'a> Entries<'a> {
             let kept = at.rest;
             (next..*number).for_each(|_| _ = at.take_first());
             out.extend_from_slice(&kept[1..=kept.len() - at.rest.len()]);
-            weight -= at.take_first().element().listpack_bytes();
+            weight -= at.take_first().listpack_bytes();
             // The removed header is in both of its links, and cancels out.
             let link = out.len() - 1;
             out[link] ^= at.rest[0];
@@ -164,6 +174,12 @@ pub struct Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
+    /// The elements up to the end, from a link that precedes `header`.
+    #[inline(always)]
+    fn at_link(rest: &'a [u8], header: u8) -> Self {
+        Self { rest, before: rest[0] ^ header, after: 0 }
+    }
+
     #[inline(always)]
     fn take_first(&mut self) -> Raw<'a> {
         let (header, rest) = (self.rest[0] ^ self.before, &self.rest[1..]);
@@ -171,6 +187,7 @@ impl<'a> Elements<'a> {
         (payload, self.rest) = match compact::payload_bytes(header) {
             Ok(len) => rest.split_at(len),
             Err(width) => {
+                std::hint::cold_path();
                 let (payload, rest) = rest[width..].split_at(read_le(&rest[..width]) as usize);
                 (payload, &rest[width..])
             }
@@ -187,6 +204,7 @@ impl<'a> Elements<'a> {
         (self.rest, payload) = match compact::payload_bytes(header) {
             Ok(len) => rest.split_at(end - len),
             Err(width) => {
+                std::hint::cold_path();
                 let start = end - width - read_le(&rest[end - width..]) as usize;
                 (&rest[..start - width], &rest[start..end - width])
             }

@@ -182,7 +182,7 @@ impl Block {
         // Also reserves the entry's length, which would otherwise copy a long value again.
         reserve(&mut self.bytes, encoded.size() + size_of::<u64>());
         encoded.write(&mut self.bytes);
-        self.weight += encoded.raw().element().listpack_bytes();
+        self.weight += encoded.raw().listpack_bytes();
     }
 
     /// Marks an entry as deleted. Returns whether it existed.

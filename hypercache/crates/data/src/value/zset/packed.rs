@@ -1,32 +1,43 @@
-//! The compact sorted set encoding: sorted pairs in one allocation.
+//! The compact sorted set encoding: all members in order and then their scores, in one allocation.
 
 use std::ops::Range;
 
 use crate::value::counted::Counted;
 use crate::value::element::Element;
-use crate::value::element::compact::{self, Encoded, Raw};
+use crate::value::element::compact::{self, Encoded};
 use crate::value::zset::Pair;
+use crate::value::zset::scores::Format;
 
-/// Scores with up to three decimal places, such as prices, are stored as multiples of the inverse of this.
-const FRACTIONS: f64 = 1000.0;
-
-/// Packed pairs, each a member and a score.
 #[derive(Debug, Clone, Default)]
-pub struct Packed(pub(super) Counted);
+pub struct Packed {
+    pub(super) bytes: Counted,
+    format: Format,
+}
 
 impl Packed {
+    #[inline]
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.bytes.len()
+    }
+
+    /// The encoded members and scores.
+    #[inline(always)]
+    fn columns(&self) -> (&[u8], &[u8]) {
+        let (len, bytes) = self.bytes.read();
+        bytes.split_at(bytes.len() - len * self.format.width())
     }
 
     /// Packs sorted pairs with distinct members.
     pub(super) fn of(pairs: &[Pair<'_>]) -> Self {
-        let mut bytes = Vec::with_capacity(16 * pairs.len());
+        let (mut bytes, format) =
+            (Vec::with_capacity(16 * pairs.len()), Format::of(pairs.iter().map(|pair| pair.score)));
+        pairs.iter().for_each(|pair| Encoded::new(pair.member).write(&mut bytes));
         for pair in pairs {
-            Encoded::new(pair.member).write(&mut bytes);
-            encode_score(pair.score).write(&mut bytes);
+            let end = bytes.len() + format.width();
+            bytes.extend(format.encode(pair.score).expect("the format holds all scores").to_le_bytes());
+            bytes.truncate(end);
         }
-        Self(Counted::of(&[&bytes], pairs.len()))
+        Self { bytes: Counted::of(&[&bytes], pairs.len()), format }
     }
 
     #[inline]
@@ -37,36 +48,47 @@ impl Packed {
     /// The pairs of these ranks, which are below `len`.
     #[inline]
     pub(super) fn range(&self, ranks: Range<usize>) -> impl Iterator<Item = Pair<'_>> {
-        let mut rest = if ranks.is_empty() { &[] } else { compact::skip(self.0.bytes(), 2 * ranks.start) };
-        ranks.map(move |_| Pair {
+        let ((members, scores), format) = (self.columns(), self.format);
+        let mut rest = if ranks.is_empty() { &[] } else { compact::skip(members, ranks.start) };
+        ranks.map(move |rank| Pair {
             member: compact::take(&mut rest).element(),
-            score: decode_score(compact::take(&mut rest)),
+            score: format.read(scores, rank),
         })
     }
 
+    /// The pairs of these ranks, each below `len`.
+    pub(super) fn pick(&self, ranks: &[usize]) -> Vec<Pair<'_>> {
+        let (mut members, scores) = self.columns();
+        let all: Vec<_> = (0..self.len()).map(move |_| compact::take(&mut members)).collect();
+        ranks
+            .iter()
+            .map(|rank| Pair { member: all[*rank].element(), score: self.format.read(scores, *rank) })
+            .collect()
+    }
+
+    /// See `ZSet::rank_by_score`.
     #[inline]
-    pub(super) fn scores(&self) -> impl Iterator<Item = f64> {
-        self.placed().map(|placed| decode_score(placed.score))
+    pub(super) fn rank_by_score(&self, before: impl Fn(f64) -> bool) -> usize {
+        let ((_, scores), mut low, mut high) = (self.columns(), 0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            if before(self.format.read(scores, middle)) { low = middle + 1 } else { high = middle }
+        }
+        low
     }
 
     /// The rank of a member, and its score.
     pub(super) fn find(&self, member: Element<'_>) -> Option<(usize, f64)> {
-        self.locate(member).map(|(rank, placed)| (rank, decode_score(placed.score)))
-    }
-
-    #[inline(always)]
-    fn locate(&self, member: Element<'_>) -> Option<(usize, Placed<'_>)> {
-        let member = Encoded::new(member);
-        let is_wanted = compact::matcher(member.raw());
-        self.placed().enumerate().find(|(_, placed)| is_wanted(placed.member))
+        let (members, scores) = self.columns();
+        compact::position(members, Encoded::new(member).raw())
+            .map(|rank| (rank, self.format.read(scores, rank)))
     }
 
     /// Sets the score of a member if it exists, and returns the old score.
     pub(super) fn update(&mut self, pair: Pair<'_>) -> Option<f64> {
-        let (_, Placed { extent, score, .. }) = self.locate(pair.member)?;
-        let old = decode_score(score);
+        let (rank, old) = self.find(pair.member)?;
         if old != pair.score {
-            self.0.splice(extent, &[], self.len() - 1);
+            self.remove(rank..rank + 1);
             self.insert(pair);
         }
         Some(old)
@@ -74,70 +96,41 @@ impl Packed {
 
     /// Adds a pair whose member is not there yet.
     pub(super) fn insert(&mut self, pair: Pair<'_>) {
-        let (member, score) = (Encoded::new(pair.member), encode_score(pair.score));
-        let after = self.placed().find(|other| {
-            let score = decode_score(other.score);
-            score >= pair.score && (score > pair.score || other.member.element() > member.raw().element())
-        });
-        let (at, [head, text]) =
-            (after.map_or(self.0.bytes().len(), |after| after.extent.start), member.parts());
-        self.0.splice(at..at, &[head, text, score.parts()[0]], self.len() + 1);
+        if self.len() == 0 {
+            self.format = Format::of(std::iter::once(pair.score));
+        }
+        let ((members, scores), member, width) =
+            (self.columns(), Encoded::new(pair.member), self.format.width());
+        let mut rank = self.rank_by_score(|score| score < pair.score);
+        let mut rest = if rank == self.len() { &[] } else { compact::skip(members, rank) };
+        if !rest.is_empty() && self.format.read(scores, rank) == pair.score {
+            let (end, new, mut next) =
+                (self.rank_by_score(|score| score <= pair.score), member.raw().element(), rest);
+            while rank < end && compact::take(&mut next).element() < new {
+                (rank, rest) = (rank + 1, next);
+            }
+        }
+        let Some(bits) = self.format.encode(pair.score) else {
+            let pairs: Vec<_> =
+                self.range(0..rank).chain([pair]).chain(self.range(rank..self.len())).collect();
+            *self = Self::of(&pairs);
+            return;
+        };
+        let (at, score_at) = (members.len() - rest.len(), members.len() + rank * width);
+        self.bytes.splice_each(
+            [(score_at..score_at, &[&bits.to_le_bytes()[..width]]), (at..at, &member.parts())],
+            self.len() + 1,
+        );
     }
 
     /// Removes the pairs of these ranks.
     pub(super) fn remove(&mut self, ranks: Range<usize>) {
         if !ranks.is_empty() {
-            let all = self.0.bytes();
-            let from = compact::skip(all, 2 * ranks.start);
-            let extent = all.len() - from.len()..all.len() - compact::skip(from, 2 * ranks.len()).len();
-            self.0.splice(extent, &[], self.len() - ranks.len());
+            let ((members, _), width) = (self.columns(), self.format.width());
+            let (from, end) = (compact::skip(members, ranks.start), members.len());
+            let members = end - from.len()..end - compact::skip(from, ranks.len()).len();
+            let scores = end + ranks.start * width..end + ranks.end * width;
+            self.bytes.splice_each([(scores, &[]), (members, &[])], self.len() - ranks.len());
         }
-    }
-
-    #[inline(always)]
-    fn placed(&self) -> impl Iterator<Item = Placed<'_>> {
-        let all = self.0.bytes();
-        let mut rest = all;
-        std::iter::from_fn(
-            #[inline(always)]
-            move || {
-                let start = all.len() - rest.len();
-                rest.first()?;
-                let (member, score) = (compact::take(&mut rest), compact::take(&mut rest));
-                Some(Placed { extent: start..all.len() - rest.len(), member, score })
-            },
-        )
-    }
-}
-
-/// An encoded pair and its byte range.
-struct Placed<'a> {
-    extent: Range<usize>,
-    member: Raw<'a>,
-    score: Raw<'a>,
-}
-
-/// An integer, else up to seven bytes of fractions, else the eight bytes of the double.
-fn encode_score(score: f64) -> Encoded<'static> {
-    // The casts saturate, so each comparison shows that decoding gives the same score.
-    let whole = score as i64;
-    if whole as f64 == score {
-        return Encoded::integer(whole);
-    }
-    let fractions = (score * FRACTIONS + 0.5_f64.copysign(score)) as i64;
-    match compact::signed_width(fractions) {
-        width @ ..8 if fractions as f64 / FRACTIONS == score => {
-            Encoded::opaque(fractions.cast_unsigned(), width)
-        }
-        _ => Encoded::opaque(score.to_bits(), 8),
-    }
-}
-
-#[inline(always)]
-fn decode_score(score: Raw<'_>) -> f64 {
-    match (score.element(), score.payload.first_chunk()) {
-        (Element::Int(whole), _) => whole as f64,
-        (_, Some(double)) => f64::from_le_bytes(*double),
-        (_, None) => compact::read_signed(score.payload) as f64 / FRACTIONS,
     }
 }

@@ -57,7 +57,7 @@ fn infinite_and_equal_scores_are_ordered() {
 #[test]
 fn small_sets_are_compact_and_large_sets_free_memory() {
     let small = zset(&[("a", 1.0), ("b", 300.0), ("c", -70_000.0), ("d", 0.5)], &Limits::DEFAULT);
-    assert_eq!((size_of::<ZSet>(), small.heap_bytes()), (16, 24));
+    assert_eq!((size_of::<ZSet>(), small.heap_bytes()), (16, 32));
     let mut large = ZSet::new();
     for number in 0..100_000_u32 {
         let member = number.wrapping_mul(0x9e37_79b1).to_string();

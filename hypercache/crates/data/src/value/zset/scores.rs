@@ -1,0 +1,67 @@
+//! The format that all scores of a small sorted set share.
+
+use crate::value::element::compact::{read_signed, signed_width};
+
+/// Scores with up to three decimal places, such as prices, are stored as multiples of the inverse of this.
+const FRACTIONS: f64 = 1000.0;
+
+/// An integer variant has its width in bytes, which is below 8.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Format {
+    Whole(u8),
+    Fractions(u8),
+    Double,
+}
+
+impl Default for Format {
+    fn default() -> Self {
+        Self::Whole(1)
+    }
+}
+
+impl Format {
+    /// The narrowest format that holds all scores exactly.
+    pub(super) fn of(scores: impl Iterator<Item = f64> + Clone) -> Self {
+        let narrowest = |kind: fn(u8) -> Self| {
+            scores
+                .clone()
+                .try_fold(1, |width, score| Some(signed_width(kind(7).encode(score)?).max(width)))
+                .map(|width| kind(width as u8))
+        };
+        narrowest(Self::Whole).or_else(|| narrowest(Self::Fractions)).unwrap_or(Self::Double)
+    }
+
+    #[inline]
+    pub(super) fn width(self) -> usize {
+        match self {
+            Self::Whole(width) | Self::Fractions(width) => width.into(),
+            Self::Double => size_of::<f64>(),
+        }
+    }
+
+    /// The number whose lowest `width` bytes decode to `score`, if there is one.
+    #[inline]
+    pub(super) fn encode(self, score: f64) -> Option<i64> {
+        let bits = match self {
+            Self::Whole(_) => score as i64,
+            Self::Fractions(_) => (score * FRACTIONS + 0.5_f64.copysign(score)) as i64,
+            Self::Double => score.to_bits().cast_signed(),
+        };
+        (signed_width(bits) <= self.width() && self.decode(bits) == score).then_some(bits)
+    }
+
+    #[inline(always)]
+    fn decode(self, bits: i64) -> f64 {
+        match self {
+            Self::Whole(_) => bits as f64,
+            Self::Fractions(_) => bits as f64 / FRACTIONS,
+            Self::Double => f64::from_bits(bits.cast_unsigned()),
+        }
+    }
+
+    /// The score of a rank in an array of scores.
+    #[inline(always)]
+    pub(super) fn read(self, scores: &[u8], rank: usize) -> f64 {
+        self.decode(read_signed(&scores[rank * self.width()..][..self.width()]))
+    }
+}
