@@ -44,7 +44,8 @@ package_of() { # need
     helm) echo conda-forge kubernetes-helm=4 helm ;;
     actionlint) echo conda-forge actionlint actionlint ;;
     redis-7.0) echo debian redis-server ;;
-    redis-cli) echo debian redis-tools ;;
+    redis-cli | redis-benchmark) echo debian redis-tools ;;
+    perf) echo debian linux-perf ;;
     promtool) echo debian prometheus ;;
     amtool) echo debian prometheus-alertmanager ;;
     bsdtar) echo debian libarchive-tools ;;

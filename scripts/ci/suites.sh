@@ -65,6 +65,10 @@ each_suite() {
   $1 instructions 3 alone 20m 'release python3 valgrind' \
     'Instruction budgets per command' \
     'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
+  # shellcheck disable=SC2016 # the suite's shell expands it
+  $1 replication-counts 3 alone 10m 'release root python3 perf redis-benchmark' \
+    'Budgets for the wake-ups and system calls of a replicated write' \
+    'python3 scripts/bench/replication_counts.py --node "$BINARY" --check'
   $1 slow-unit 3 shared 60m '' \
     'Unit tests and simulations that are too slow for tier 1' \
     'scripts/test.sh rust-tests slow-unit'
