@@ -16,8 +16,8 @@ use hypercache_store::streams::{ForwardReason, Partition};
 use hypercache_telemetry::catalogue;
 use metrics::Counter;
 
+use crate::Router;
 use crate::routed::held;
-use crate::{Outbox, Router};
 
 #[derive(Debug)]
 pub(super) struct ReplicaReads {
@@ -86,17 +86,6 @@ impl Router {
         session.routing.has_unreported_reads = true;
         self.replica_reads.get().inspect(|reads| reads.served.increment(1));
         Ok(outcome)
-    }
-
-    /// Whether this node's replica can probably serve a session's reads, once its forwarded commands have their replies.
-    pub fn expects_to_serve_reads(&self, session: &Session) -> bool {
-        let holds_lease = || {
-            session.routing.outbox.get::<Outbox>()?.leader()?;
-            let partition = Partition { group: self.registry.get(session.store)?.group(), number: 0 };
-            Some(self.replication()?.holds_read_lease(partition, session.timer.last()))
-        };
-        let tracking = &session.client.tracking;
-        tracking.mode().is_none() && !tracking.receives_invalidations() && holds_lease() == Some(true)
     }
 
     /// Records the position in a leader's answer.

@@ -10,7 +10,6 @@ mod sending;
 mod state;
 #[cfg(test)]
 mod tests;
-mod trailing_reads;
 mod waiting;
 
 use std::cell::Cell;
@@ -45,7 +44,6 @@ use crate::connection::gathering::Gathering;
 use crate::connection::invalidations::CachingBatch;
 use crate::connection::measuring::Backlog;
 use crate::connection::state::Closing;
-use crate::connection::trailing_reads::TrailingReads;
 use crate::worker::Buffers;
 use crate::{Shared, round};
 
@@ -97,8 +95,7 @@ pub(super) fn serve<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let ConnectionState { session, assignment, parser, pending, trailing_reads, deferred_batches, closing } =
-        *state;
+    let ConnectionState { session, assignment, parser, pending, deferred_batches, closing } = *state;
     let names = if session.on_sentinel_port() { &shared.sentinel_names } else { &shared.names };
     let recent = Recent::of(names.clone());
     let mut connection = Connection {
@@ -110,7 +107,6 @@ where
         parser,
         pending,
         gathering: None,
-        trailing_reads,
         caching: None,
         backlog: None,
         deferred_batches,
@@ -141,7 +137,6 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if one does.
     gathering: Option<Box<Gathering>>,
-    trailing_reads: TrailingReads,
     /// Set from the start of a batch until its replies are ready, if the client receives invalidations.
     caching: Option<CachingBatch>,
     backlog: Option<Box<Backlog>>,
@@ -270,17 +265,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.session.emit_records(&self.shared.telemetry, self.sent);
             return None;
         }
-        let Self { session, assignment, parser, pending, trailing_reads, deferred_batches, closing, .. } =
-            self;
-        Some(Box::new(ConnectionState {
-            session,
-            assignment,
-            parser,
-            pending,
-            trailing_reads,
-            deferred_batches,
-            closing,
-        }))
+        let Self { session, assignment, parser, pending, deferred_batches, closing, .. } = self;
+        Some(Box::new(ConnectionState { session, assignment, parser, pending, deferred_batches, closing }))
     }
 
     /// Moves pending push messages to the output, if the client may receive them now.
@@ -358,12 +344,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 cold_path();
                 self.parser.rewind();
                 break Progress::Paused { writes };
-            }
-            if self.session.routing.outbox.is_some()
-                && self.trailing_reads.hold(command, (&self.parser, input), &self.session, shared)
-            {
-                self.parser.rewind();
-                break Progress::Run;
             }
             if reports_query_buffer(command) {
                 cold_path();

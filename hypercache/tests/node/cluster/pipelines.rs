@@ -104,27 +104,21 @@ fn scripts_on_the_script_thread_wait_for_the_replicas_together() {
 }
 
 #[test]
-fn a_replica_serves_the_reads_after_the_last_write() {
+fn a_replica_serves_a_write_as_soon_as_it_has_the_answer() {
     let cluster = builder().yaml(STABLE_LEADERS).start();
     let node = &cluster[roles(&cluster)[1]];
     let mut count = 0;
     // A lease can lapse on a busy machine. The replies must be right then too.
-    wait_until("only the reads before a write are forwarded", || {
+    wait_until("only the reads within a pipeline are forwarded", || {
         read_locally(node, "GET other");
-        let (mut client, before) = (node.client(), (served(node), forwarded(node, "order"), batches(node)));
-        for _ in 0..5 {
-            let replies = numbers(&mut client, "INCR n; GET n; MULTI; INCR n; EXEC; GET n; MGET n other;");
-            assert_eq!(replies, [1, 1, 2, 2, 2].map(|added| count + added));
-            count += 2;
+        let (mut client, before) = (node.client(), (served(node), forwarded(node, "order")));
+        for _ in 0..20 {
+            count += 1;
+            assert_eq!(numbers(&mut client, "MULTI; INCR n; EXEC; GET n;"), [count, count]);
+            assert_eq!(numbers(&mut client, "GET n;"), [count]);
         }
-        (served(node), forwarded(node, "order"), batches(node))
-            == (before.0 + 10.0, before.1 + 5.0, before.2 + 5)
+        (served(node), forwarded(node, "order")) == (before.0 + 20.0, before.1 + 20.0)
     });
-
-    // Only the leader serves a deleted key, so the connection stops paying for a second round trip.
-    let (mut client, before) = (node.client(), batches(node));
-    (0..100).for_each(|_| assert_eq!(numbers(&mut client, "SET n 1; DEL n; EXISTS n;"), [1, 0]));
-    assert!(batches(node) - before < 110);
 }
 
 #[test]

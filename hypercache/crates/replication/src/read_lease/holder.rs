@@ -110,12 +110,6 @@ impl Replication {
         Ok(stream.reads.leader_time(nanos))
     }
 
-    /// Whether this node holds a lease on a partition. It asks for one, as it does for a read.
-    pub fn holds_read_lease(&self, partition: Partition, now: Instant) -> bool {
-        self.read_leases.demand.read.raise();
-        self.stream(partition).is_some_and(|stream| stream.reads.is_leased_at(self.read_leases.nanos(now)))
-    }
-
     /// Asks each leader for the partitions that this node has in sync. Returns the length of those leases.
     fn request_read_leases(self: &Arc<Self>) -> Duration {
         // The map is read after the node lease, so a later map that marks this node down proves the end of both.

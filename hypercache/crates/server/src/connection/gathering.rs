@@ -3,7 +3,7 @@
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::Poll;
 
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_routing::Outbox;
@@ -33,7 +33,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         reply: &mut ReplyWriter,
     ) -> Progress {
         let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return after };
-        self.trailing_reads.end_batch();
         self.gathering = Some(Box::new(Gathering {
             written: reply.written().to_vec(),
             answers: Box::pin(outbox.deliver()),
@@ -67,19 +66,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             delivered.truncate(at);
         }
         self.put_in_order(&gathering, &delivered);
-        poll_fn(|cx| Poll::Ready(self.send_gathered(cx, gathering.after))).await
-    }
-
-    /// Sends the replies. Reads that were held for them run first, so that all replies leave in one write.
-    fn send_gathered(&mut self, cx: &mut Context<'_>, after: Progress) -> Progress {
-        self.send(cx);
-        if !self.trailing_reads.are_held || after != Progress::Run {
-            self.account();
-            return after;
-        }
-        let progress = self.run_pending(cx, 0);
-        self.trailing_reads.end(progress != Progress::Gathering);
-        progress
+        poll_fn(|cx| {
+            self.send(cx);
+            Poll::Ready(())
+        })
+        .await;
+        self.account();
+        gathering.after
     }
 
     fn put_in_order(&mut self, gathering: &Gathering, delivered: &[Delivered]) {

@@ -18,7 +18,7 @@ use crate::connection::end_reason::EndReason;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Writes as much of the replies as the socket accepts, and buffers the rest. Buffers all of them if they wait for
-    /// a commit, for invalidations, for the round or for held reads.
+    /// a commit, for invalidations or for the round.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
         let mut reply = buffers.reply.borrow_mut();
@@ -40,7 +40,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let waits = self.awaited.is_some() || self.caching.is_some();
         self.yields = !waits && buffers.round.holds(reply.len());
         // Nothing overtakes a reply that is not sent yet.
-        let goes_now = !waits && !self.yields && self.unsent.is_empty() && !self.trailing_reads.are_held;
+        let goes_now = !waits && !self.yields && self.unsent.is_empty();
         let sent = match reply.written().plain() {
             Some(bytes) => {
                 let sent = if goes_now { self.write_now(cx, bytes) } else { 0 };

@@ -13,7 +13,6 @@ use crate::Shared;
 use crate::assignments::Assignment;
 use crate::connection::end_reason::EndReason;
 use crate::connection::measuring::FIRST_DEFERRED_BATCHES;
-use crate::connection::trailing_reads::TrailingReads;
 
 /// An accepted client.
 pub(crate) struct Admission {
@@ -29,7 +28,6 @@ pub(crate) struct ConnectionState {
     pub(super) parser: Parser,
     /// An incomplete request.
     pub(super) pending: Vec<u8>,
-    pub(super) trailing_reads: TrailingReads,
     pub(super) deferred_batches: u8,
     pub(super) closing: Closing,
 }
@@ -51,7 +49,6 @@ impl ConnectionState {
             assignment,
             parser: Parser::default(),
             pending: Vec::new(),
-            trailing_reads: TrailingReads::default(),
             deferred_batches,
             closing,
         })
