@@ -135,7 +135,9 @@ impl Grantor {
             self.check_wanted.notify_one();
             return Err("the node is marked down until the cluster metadata records its return".to_owned());
         }
-        let left = (acked + self.terms.length).saturating_duration_since(now);
+        // A renewal often follows the quorum's response immediately. Without the cap, its lease would be longer
+        // than one renewed at a random time, and so would a failover.
+        let left = (acked + self.terms.length).saturating_duration_since(now).min(self.terms.length * 9 / 10);
         if left.is_zero() {
             return Err("a quorum of the cluster is unreachable".to_owned());
         }
