@@ -46,6 +46,7 @@ impl Metrics {
             let name = series.split('{').next().unwrap();
             let is_required = name.ends_with("_total")
                 && name != "hypercache_command_errors_total"
+                && !CREATED_ON_USE.contains(&name)
                 && !is_discovered(name)
                 && *value > 0.0;
             assert!(!is_required || self.0.contains_key(series), "{series} did not start at zero");

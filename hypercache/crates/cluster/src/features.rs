@@ -59,6 +59,9 @@ pub const GEO_FIELDS: Level = 10;
 /// Adds the setting `search.max_indexes`.
 pub const INDEX_LIMIT: Level = 10;
 
+/// Lets a forwarded batch hold several transactions.
+pub const PIPELINED_TRANSACTIONS: Level = 10;
+
 /// The highest level that this build supports.
 pub const SUPPORTED: Level = 10;
 

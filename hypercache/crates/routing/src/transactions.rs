@@ -6,6 +6,7 @@ use arc_swap::Guard;
 use hypercache_client::transaction::Queued;
 use hypercache_client::watch::WatchList;
 use hypercache_client::{Session, Slot};
+use hypercache_cluster::features;
 use hypercache_command::spec::{Run, SessionCommand};
 use hypercache_command::{Call, Command, Execution, ReplyError};
 use hypercache_config::PlacementGroup;
@@ -20,10 +21,18 @@ use crate::{Outbox, RemoteSession, Router};
 
 /// Whether a session's transactions can be forwarded with the other commands of their pipeline.
 pub fn can_pipeline(router: &Router, session: &Session) -> bool {
-    session.may_wait() && session.link == 0 && !session.redirected() && session.routing.remote.is_none() && !watches_here(session)
-&& session.client.tracking.mode().is_none()
-// This node shows `MULTI` to the monitors, and the leader shows the rest.
-&& !router.monitors.any()
+    // Monitors would get `MULTI` from this node, and the rest from the leader.
+    session.may_wait()
+        && session.link == 0
+        && !session.redirected()
+        && session.routing.remote.is_none()
+        && !watches_here(session)
+        && session.client.tracking.mode().is_none()
+        && !router.monitors.any()
+        && router
+            .registry
+            .streams()
+            .is_some_and(|streams| streams.accepts_level(features::PIPELINED_TRANSACTIONS))
 }
 
 /// Adds a transaction to the outbox, if another node leads its unsharded store and it leaves the connection unchanged.

@@ -6,6 +6,7 @@ pub mod listpack;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
@@ -14,8 +15,8 @@ use hypercache_protocol::resp::ReplyWriter;
 use crate::value::equality::same_bytes;
 use crate::value::number;
 
-/// An element as it is held. Elements are compared, ordered and hashed by their bytes, whatever their variants.
-#[derive(Debug, Clone, Copy)]
+/// An element as it is held. Elements are compared, ordered, hashed and shown by their bytes, whatever their variants.
+#[derive(Clone, Copy)]
 pub enum Element<'a> {
     /// Any bytes.
     Bytes(&'a [u8]),
@@ -101,6 +102,12 @@ fn write_hex(reply: &mut ReplyWriter, packed: &[u8]) {
     let mut text = [0; hex::DIGITS_MAX];
     hex::unpack(packed, &mut text);
     reply.bulk(&text[..2 * packed.len()]);
+}
+
+impl fmt::Debug for Element<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{}\"", self.bytes().escape_ascii())
+    }
 }
 
 impl PartialEq for Element<'_> {

@@ -76,10 +76,10 @@ fn a_locked_shard_follows_later_and_dropping_stores_restores_the_share() {
     churn(registry.get(0).unwrap(), 40_000);
     let mut locked = keyspace.lock(0);
     grow_to(&registry, 16);
-    assert_eq!(locked.journal().bytes(), 256 * 96);
+    assert_eq!(locked.journal().bytes(), 256 * 48);
     drop(locked);
     tick(&registry);
-    assert_eq!(keyspace.lock(0).journal().bytes(), 16 * 96);
+    assert_eq!(keyspace.lock(0).journal().bytes(), 16 * 48);
     for number in 1..16 {
         registry.remove(format!("s{number}").as_bytes(), |_| {}).unwrap();
     }

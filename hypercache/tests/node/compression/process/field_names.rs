@@ -18,7 +18,7 @@ fn shared_names_count_once_also_after_a_restart() {
     let keys = 3 * LIMIT / 500;
     let mut cluster = standalone(&limited("none", LIMIT))
         .env("HYPERCACHE_VALUE_COMPRESSION", "no")
-        .persistence("hybrid")
+        .persistence("aof+snapshot")
         .start();
     all_succeed(&cluster[0], (0..keys).map(hset));
     assert_eq!(cluster[0].client().text("SAVE"), "OK");

@@ -46,7 +46,7 @@ impl Overlay for ChangedRecords {
 impl Layers<ChangedRecords> {
     #[cold]
     fn record(&self, at: usize) -> &[u8] {
-        self.overlay.written.get(&at).map_or_else(|| self.base.get(at), |record| record)
+        self.overlay.written.get(&at).map_or_else(|| self.base.get(at), AsRef::as_ref)
     }
 
     #[cold]
