@@ -177,7 +177,7 @@ fn sorted_sets_are_copied_and_renamed_and_large_ones_dropped_later() {
     bench.table(&[(&long, ":1"), ("OBJECT ENCODING z", "$8 skiplist"), ("COPY z w", ":1")]);
     bench.table(&[("OBJECT ENCODING w", "$8 skiplist")]);
     let mut words = vec!["ZADD".to_owned(), "big".to_owned()];
-    (0..20_000).for_each(|number| words.extend([number.to_string(), format!("member {number}")]));
-    assert_eq!(bench.run(&words), ":20000\r\n");
+    (0..30_000).for_each(|number| words.extend([number.to_string(), format!("member {number}")]));
+    assert_eq!(bench.run(&words), ":30000\r\n");
     assert!(!bench.garbage("DEL big").is_empty());
 }
