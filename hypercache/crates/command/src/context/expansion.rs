@@ -5,7 +5,7 @@
 
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::key::HashedKey;
-use hypercache_data::value::hash::{Hash, NAMES_BYTES_MAX};
+use hypercache_data::value::hash::Hash;
 use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
@@ -17,6 +17,8 @@ use crate::{Context, ReplyError};
 /// The locks are checked after this many commands. Expanding `COMMAND_BYTES` counts as one.
 const COMMANDS_PER_CHECK: u8 = 16;
 const COMMAND_BYTES: usize = 16 << 10;
+/// A copy of such field names takes less than the field TTL itself, which a full store accepts.
+const SHORT_NAMES_BYTES: usize = 32;
 
 /// What has happened under a set of locks.
 #[derive(Debug, Default)]
@@ -88,17 +90,31 @@ impl Context<'_> {
     /// It may use the memory that other writes leave for reads.
     pub fn charge_field_names(&self, key: &[u8]) -> Result<(), ReplyError> {
         if self.budgeted
-            && self.seen(key).and_then(|entry| entry.plain()?.as_hash()).is_some_and(Hash::shares_names)
+            && let bytes @ 1.. = self.shared_name_bytes(key)
         {
-            drop(BUDGET.charge(Purpose::Reply, NAMES_BYTES_MAX)?);
+            drop(BUDGET.charge(Purpose::Reply, bytes)?);
         }
         Ok(())
+    }
+
+    fn shared_name_bytes(&self, key: &[u8]) -> usize {
+        self.seen(key).and_then(|entry| entry.plain()?.as_hash()).map_or(0, Hash::shared_name_bytes)
+    }
+
+    /// Like `require_room_to_expand`, for a field TTL, which also ends the sharing of field names.
+    pub fn require_room_for_field_ttl(&self, key: &[u8]) -> Result<(), ReplyError> {
+        if self.budgeted
+            && self.shared_name_bytes(key) > SHORT_NAMES_BYTES
+            && let Some(reached) = self.registry.expansion_limit(self.store)
+        {
+            return Err(refuse_write(self.store, reached));
+        }
+        self.charge_field_names(key).and_then(|()| self.require_room_to_expand(key))
     }
 
     /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
     /// `key` is compressed and the data is over its limit.
     pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
-        self.charge_field_names(key)?;
         let expands = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
         match expands.then(|| self.registry.expansion_limit(self.store)).flatten() {
             Some(reached) => Err(refuse_write(self.store, reached)),

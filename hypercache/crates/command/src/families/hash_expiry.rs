@@ -128,7 +128,7 @@ fn set_deadlines(
     let now = cx.now();
     let event = if deadline <= now { "hdel" } else { "hexpire" };
     if deadline > now {
-        cx.require_room_to_expand(&args[1])?;
+        cx.require_room_for_field_ttl(&args[1])?;
     }
     each_field(cx, &args[1], fields, reply, event, |hash, field| {
         let Some(pair) = hash.pair(field) else { return NO_FIELD };
@@ -262,7 +262,7 @@ fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     })?;
     let (event, deadline) = match expiry {
         Expiry::At(deadline) => {
-            cx.require_room_to_expand(key)?;
+            cx.require_room_for_field_ttl(key)?;
             ("hexpire", Some(deadline))
         }
         Expiry::Never => ("hpersist", None),

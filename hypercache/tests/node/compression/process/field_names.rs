@@ -14,7 +14,7 @@ fn hset(key: u64) -> Vec<u8> {
 }
 
 #[test]
-fn shared_names_count_once_also_after_a_restart() {
+fn shared_names_count_once_also_after_a_restart_and_a_restore() {
     let keys = 3 * LIMIT / 500;
     let mut cluster = standalone(&limited("none", LIMIT))
         .env("HYPERCACHE_VALUE_COMPRESSION", "no")
@@ -36,6 +36,22 @@ fn shared_names_count_once_also_after_a_restart() {
         pipelined(&mut client, (0..keys).map(|key| wire(&["MEMORY", "USAGE", &format!("row:{key}")])));
     assert!(sizes.iter().map(|size| text(size).parse::<u64>().unwrap()).sum::<u64>() < 100 * keys);
     all_succeed(&cluster[0], (keys..keys + 100).map(hset));
+
+    let (work, target) = (temp_dir(), configured(&limited("none", LIMIT)));
+    assert_eq!(target.query("CONFIG SET value-compression no"), "OK");
+    cli(&cluster[0], work.path(), "backup all.hcb").success();
+    cli(&target, work.path(), "restore all.hcb").success();
+    assert_eq!(target.query("DEBUG DIGEST"), client.text("DEBUG DIGEST"));
+}
+
+#[test]
+fn field_ttls_cannot_multiply_the_size_of_a_full_store() {
+    let (node, keys) = (configured(&limited("none", LIMIT)), 3 * LIMIT / 500);
+    all_succeed(&node, (0..keys).map(hset));
+    let hexpire = |key| wire(&["HEXPIRE", &format!("row:{key}"), "9999", "FIELDS", "1", &name(0)]);
+    let replies = pipelined(&mut node.client(), (0..keys).map(hexpire));
+    assert!(text(replies.last().unwrap()).starts_with("OOM"));
+    assert!(info(&node, "used_memory_dataset") < LIMIT * 5 / 4);
 }
 
 /// 255 subsets of the fields are more shapes than a shard keeps.

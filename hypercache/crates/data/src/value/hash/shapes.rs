@@ -6,21 +6,29 @@ use crate::value::hash::fields::Fields;
 use crate::value::hash::shape::Shape;
 use crate::value::hash::{Form, Hash};
 
-const SHAPES_MAX: usize = 64;
-/// Longer names are not shared. This bounds the memory of the shapes, and what a hash gains when it leaves one.
+/// The number of shapes, and the bytes from which none is added.
+const SHAPES_MAX: usize = 256;
+const BYTES_MAX: usize = 32 << 10;
+/// Longer names are not shared. This bounds what a hash gains when it leaves its shape.
 pub const NAMES_BYTES_MAX: usize = 512;
 /// The unshared hashes that are remembered.
-const CANDIDATES: usize = 32;
+const CANDIDATES: usize = 128;
+/// Unused shapes are dropped once per this many hashes that get none. They stay until then, because hashes that grow
+/// field by field pass through them.
+const MISSES_PER_SWEEP: usize = 64;
 
-/// The shapes of one shard. The same names in the same order become a shape when a second key has them.
+/// The shapes of one shard.
+///
+/// Up to a quarter of the limits, any names become a shape, so the size of the data does not depend on the order in
+/// which it is loaded. The rest is for names that a second key has, which unique names therefore cannot displace.
 #[derive(Debug, Default)]
 pub struct Shapes {
-    /// Each with the fingerprint of its names.
+    /// Sorted by the fingerprint of their names.
     shapes: Vec<(u32, Shape)>,
-    /// The fingerprints of recent names without a shape, and of their keys.
+    shape_bytes: usize,
+    /// A hash table of the fingerprints of recent names without a shape, and of their keys.
     candidates: Vec<(u32, u32)>,
-    next_candidate: usize,
-    bytes: usize,
+    misses: usize,
 }
 
 impl Shapes {
@@ -36,39 +44,39 @@ impl Shapes {
 
     fn shape_of(&mut self, names: &[u8], key: u32) -> Option<Shape> {
         let fingerprint = (names.len() <= NAMES_BYTES_MAX).then(|| xxh3_64(names) as u32)?;
-        if let Some((_, shape)) = self.shapes.iter().find(|(other, _)| *other == fingerprint) {
-            return (shape.names() == names).then(|| shape.clone());
-        }
-        let is_repeated = self
-            .candidates
-            .iter()
-            .fold(false, |any, other| any | (other.0 == fingerprint) & (other.1 != key));
-        if is_repeated && self.shapes.len() < SHAPES_MAX {
+        let at = match self.shapes.binary_search_by_key(&fingerprint, |(other, _)| *other) {
+            Ok(at) => return Some(&self.shapes[at].1).filter(|shape| shape.names() == names).cloned(),
+            Err(at) => at,
+        };
+        if self.is_below(4) || self.is_repeated(fingerprint, key) && self.is_below(1) {
             let shape = Shape::new(names)?;
-            self.shapes.push((fingerprint, shape.clone()));
-            self.measure();
+            self.shape_bytes += shape.heap_bytes();
+            self.shapes.insert(at, (fingerprint, shape.clone()));
             return Some(shape);
         }
-        self.candidates.resize(CANDIDATES, (0, 0));
-        self.candidates[self.next_candidate] = (fingerprint, key);
-        if self.next_candidate == 0 {
-            // Unused shapes stay while there is room, because hashes that grow field by field pass through them.
-            if self.shapes.len() == SHAPES_MAX {
-                self.shapes.retain(|(_, shape)| shape.is_in_use());
-            }
-            self.measure();
+        if self.misses.is_multiple_of(MISSES_PER_SWEEP) {
+            let unused = self.shapes.extract_if(.., |(_, shape)| !shape.is_in_use());
+            self.shape_bytes -= unused.map(|(_, shape)| shape.heap_bytes()).sum::<usize>();
         }
-        self.next_candidate = (self.next_candidate + 1) % CANDIDATES;
+        self.misses = self.misses.wrapping_add(1);
         None
     }
 
-    fn measure(&mut self) {
-        self.bytes = self.shapes.iter().map(|(_, shape)| shape.heap_bytes()).sum::<usize>()
-            + (self.shapes.capacity() + self.candidates.capacity()) * size_of::<(u32, u32)>();
+    /// Whether the shapes take less than `1 / divisor` of the limits.
+    fn is_below(&self, divisor: usize) -> bool {
+        self.shapes.len() < SHAPES_MAX / divisor && self.shape_bytes < BYTES_MAX / divisor
+    }
+
+    /// Remembers a key's names, and returns whether another key has had them.
+    fn is_repeated(&mut self, fingerprint: u32, key: u32) -> bool {
+        self.candidates.resize(CANDIDATES, (0, 0));
+        let earlier =
+            std::mem::replace(&mut self.candidates[fingerprint as usize % CANDIDATES], (fingerprint, key));
+        earlier.0 == fingerprint && earlier.1 != key
     }
 
     #[inline]
     pub fn heap_bytes(&self) -> usize {
-        self.bytes
+        self.shape_bytes + (self.shapes.capacity() + self.candidates.capacity()) * size_of::<(u32, u32)>()
     }
 }

@@ -163,10 +163,14 @@ fn offered(shapes: &mut Shapes, fields: &[&str], key: u64) -> Hash {
 }
 
 #[test]
-fn names_are_shared_from_the_second_key_and_outlive_their_shard() {
+fn shared_names_outlive_their_shard() {
     let (mut shapes, fields) = (Shapes::default(), ["name", "email", "plan", "visits", "created_at"]);
     let hashes = [1, 1, 2, 1].map(|key| offered(&mut shapes, &fields, key));
-    assert_eq!(hashes.each_ref().map(Hash::heap_bytes), [56, 56, 16, 16]);
+    assert_eq!(hashes.each_ref().map(Hash::heap_bytes), [16; 4]);
+    assert_eq!(
+        (hash_of(&fields).heap_bytes(), hash_of(&fields).shareable_bytes(), hashes[0].shareable_bytes()),
+        (56, 40, 0)
+    );
     drop(shapes);
     let copy = hashes[3].clone();
     drop(hashes);
@@ -176,13 +180,16 @@ fn names_are_shared_from_the_second_key_and_outlive_their_shard() {
 #[test]
 fn shapes_are_bounded_and_unused_ones_make_room() {
     let mut shapes = Shapes::default();
-    let mut twice = |number: u32| [1, 2].map(|key| offered(&mut shapes, &[&format!("field{number}")], key));
-    let first: Vec<_> = (0..500).flat_map(&mut twice).collect();
-    assert_eq!(first.iter().filter(|hash| hash.shares_names()).count(), 64);
-    drop(first);
-    let second: Vec<_> = (500..1000).flat_map(twice).collect();
-    assert_eq!(second.iter().filter(|hash| hash.shares_names()).count(), 64);
-    assert!(shapes.heap_bytes() < 4096);
+    let mut load = |numbers: std::ops::Range<u32>, keys: [u64; 2]| -> Vec<Hash> {
+        let hashes =
+            numbers.map(|number| keys.map(|key| offered(&mut shapes, &[&format!("field{number}")], key)));
+        hashes.map(|[_, second]| second).filter(|hash| hash.shared_name_bytes() > 0).collect()
+    };
+    let (unique, repeated) = (load(0..500, [1, 1]), load(500..1000, [1, 2]));
+    assert_eq!((unique.len(), repeated.len()), (64, 192));
+    drop((unique, repeated));
+    assert_eq!(load(1000..1500, [1, 2]).len(), 256);
+    assert!(shapes.heap_bytes() < 16 << 10);
 }
 
 proptest! {
@@ -217,7 +224,7 @@ proptest! {
                 prop_assert_eq!(&hash.iter().collect::<Vec<_>>(), &model);
                 prop_assert_eq!((hash.pair(name.as_bytes()), hash.encoding() == "hashtable"), (new, is_table));
                 prop_assert_eq!(hash.earliest(), model.iter().filter_map(|pair| pair.deadline).min());
-                prop_assert!(hash.earliest().is_none() || !hash.shares_names());
+                prop_assert!(hash.earliest().is_none() || hash.shared_name_bytes() == 0);
             }
         }
     }

@@ -49,7 +49,7 @@ impl Block {
     fn bytes_around(&self, at: usize) -> usize {
         size_class(self.bytes.capacity())
             + size_of_val(&*self.long)
-            + self.long.get(at).map_or(0, |long| size_class(long.len()))
+            + self.long.get(at).map_or(0, |long| long.len())
     }
 
     /// Sets a record's bytes in the shared allocation.
@@ -177,9 +177,8 @@ impl Blocks {
 }
 
 fn block_bytes(blocks: &Chunks<Block>) -> usize {
-    let of = |block: &Block| {
-        block.bytes_around(RECORDS) + block.long.iter().map(|long| size_class(long.len())).sum::<usize>()
-    };
+    let of =
+        |block: &Block| block.bytes_around(RECORDS) + block.long.iter().map(|long| long.len()).sum::<usize>();
     (0..blocks.len()).map(|at| of(blocks.get(at))).sum()
 }
 
