@@ -37,7 +37,7 @@ fn shared_names_count_once_also_after_a_restart_and_a_restore() {
     assert!(sizes.iter().map(|size| text(size).parse::<u64>().unwrap()).sum::<u64>() < 100 * keys);
     all_succeed(&cluster[0], (keys..keys + 100).map(hset));
 
-    let (work, target) = (temp_dir(), configured(&limited("none", LIMIT)));
+    let (work, target) = (tempfile::tempdir().unwrap(), configured(&limited("none", LIMIT)));
     assert_eq!(target.query("CONFIG SET value-compression no"), "OK");
     cli(&cluster[0], work.path(), "backup all.hcb").success();
     cli(&target, work.path(), "restore all.hcb").success();
