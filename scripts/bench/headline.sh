@@ -21,4 +21,4 @@ measure() { # benchmark, option ...
 measure speed --pin 0/1 --rounds 7 --requests 200000 --redis
 measure replicated --rounds 7 --requests 120000
 measure compression --pin 0/1 --parts memory
-HYPERCACHE=$node scripts/bench/memory-per-key.sh
+HYPERCACHE=$node scripts/bench/memory-per-key.sh --keys 1000000 plain

@@ -19,14 +19,19 @@ fn limited(size: &str) -> TestNode {
 /// code of the background diagnosis, which first runs after a few seconds.
 pub static IDLE_BYTES: LazyLock<u64> = LazyLock::new(|| {
     let node = TestNode::start();
+    wait_for_diagnosis(&node);
+    // The kernel may have paged out code since, which the node still counts.
+    node.resident_bytes_max()
+});
+
+/// Waits until the background diagnosis has run, and so has its code and tables resident.
+pub fn wait_for_diagnosis(node: &TestNode) {
     wait_until("the history has two samples", || {
         let history = node.get("/api/history?since=1m").json();
         let values = history["series"][0]["values"].as_array().into_iter().flatten();
         values.filter(|value| !value.is_null()).count() >= 2
     });
-    // The kernel may have paged out code since, which the node still counts.
-    node.resident_bytes_max()
-});
+}
 
 /// A limit that leaves at least half for data.
 fn small_limit() -> u64 {

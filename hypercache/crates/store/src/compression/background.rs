@@ -46,7 +46,7 @@ impl Compressor {
             if store.keyspace().compression().goal().compresses() {
                 store.train_if_due(registry.pressure());
             } else {
-                store.estimate_if_due();
+                store.estimate_if_due(registry.pressure());
             }
         }
         let (began, mut slices) = (Instant::now(), Slices::begin().by_spare_cpu());

@@ -242,7 +242,7 @@ impl Store {
     }
 
     /// Updates the estimate once the store's size has changed and settled. Its dictionary is discarded.
-    pub(super) fn estimate_if_due(&self) {
+    pub(super) fn estimate_if_due(&self, pressure: &Pressure) {
         let (schedule, plain_bytes) = (self.schedule(), self.plain_bytes());
         self.compression.schedule.lock().seen_bytes = plain_bytes;
         let has_settled = schedule.seen_bytes.abs_diff(plain_bytes) <= plain_bytes / 16;
@@ -252,11 +252,18 @@ impl Store {
         });
         if plain_bytes < ESTIMATED_BYTES_MIN {
             *self.compression.estimate.lock() = None;
-        } else if is_due && has_settled && schedule.has_paused() {
+        } else if is_due
+            && has_settled
+            && schedule.has_paused()
+            && let Some(bytes) = sample_bytes(process::footprint_bytes().unwrap_or(0), pressure.limit().bytes)
+        {
             let (began, generation) = (Instant::now(), self.keyspace().compression().generation());
             let used = thread_time();
-            let samples =
-                self.keyspace().sample_values(ESTIMATE_BYTES, stopwatch(), &mut HeldShards::default());
+            let samples = self.keyspace().sample_values(
+                bytes.min(ESTIMATE_BYTES),
+                stopwatch(),
+                &mut HeldShards::default(),
+            );
             let trial = Arc::new(samples.train(Method::Trained, stopwatch).1);
             *self.compression.estimate.lock() = Some(Estimate { trial, plain_bytes, generation });
             self.compression.trainings.add(1, thread_time().saturating_sub(used));

@@ -54,13 +54,14 @@ fn field_ttls_cannot_multiply_the_size_of_a_full_store() {
     assert!(info(&node, "used_memory_dataset") < LIMIT * 5 / 4);
 }
 
-/// 255 subsets of the fields are more shapes than a shard keeps.
+/// The names of 255 subsets of the fields are more than a shard shares.
 #[test]
 fn deleting_fields_cannot_take_a_full_node_beyond_its_limit() {
     let (cluster, keys) =
         (standalone(&yaml("none", ROOM)).env("HYPERCACHE_VALUE_COMPRESSION", "no").start(), 60_000);
     let (node, mut client) = (&cluster[0], cluster[0].client());
     all_succeed(node, (0..keys).map(hset));
+    crate::memory::wait_for_diagnosis(node);
     let is_refused = |key: &u64| {
         text(&client.command(&[b"SET", key.to_string().as_bytes(), &noise(*key)])).starts_with("OOM")
     };
