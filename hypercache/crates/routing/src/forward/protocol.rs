@@ -15,6 +15,7 @@ use hypercache_client::tracking_mode::Mode;
 use hypercache_cluster::NodeId;
 use hypercache_cluster::peers::{Kind, Request};
 use hypercache_data::value::number;
+use hypercache_protocol::resp::reply::write_header;
 use hypercache_protocol::resp::{Args, Protocol};
 use hypercache_replication::fsync_query::Writes;
 use hypercache_store::Registry;
@@ -283,20 +284,10 @@ impl ForwardRequest {
 /// Appends a request to a batch.
 pub fn push<'a>(batch: &mut Vec<u8>, args: impl ExactSizeIterator<Item = &'a [u8]> + Clone) {
     batch.reserve(args.clone().map(|arg| arg.len() + 16).sum::<usize>() + 16);
-    let header = |batch: &mut Vec<u8>, mark: u8, number: usize| match number {
-        0..10 => batch.extend_from_slice(&[mark, b'0' + number as u8, b'\r', b'\n']),
-        10..100 => {
-            batch.extend_from_slice(&[mark, b'0' + number as u8 / 10, b'0' + number as u8 % 10, b'\r', b'\n'])
-        }
-        _ => {
-            batch.push(mark);
-            batch.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-            batch.extend_from_slice(b"\r\n");
-        }
-    };
-    header(batch, b'*', args.len());
+
+    write_header(batch, b'*', args.len() as i64);
     for arg in args {
-        header(batch, b'$', arg.len());
+        write_header(batch, b'$', arg.len() as i64);
         batch.extend_from_slice(arg);
         batch.extend_from_slice(b"\r\n");
     }
