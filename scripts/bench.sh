@@ -8,11 +8,11 @@ usage() {
 Usage: bench.sh BENCHMARK [--smoke] [--json FILE] [--help] [OPTION ...]
        bench.sh --list | --help
 
-Makes a dist build and runs one benchmark. Other options go to the benchmark's Python script.
+Builds the programs and runs one benchmark. Other options go to the benchmark's Python script.
+PROFILE selects the Cargo profile (default: release). BINARY and LOADGEN name programs to use instead.
 
   headline      the README's figures: speed, replicated, the memory part of compression, and memory
-                per key. Unlike the others, it takes no options, exports no spans, and uses a
-                release build, or BINARY and LOADGEN. 12 min; requires what those benchmarks do
+                per key. Takes no options. 12 min; requires what those benchmarks do
   speed         SET and GET at pipeline depths 1, 16 and 64: throughput, p99 latency and CPU time
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
                 and --valkey)
@@ -73,7 +73,7 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   layouts       the cost of replicas, partitions and forwarding on three nodes. --stalls measures
                 latency during large deletes. 3 min
   persistence   persistence against Redis and Valkey (REDIS_SERVER and VALKEY_SERVER, which may
-                include arguments); a missing one is skipped. Exports no spans. 30 min and 5 GB in
+                include arguments); a missing one is skipped. 30 min and 5 GB in
                 TMPDIR. Takes --rounds N (default: 3), and any number of --keys N (default: 1000000
                 and 5000000) and --only SECTION:
                   throughput  SET with each fsync policy, and without a WAL
@@ -96,14 +96,16 @@ HELP
 
 what=${1:-}
 tools=(python3 redis-benchmark)
-examples=(--example span_sink --example bare_server)
+example=
 smoke=(--rounds 1 --requests 20000)
 case $what in
   expiry-storm | hit-ratio | memory-per-key) exec "scripts/bench/$what.sh" "${@:2}" ;;
   headline) tools+=(redis-cli valkey-server) ;;
-  layouts | loadgen | sockets | telemetry) ;;
+  layouts | loadgen) ;;
+  sockets) example=bare_server ;;
+  telemetry) example=span_sink ;;
   persistence)
-    examples=(--example log_append)
+    example=log_append
     smoke=(--rounds 1 --keys 50000 --requests 20000 --window 2)
     ;;
   scrape) smoke=(--rounds 1 --keys 20000) ;;
@@ -142,7 +144,7 @@ esac
 shift
 options=() beside_client=() previous=
 for argument in "$@"; do
-  # Who takes the spans has no business on the server's processor.
+  # The span receiver runs on the client's CPU.
   [ "$previous" != --pin ] || beside_client=(taskset -c "${argument#*/}")
   previous=$argument
   case $argument in
@@ -157,10 +159,16 @@ done
 for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
   unset "$variable"
 done
-[ "$what" != headline ] || exec scripts/bench/headline.sh "$@"
-cargo build --quiet --locked --profile dist -p hypercache -p loadgen --bin hypercache --bin loadgen "${examples[@]}"
+profile=${PROFILE:-release}
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
+built=$target/$profile
+if [[ -z ${BINARY:-} || -z ${LOADGEN:-} || -n $example ]]; then
+  cargo build --quiet --locked --profile "$profile" -p hypercache -p loadgen --bins ${example:+--example "$example"}
+fi
+BINARY=$(realpath "${BINARY:-$built/hypercache}") LOADGEN=$(realpath "${LOADGEN:-$built/loadgen}")
+export BINARY LOADGEN
+[ "$what" != headline ] || exec scripts/bench/headline.sh "$@"
 if [ "$what" = forwarding ]; then
   source scripts/ci/install-libraries.sh
   install_node hypercache/tests/clients/applications/node "$target/compat/applications-node"
@@ -168,30 +176,28 @@ if [ "$what" = forwarding ]; then
 fi
 if [ "$what" = allocators ]; then
   # Both have the same name.
-  cargo build --quiet --locked --profile dist -p hypercache --bin hypercache --features system-allocator
-  cp "$target/dist/hypercache" "$target/dist/hypercache-system-allocator"
-  cargo build --quiet --locked --profile dist -p hypercache --bin hypercache
+  cargo build --quiet --locked --profile "$profile" -p hypercache --bin hypercache --features system-allocator
+  cp "$built/hypercache" "$built/hypercache-system-allocator"
+  cargo build --quiet --locked --profile "$profile" -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
-  allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
-  sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | forwarding | growth | idle | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
+  speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster | replicated) program=${what}_bench.py options=(--loadgen "$LOADGEN" ${options[@]+"${options[@]}"}) ;;
+  allocators) program=allocator_bench.py options=(--system "$built/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
+  sockets) program=sockets_bench.py options=(--loadgen "$LOADGEN" --bare "$built/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
+  families | follower | forwarding | growth | idle | json | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
   persistence)
     program=persistence_bench.py
-    options=(--loadgen "$target/dist/loadgen" --log-append "$target/dist/examples/log_append"
+    options=(--loadgen "$LOADGEN" --log-append "$built/examples/log_append"
       --redis "${REDIS_SERVER:-redis-server}" --valkey "${VALKEY_SERVER:-valkey-server}" ${options[@]+"${options[@]}"})
     ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac
-# A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
-# The nodes of `forwarding` are in other networks, and could not reach the sink.
-if [[ $what != instructions && $what != forwarding && $what != persistence ]]; then
-  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$target/dist/examples/span_sink"; }
+if [ "$what" = telemetry ]; then
+  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$built/examples/span_sink"; }
   # shellcheck disable=SC2064 # the process is the one that was started just now
   trap "kill $!" EXIT
   read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"
   export OTEL_EXPORTER_OTLP_ENDPOINT
 fi
-python3 "scripts/bench/$program" --node "$target/dist/hypercache" ${options[@]+"${options[@]}"}
+python3 "scripts/bench/$program" --node "$BINARY" ${options[@]+"${options[@]}"}

@@ -19,6 +19,6 @@ measure() { # benchmark, option ...
 }
 "$node" --version
 measure speed --pin 0/1 --rounds 7 --requests 200000 --redis
-measure replicated --rounds 7 --requests 120000
+measure replicated --rounds 7 --requests 200000
 measure compression --pin 0/1 --parts memory
-HYPERCACHE=$node scripts/bench/memory-per-key.sh --keys 1000000 plain
+HYPERCACHE=$node scripts/bench/memory-per-key.sh
