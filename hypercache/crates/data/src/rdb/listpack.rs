@@ -62,7 +62,7 @@ impl Listpack {
     }
 
     /// Adds an element.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, element: Element<'_>) {
         element.write(&mut self.written);
         self.count += 1;

@@ -27,8 +27,20 @@ impl Element<'_> {
     }
 
     /// Appends the encoded entry to `entries`.
-    #[inline]
+    #[inline(always)]
     pub fn write(self, entries: &mut Vec<u8>) {
+        match self {
+            Self::Int(number @ 0..=127) => entries.extend_from_slice(&[number as u8, 1]),
+            Self::Bytes(bytes) if bytes.len() < 0x40 => {
+                entries.push(SHORT_TEXT | bytes.len() as u8);
+                entries.extend_from_slice(bytes);
+                entries.push(1 + bytes.len() as u8);
+            }
+            _ => self.write_any(entries),
+        }
+    }
+
+    fn write_any(self, entries: &mut Vec<u8>) {
         let mut put = |bytes: &[u8]| entries.extend_from_slice(bytes);
         let length = match self {
             Self::Int(number) => write_number(&mut put, number),

@@ -26,6 +26,21 @@ fn octet(six: &[u8; 6]) -> u64 {
 
 /// Takes the register-wise maximum with `other`. Both must have the same length, a multiple of six bytes.
 pub fn merge(bytes: &mut [u8], other: &[u8]) {
+    #[cfg(target_arch = "x86_64")]
+    #[expect(unsafe_code, reason = "the CPU's features are known only at run time")]
+    if is_x86_feature_detected!("avx2") {
+        #[target_feature(enable = "avx2")]
+        fn raise_all_with_avx2(bytes: &mut [u8], other: &[u8]) {
+            raise_all(bytes, other);
+        }
+        // SAFETY: the CPU has AVX2.
+        return unsafe { raise_all_with_avx2(bytes, other) };
+    }
+    raise_all(bytes, other);
+}
+
+#[inline(always)]
+fn raise_all(bytes: &mut [u8], other: &[u8]) {
     // Of every eight registers, six fit within three 16-bit words. The other two fit in words offset by one
     // byte.
     raise_fields(bytes, other, [[0x3f, 0x3f << 2, 0x3f << 4], [0x3f << 6, 0x3f << 8, 0x3f << 10]]);
@@ -35,8 +50,8 @@ pub fn merge(bytes: &mut [u8], other: &[u8]) {
 /// Takes the maximum of bit fields in 16-bit words. The masks locate the fields and repeat every three words.
 #[inline(always)]
 fn raise_fields<const N: usize>(bytes: &mut [u8], other: &[u8], masks: [[u16; 3]; N]) {
-    /// The number of words in three SIMD registers.
-    const BLOCK: usize = 24;
+    /// The number of words in three AVX2 registers.
+    const BLOCK: usize = 48;
     let masks: [[u16; BLOCK]; N] = masks.map(|three| std::array::from_fn(|at| three[at % 3]));
     let raised = |own: [u8; 2], other: [u8; 2], at: usize| {
         let (own, other) = (u16::from_le_bytes(own), u16::from_le_bytes(other));

@@ -9,6 +9,10 @@ use crate::value::hyperloglog::{
 /// All-zero registers.
 static NONE: [u8; dense::BYTES] = [0; dense::BYTES];
 
+/// Registers are copied in pieces of this size. For larger ones glibc uses `rep movsb`, which is very slow on AMD Zen
+/// if the destination's page offset is just above the source's. The header causes exactly that.
+const COPY_BYTES: usize = 2048;
+
 /// The register-wise maximum of the merged HyperLogLogs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registers(Cow<'static, [u8]>);
@@ -32,7 +36,9 @@ impl Registers {
         match (check(bytes)?, &bytes[HEADER_BYTES..]) {
             // The first input can simply be copied.
             (Encoding::Dense, registers) if matches!(self.0, Cow::Borrowed(_)) => {
-                self.0 = registers.to_vec().into()
+                let mut copy = Vec::with_capacity(dense::BYTES);
+                registers.chunks(COPY_BYTES).for_each(|piece| copy.extend_from_slice(piece));
+                self.0 = copy.into();
             }
             (Encoding::Dense, registers) => dense::merge(self.0.to_mut(), registers),
             (Encoding::Sparse, runs) => dense::merge_sparse(self.0.to_mut(), runs),
@@ -43,7 +49,8 @@ impl Registers {
     /// Writes the registers to a valid HyperLogLog, which must be one of the merged inputs.
     pub fn store(&self, bytes: &mut Vec<u8>, sparse_bytes_max: usize) {
         if encoding(bytes) == Ok(Encoding::Dense) {
-            return bytes[HEADER_BYTES..].copy_from_slice(&self.0);
+            let pieces = bytes[HEADER_BYTES..].chunks_mut(COPY_BYTES).zip(self.0.chunks(COPY_BYTES));
+            return pieces.for_each(|(to, from)| to.copy_from_slice(from));
         }
         for (register, rank) in self.all().enumerate().filter(|(_, rank)| *rank > 0) {
             raise(bytes, register, rank, sparse_bytes_max);
