@@ -149,7 +149,7 @@ impl Known {
         let real = parameters::all().find(|parameter| named(parameter.name)).map(Self::Real);
         let unsupported =
             || UNSUPPORTED.iter().find(|unsupported| named(unsupported.name)).map(Self::Unsupported);
-        let own = || own(node).into_iter().find(|(known, _)| named(known));
+        let own = || may_match_own(name).then(|| own(node))?.into_iter().find(|(known, _)| named(known));
         let ignored = || IGNORED.iter().find(|parameter| named(parameter.name)).map(Self::Ignored);
         real.or_else(unsupported)
             .or_else(ignored)
@@ -161,6 +161,21 @@ impl Known {
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let node = cx.node;
     let patterns = args.from(2);
+    let found = if patterns.len() == 1 && !may_match_own(&patterns[0]) {
+        Vec::from_iter(Known::find(&patterns[0], node))
+    } else {
+        matching(patterns, node)
+    };
+    let viewer = node.viewer(cx.session);
+    reply.map(found.len());
+    for known in found {
+        reply.bulk(known.name().as_bytes());
+        reply.bulk(prefixes::visible(known.name(), known.value(node), &viewer));
+    }
+    Ok(Flow::Continue)
+}
+
+fn matching(patterns: Args<'_>, node: &NodeState) -> Vec<Known> {
     let (globs, names): (Vec<_>, Vec<_>) = patterns.iter().partition(|pattern| is_glob(pattern));
     let called = |name: &str| names.iter().any(|called| called.eq_ignore_ascii_case(name.as_bytes()));
     let wanted = |name: &str| {
@@ -176,13 +191,7 @@ fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         let own = own(node).into_iter().filter(|(name, _)| wanted(name));
         found.extend(own.map(|(name, value)| Known::Own(name, value)));
     }
-    let viewer = node.viewer(cx.session);
-    reply.map(found.len());
-    for known in found {
-        reply.bulk(known.name().as_bytes());
-        reply.bulk(prefixes::visible(known.name(), known.value(node), &viewer));
-    }
-    Ok(Flow::Continue)
+    found
 }
 
 /// Whether the pattern could match a `hypercache.*` parameter. If not, serializing the configuration is skipped.

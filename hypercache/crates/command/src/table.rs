@@ -10,8 +10,8 @@ use hypercache_protocol::resp::Args;
 use crate::spec::{Flags, Keys, ReadKind, Run, Spec};
 use crate::{Names, families};
 
-/// The longest name that is found by hashing. The few longer ones are found by a linear search.
-const NAME_BYTES_MAX: usize = 31;
+/// The longest name of a command, or of a subcommand without its container.
+const NAME_BYTES_MAX: usize = 24;
 
 /// A command or subcommand with its ID.
 pub struct Command {
@@ -82,8 +82,8 @@ impl Command {
     }
 }
 
-/// A name in upper case with its length as the last byte, eight bytes in each word.
-type Name = [u64; 4];
+/// Three words that cover a name in upper case, its length, and its container's ID or 0.
+type Name = (u64, u64, u64, u8, u16);
 
 /// All commands, with an index by name.
 pub struct Table {
@@ -152,20 +152,22 @@ impl Table {
         table.add(&UNKNOWN, None);
         let extensions = inventory::iter::<Extension>.into_iter().flat_map(|extension| extension.0);
         for spec in families::ALL.iter().chain(extensions).copied().flatten() {
-            table.add(spec, None);
+            let id = table.add(spec, None);
             for subcommand in spec.subcommands {
-                table.add(subcommand, Some(spec));
+                table.add(subcommand, Some(id));
             }
         }
         table
     }
 
-    fn add(&mut self, spec: &'static Spec, container: Option<&'static Spec>) {
+    fn add(&mut self, spec: &'static Spec, container_id: Option<u16>) -> u16 {
+        let container = container_id.map(|id| self.commands[usize::from(id)].spec);
         let id = u16::try_from(self.commands.len()).expect("there are fewer than 65,536 commands");
         let name = container
             .map_or_else(|| spec.name.to_owned(), |container| format!("{}|{}", container.name, spec.name));
         assert!(name == name.to_ascii_uppercase(), "{name} is not in upper case");
-        let twin = upper(&[name.as_bytes()]).and_then(|name| self.ids.insert(name, id));
+        let key = upper(container_id.unwrap_or(0), spec.name.as_bytes()).expect("a name has 1 to 24 bytes");
+        let twin = self.ids.insert(key, id);
         assert!(twin.is_none(), "{name} stands in the table twice");
         let is_alone = spec.other_store.is_none() && spec.undeclared_keys.is_none();
         let arguments_of_one_key = if is_alone { spec.keys.arguments_of_one() } else { 0 };
@@ -179,6 +181,7 @@ impl Table {
             matches!(spec.run, Run::Data(_)) && spec.answered_by_keys() && spec.flags.has(Flags::READONLY);
         let read_kind = if reads_keys { spec.read_kind } else { ReadKind::Other };
         self.commands.push(Command { id, name, container, spec, read_kind, arguments_of_one_key, arguments });
+        id
     }
 
     /// The placeholder for unknown commands.
@@ -189,9 +192,7 @@ impl Table {
     /// Resolves the command and subcommand names in `args`, ignoring case. Returns the container if the
     /// subcommand is unknown, and `unknown` if the command is.
     pub fn resolve(&self, args: Args<'_>) -> &Command {
-        let top =
-            args.get(0).and_then(|name| self.named(&[name])).filter(|command| command.container.is_none());
-        let Some(command) = top else { return self.unknown() };
+        let Some(command) = args.get(0).and_then(|name| self.named(0, name)) else { return self.unknown() };
         if command.spec.subcommands.is_empty() {
             return command;
         }
@@ -201,12 +202,14 @@ impl Table {
     /// The subcommand of `command` with this name, or else `command`.
     pub fn resolve_subcommand<'a>(&'a self, command: &'a Command, name: Option<&[u8]>) -> &'a Command {
         let name = name.filter(|_| !command.spec.subcommands.is_empty());
-        name.and_then(|name| self.named(&[command.name.as_bytes(), b"|", name])).unwrap_or(command)
+        name.and_then(|name| self.named(command.id, name)).unwrap_or(command)
     }
 
     /// Finds a command by its full name, such as `get` or `client|list`, ignoring case.
     pub fn find(&self, name: &[u8]) -> Option<&Command> {
-        self.named(&[name]).filter(|command| command.id != 0)
+        let mut parts = name.splitn(2, |byte| *byte == b'|');
+        let command = self.named(0, parts.next()?).filter(|command| command.id != 0)?;
+        parts.next().map_or(Some(command), |name| self.named(command.id, name))
     }
 
     /// All commands and subcommands in ID order, starting with the placeholder for unknown commands.
@@ -226,35 +229,25 @@ impl Table {
         among.iter().filter(move |command| command.container.is_some_and(|parent| std::ptr::eq(parent, spec)))
     }
 
-    fn named(&self, parts: &[&[u8]]) -> Option<&Command> {
-        let Some(name) = upper(parts) else { return self.with_long_name(parts) };
-        self.ids.get(&name).map(|id| &self.commands[usize::from(*id)])
-    }
-
-    #[cold]
-    fn with_long_name(&self, parts: &[&[u8]]) -> Option<&Command> {
-        let length: usize = parts.iter().map(|part| part.len()).sum();
-        let name = || parts.iter().copied().flatten().map(u8::to_ascii_uppercase);
-        self.commands.iter().find(|command| command.name.len() == length && command.name.bytes().eq(name()))
+    fn named(&self, container: u16, name: &[u8]) -> Option<&Command> {
+        self.ids.get(&upper(container, name)?).map(|id| &self.commands[usize::from(*id)])
     }
 }
 
-/// Joins the parts and converts them to upper case. `None` if the result is too long.
-fn upper(parts: &[&[u8]]) -> Option<Name> {
-    let mut bytes = [0; NAME_BYTES_MAX + 1];
-    let mut length = 0;
-    for part in parts {
-        bytes[..NAME_BYTES_MAX].get_mut(length..length + part.len())?.copy_from_slice(part);
-        length += part.len();
-    }
-    // The length distinguishes names that differ only in trailing zero bytes.
-    bytes[NAME_BYTES_MAX] = length as u8;
-    let (words, _) = bytes.as_chunks::<8>();
-    let mut name = Name::default();
-    for (to, from) in name.iter_mut().zip(words) {
-        *to = upper_word(u64::from_le_bytes(*from));
-    }
-    Some(name)
+/// `None` if the name is empty or too long. The words overlap, because loads from a padded copy would stall the CPU.
+#[inline(always)]
+fn upper(container: u16, name: &[u8]) -> Option<Name> {
+    let length = name.len();
+    let word = |at: usize| Some(upper_word(u64::from_le_bytes(*name[at..].first_chunk()?)));
+    let half = |at: usize| Some(u64::from(u32::from_le_bytes(*name[at..].first_chunk()?)));
+    let byte = |at: usize| u64::from(name[at]);
+    let (first, middle, last) = match length {
+        1..4 => (upper_word(byte(0) | byte(length / 2) << 8 | byte(length - 1) << 16), 0, 0),
+        4..=8 => (upper_word(half(0)? | half(length - 4)? << 32), 0, 0),
+        9..=NAME_BYTES_MAX => (word(0)?, word(length / 2 - 4)?, word(length - 8)?),
+        _ => return None,
+    };
+    Some((first, middle, last, length as u8, container))
 }
 
 /// Converts the ASCII letters among eight bytes to upper case, in parallel.
@@ -270,6 +263,30 @@ fn upper_word(word: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_byte_of_a_name_counts_but_not_its_case() {
+        for length in 1..=NAME_BYTES_MAX {
+            let name = upper(0, &vec![b'A'; length]);
+            assert_eq!(name, upper(0, &vec![b'a'; length]));
+            assert_ne!(name, upper(0, &vec![b'A'; length + 1]));
+            for at in 0..length {
+                let mut other = vec![b'A'; length];
+                other[at] = b'B';
+                assert_ne!(name, upper(0, &other), "byte {at} of {length}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_subcommand_is_found_only_under_its_container() {
+        for command in &table().all()[1..] {
+            assert_eq!(table().find(command.lower_name().as_bytes()).map(|found| found.id), Some(command.id));
+        }
+        for name in ["encoding", "xinfo|encoding", "object|", "|get", "_other|get", "object|encoding|get"] {
+            assert!(table().find(name.as_bytes()).is_none(), "{name}");
+        }
+    }
 
     #[test]
     fn only_letters_change_their_case() {

@@ -71,6 +71,12 @@ pub fn named_places(
         {
             places.extend(unsharded_place(registry, store));
         }
+        if command.has_one_key(args) {
+            if let Some(place) = args.get(1).and_then(|key| Place::of(registry, store, key)) {
+                places.push(place);
+            }
+            continue;
+        }
         let keys = command.spec.keys.positions(args).filter_map(|at| args.get(at));
         places.extend(keys.filter_map(|key| Place::of(registry, store, key)));
         if let Some(Ok(Some((other, at)))) = command.spec.other_store.map(|plan| plan(args, registry)) {

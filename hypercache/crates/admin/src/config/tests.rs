@@ -17,6 +17,15 @@ fn value(fixture: &mut Fixture, name: &str) -> String {
 }
 
 #[test]
+fn get_returns_the_same_for_one_name_as_for_several() {
+    let mut fixture = Fixture::new();
+    let fixed = UNSUPPORTED.iter().chain(IGNORED).map(|parameter| parameter.name);
+    for name in parameters::all().map(|parameter| parameter.name).chain(fixed) {
+        assert_eq!(get(&mut fixture, name), get(&mut fixture, &format!("{name} nonsense")));
+    }
+}
+
+#[test]
 fn get_ignores_case_and_returns_each_parameter_once() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.raw("CONFIG GET MaxMemory"), "*2\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n");

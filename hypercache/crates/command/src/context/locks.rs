@@ -358,6 +358,10 @@ impl<'a> Locks<'a> {
 
     /// The index of a shard's lock, or the index at which it would be inserted.
     pub(super) fn position(&self, wanted: (usize, usize)) -> Result<usize, usize> {
+        // If a whole store is locked, the index is the shard's number.
+        if self.held.get(wanted.1).is_some_and(|lock| (lock.store(), lock.shard()) == wanted) {
+            return Ok(wanted.1);
+        }
         self.held.binary_search_by_key(&wanted, |lock| (lock.store(), lock.shard()))
     }
 

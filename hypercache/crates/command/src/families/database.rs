@@ -237,7 +237,11 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
 }
 
 fn dbsize(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.count(cx.registry().own_census(cx.store()).keys);
+    let (registry, store) = (cx.registry(), cx.store());
+    reply.count(match registry.streams() {
+        None => store.keyspace().keys_where(|_| true),
+        Some(_) => store.keyspace().keys_where(|shard| registry.leads(store, shard)),
+    });
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use hypercache_data::value::element::Element;
 use hypercache_data::value::list::{End, List};
 use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use smallvec::SmallVec;
 
 use crate::context::EventClass;
 use crate::context::memory::{ELEMENT_BYTES, Reserved, element_bytes};
@@ -278,8 +279,10 @@ fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved
     })
 }
 
+type DerivedKey = SmallVec<[u8; 64]>;
+
 /// The key and the hash field that a pattern with a `*` names for an element.
-fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u8]>)> {
+fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(DerivedKey, Option<&'p [u8]>)> {
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let (before, after) = (&pattern[..star], &pattern[star + 1..]);
     let arrow = after.windows(2).position(|two| two == b"->").filter(|at| at + 2 < after.len());
@@ -287,7 +290,12 @@ fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p
         Some(at) => (&after[..at], Some(&after[at + 2..])),
         None => (after, None),
     };
-    Some(([before, element, after].concat(), field))
+    let mut key = DerivedKey::from_elem(0, before.len() + element.len() + after.len());
+    let (start, rest) = key.split_at_mut(before.len());
+    start.copy_from_slice(before);
+    rest[..element.len()].copy_from_slice(element);
+    rest[element.len()..].copy_from_slice(after);
+    Some((key, field))
 }
 
 fn part_of<'a>(value: ValueRef<'a>, field: Option<&[u8]>) -> Option<Cow<'a, [u8]>> {

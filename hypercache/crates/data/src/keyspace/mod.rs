@@ -389,6 +389,13 @@ impl Keyspace {
         }
     }
 
+    /// As `census_where`, but counts only the keys.
+    #[inline]
+    pub fn keys_where(&self, holds: impl Fn(usize) -> bool) -> usize {
+        let selected = self.shards.iter().enumerate().filter(|(index, _)| holds(*index));
+        selected.map(|(_, shard)| shard.sizes.keys.load(Relaxed)).sum()
+    }
+
     /// As `census`, of one shard.
     #[inline]
     pub fn census_of(&self, shard: usize) -> Census {
