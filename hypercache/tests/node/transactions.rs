@@ -31,6 +31,26 @@ fn queued_commands_run_together_and_in_order() {
 }
 
 #[test]
+fn exec_with_an_argument_discards_the_transaction_and_its_watches() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    for (command, reply) in [
+        ("WATCH a", "OK"),
+        ("MULTI", "OK"),
+        ("SET a 1", "QUEUED"),
+        (
+            "EXEC x",
+            "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
+        ),
+        ("INCR a", "1"),
+        ("EXEC", "ERR EXEC without MULTI"),
+    ] {
+        assert_eq!(client.text(command), reply);
+    }
+    assert_eq!(exec(&mut client, &["INCR a"]).unwrap(), ["2"]);
+}
+
+#[test]
 fn a_queueing_error_aborts_the_transaction() {
     let node = TestNode::start();
     let mut client = node.client();

@@ -20,6 +20,10 @@ const SYNC_DELAY: Duration = Duration::from_secs(1);
 const SYNC_HOLD: usize = usize::MAX - 2;
 /// Stands for that wait among the results of a check. It is never sent.
 const DELAYED: ReplyError = ReplyError::new("TRYAGAIN", "the request is delayed");
+const EXEC_ARITY: ReplyError = ReplyError::new(
+    "EXECABORT",
+    "Transaction discarded because of: wrong number of arguments for 'exec' command",
+);
 
 /// Checks requests before they reach `inner`.
 pub struct Guarded<E> {
@@ -49,18 +53,23 @@ impl<E: Executor> Executor for Guarded<E> {
             return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
         }
         if let Err(error) = self.check(call, session) {
-            return refuse(error, session);
+            return refuse(error, call, session);
         }
         self.inner.execute(call, session, reply)
     }
 }
 
 #[cold]
-fn refuse(error: ReplyError, session: &mut Session) -> Result<Execution, ReplyError> {
+fn refuse(error: ReplyError, call: &Call<'_>, session: &mut Session) -> Result<Execution, ReplyError> {
     if error == DELAYED {
         session.hold =
             Some(Box::new(Hold { database: SYNC_HOLD, ..Hold::until(tokio::time::sleep(SYNC_DELAY)) }));
         return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
+    }
+    let is_exec = matches!(call.command.spec.run, Run::Session(SessionCommand::Exec));
+    if is_exec && session.transaction.is_some() && !call.command.accepts(call.args) {
+        session.end_transaction();
+        return Err(EXEC_ARITY);
     }
     session.fail_transaction();
     Err(error)
