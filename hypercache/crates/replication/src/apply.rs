@@ -62,6 +62,10 @@ struct Step<'e> {
 }
 
 impl Step<'_> {
+    fn stamp(&self) -> Stamp {
+        Stamp { now: self.with.now, seed: self.with.seed }
+    }
+
     fn is_flush(&self) -> bool {
         let flags = self.command.spec.flags;
         flags.has(Flags::FLUSHES) && !flags.has(Flags::EVERY_STORE)
@@ -143,9 +147,10 @@ impl<'a> Apply<'a> {
         let applied = loop {
             let epoch = self.registry.epoch();
             let attempt = match requests.only(entry) {
-                Some(request) => {
-                    self.resolve(request).and_then(|step| self.try_steps(step.as_slice(), at, epoch))
-                }
+                Some(request) => self.resolve(request).and_then(|step| match &step {
+                    Some(step) if self.try_only_key(step, at, epoch)? => Ok(true),
+                    _ => self.try_steps(step.as_slice(), at, epoch),
+                }),
                 None => self.try_requests(&mut requests, entry, at, epoch),
             };
             if attempt != Ok(false) {
@@ -182,6 +187,33 @@ impl<'a> Apply<'a> {
         self.try_steps(&steps, at, epoch)
     }
 
+    /// The common case of `try_steps`: one request with one key, whose shard is not locked. It hashes the key once and
+    /// never moves the lock. Returns false, having changed nothing, in any other case.
+    fn try_only_key(
+        &mut self,
+        step: &Step<'_>,
+        at: (Partition, Position),
+        epoch: u64,
+    ) -> Result<bool, ApplyError> {
+        let key = step.args.get(1).filter(|_| step.command.has_one_key(step.args));
+        let Some((key, store)) = key.zip(self.registry.get(step.store)) else { return Ok(false) };
+        let steps = std::slice::from_ref(step);
+        let mut context = Context::unlocked(step.stamp(), self.registry, store);
+        if !context.try_lock_only(key) || self.has_store_moved(steps, epoch) {
+            return Ok(false);
+        }
+        let Some(hash) = context.only_hash() else { return Ok(false) };
+        context.require_selected(store.selected());
+        self.replication.stream(at.0).inspect(|stream| stream.reads.note_write(hash, at.1.index));
+        self.run(step, store, &mut context)?;
+        context.locks().admit_next(self.registry, Arrival::Replicated);
+        self.commit(steps, at, context.locks());
+        if context.try_empty() {
+            std::mem::forget(context);
+        }
+        Ok(true)
+    }
+
     /// Applies the requests of an entry. Returns false, having changed nothing, if a store has moved since they were
     /// resolved in this `epoch` of the registry.
     fn try_steps(
@@ -212,10 +244,7 @@ impl<'a> Apply<'a> {
             }));
         }
         let mut locks = self.lock(&places);
-        let is_swapped = |step: &Step<'_>| {
-            self.registry.get(step.store).is_some_and(|store| store.shared_as() != step.with.store)
-        };
-        if self.registry.epoch() != epoch || steps.iter().any(is_swapped) {
+        if self.has_store_moved(steps, epoch) {
             return Ok(false);
         }
         if let Some(reads) = self.replication.stream(at.0).map(|stream| &stream.reads) {
@@ -228,6 +257,22 @@ impl<'a> Apply<'a> {
             locks = self.step(step, locks)?;
             locks.admit_next(self.registry, Arrival::Replicated);
         }
+        self.commit(steps, at, &mut locks);
+        Ok(true)
+    }
+
+    /// Whether a store has moved since the requests were resolved in this `epoch`. Their shards must be locked.
+    #[inline]
+    fn has_store_moved(&self, steps: &[Step<'_>], epoch: u64) -> bool {
+        let is_swapped = |step: &Step<'_>| {
+            self.registry.get(step.store).is_some_and(|store| store.shared_as() != step.with.store)
+        };
+        self.registry.epoch() != epoch || steps.iter().any(is_swapped)
+    }
+
+    /// Appends an applied entry to the WAL, with its position.
+    #[inline(always)]
+    fn commit(&mut self, steps: &[Step<'_>], at: (Partition, Position), locks: &mut Locks<'a>) {
         let mut slot = self.positions.lock(at.0);
         if let Some(slot) = &mut slot {
             let is_unlogged = self.is_unlogged(steps);
@@ -236,8 +281,7 @@ impl<'a> Apply<'a> {
                 slot.skip(self.registry, at.1, is_unlogged);
             }
         }
-        self.submit(&mut locks);
-        Ok(true)
+        self.submit(locks);
     }
 
     /// Applies an entry that names no keys: it compares stores with the leader's, or empties their part of a partition.
@@ -352,9 +396,18 @@ impl<'a> Apply<'a> {
         }
     }
 
-    fn step(&mut self, step: &Step<'_>, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
-        let (command, args, with) = (step.command, step.args, step.with);
-        let store = self.registry.get(step.store).ok_or(ApplyError::NoStore(with.store))?;
+    fn step(&mut self, step: &Step<'_>, locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
+        let store = self.registry.get(step.store).ok_or(ApplyError::NoStore(step.with.store))?;
+        let mut context = Context::unlocked(step.stamp(), self.registry, store);
+        *context.locks() = locks;
+        self.run(step, store, &mut context)?;
+        Ok(context.into_locks())
+    }
+
+    /// Runs a request in a context that holds its locks and has not begun.
+    #[inline(always)]
+    fn run(&mut self, step: &Step<'_>, store: &Store, context: &mut Context<'a>) -> Result<(), ApplyError> {
+        let (command, args, with, locks) = (step.command, step.args, step.with, context.locks());
         let Run::Data(handler) = command.spec.run else {
             return Err(unknown(args));
         };
@@ -365,8 +418,8 @@ impl<'a> Apply<'a> {
             let shards = locks.shards_of(store.index());
             let taken = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
             self.disposal.discard(Garbage::of_shards(taken));
-            add_to_wal(self.registry, store, with, args, &mut locks);
-            return Ok(locks);
+            add_to_wal(self.registry, store, with, args, locks);
+            return Ok(());
         }
         if store.keyspace().by_session() {
             // Reads extend a session but are not replicated. Its expiry would have its own entry, so it is still alive.
@@ -374,18 +427,16 @@ impl<'a> Apply<'a> {
                 locks.touch_session(self.registry, step.store, key, with.now);
             }
         }
-        let stamp = Stamp { now: with.now, seed: with.seed };
-        let mut context = Context::with_locks(stamp, self.registry, store, locks);
+        context.begin();
         context.replay_with(with.default_ttl);
         self.reply.clear(REPLY_BYTES_RETAINED);
-        let outcome = handler(&mut context, args, &mut self.reply);
+        let outcome = handler(context, args, &mut self.reply);
         if let Some(aside) = context.take_aside() {
             self.disposal.discard(aside.garbage);
         }
-        let mut locks = context.into_locks();
-        add_to_wal(self.registry, store, with, args, &mut locks);
+        add_to_wal(self.registry, store, with, args, context.locks());
         outcome.map_err(|reason| ReplayError::Refused { command: command.name.clone(), reason })?;
-        Ok(locks)
+        Ok(())
     }
 
     /// Makes a store due for a snapshot. The caller holds the locks of the changes.
