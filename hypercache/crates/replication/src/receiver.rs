@@ -140,6 +140,7 @@ impl<'a> Receiver<'a> {
         }
         // A leader that can resume from the old data has no use for a full sync that another one began.
         stream.set_staged(&mut turn, None);
+        stream.reads.expect_writes(run.after.index + run.entries.len() as u64);
         let mut done = 0;
         for entry in &run.entries {
             upcoming.step(self.apply.registry());

@@ -42,6 +42,8 @@ pub struct ReplicaReads {
     written_all: AtomicU64,
     /// By key hash, the last entry that changed such a key.
     written: Box<[AtomicU64]>,
+    /// An upper bound of `written`. While it is confirmed, a read avoids the cache miss on its slot.
+    written_max: AtomicU64,
     /// Whether `written` and `written_all` describe the data.
     is_tracking: AtomicBool,
     held: Mutex<Held>,
@@ -74,13 +76,23 @@ impl ReplicaReads {
         if !self.is_tracking.load(Acquire) {
             self.written_all.store(last, Release);
             self.written.iter().for_each(|slot| slot.store(0, Release));
+            self.written_max.store(0, Release);
             self.is_tracking.store(true, Release);
+        }
+    }
+
+    /// Announces the entries up to `last`, so that they do not each write to a cache line that all readers share.
+    #[inline]
+    pub fn expect_writes(&self, last: u64) {
+        if self.written_max.load(Relaxed) < last {
+            self.written_max.fetch_max(last, Relaxed);
         }
     }
 
     /// Records that an entry changes a key. Its shard must be locked.
     #[inline]
     pub fn note_write(&self, hash: u64, index: u64) {
+        self.expect_writes(index);
         self.slot(hash).store(index, Relaxed);
     }
 
@@ -128,7 +140,10 @@ impl ReplicaReads {
     /// Whether the last write to a key is confirmed. The answer is reliable while its shard is locked.
     #[inline]
     pub(super) fn is_confirmed(&self, hash: u64) -> bool {
-        self.slot(hash).load(Relaxed).max(self.written_all.load(Acquire)) <= self.confirmed.load(Acquire)
+        let covers = |written: &AtomicU64| {
+            written.load(Relaxed).max(self.written_all.load(Acquire)) <= self.confirmed.load(Acquire)
+        };
+        covers(&self.written_max) || covers(self.slot(hash))
     }
 
     /// The leader's wall clock, too high by at most the time that the lease request took to reach it.
@@ -164,6 +179,8 @@ mod tests {
         reads.confirm(1, 11);
         reads.accept(lease(1, 10), 0);
         assert!(reads.is_confirmed(2), "a late grant takes nothing back");
+        reads.expect_writes(20);
+        assert!(reads.is_confirmed(2), "an announced entry has not written anything");
         reads.note_write_to_all(12);
         assert!(!reads.is_confirmed(1));
         assert_eq!(reads.leader_time(105 * NANOS_PER_MILLI), 1101);
