@@ -98,6 +98,8 @@ impl FramedStream {
             self.holds_back = true;
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.outgoing))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                // The next frame then reuses the same cache lines.
+                written if written == self.outgoing.len() => self.outgoing.clear(),
                 written => self.outgoing.advance(written),
             }
         }
