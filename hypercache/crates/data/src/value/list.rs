@@ -5,17 +5,19 @@
 
 mod chunk;
 mod entries;
+mod integers;
 mod pieces;
 mod small;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use crate::value::DataType;
 use crate::value::element::Element;
 use crate::value::element::compact::Encoded;
 use crate::value::limits::Limits;
-use crate::value::list::chunk::Chunk;
-use crate::value::list::entries::{Entries, NewEntry};
+use crate::value::list::entries::NewEntry;
+use crate::value::list::integers::Integers;
 use crate::value::list::pieces::Pieces;
 use crate::value::list::small::Small;
 use crate::value::shareable::Merge;
@@ -29,6 +31,14 @@ pub enum End {
     Right,
 }
 
+impl End {
+    /// The indexes of the `count` outermost of `len` elements.
+    #[inline]
+    fn outer(self, count: usize, len: usize) -> Range<usize> {
+        if self == Self::Left { 0..count } else { len - count..len }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct List(Form);
 
@@ -36,6 +46,8 @@ pub struct List(Form);
 enum Form {
     /// A single chunk, corresponding to Redis's listpack encoding.
     Small(Small),
+    /// The same, if it has only ever held non-negative integers.
+    Integers(Integers),
     /// Any number of chunks, corresponding to a quicklist.
     Large(Box<Pieces>),
 }
@@ -48,13 +60,14 @@ impl Default for List {
 
 impl List {
     pub fn new() -> Self {
-        Self(Form::Small(Small::default()))
+        Self(Form::Integers(Integers::new()))
     }
 
     #[inline]
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Small(entries) => entries.len(),
+            Form::Integers(integers) => integers.len(),
             Form::Large(pieces) => pieces.len,
         }
     }
@@ -66,14 +79,14 @@ impl List {
     /// Prepares to add `elements`. As in Redis, converts to a quicklist first if they may exceed the listpack
     /// limit.
     pub fn expect<'a>(&mut self, elements: impl Iterator<Item = &'a [u8]>, limits: &Limits) {
-        if let Form::Small(small) = &self.0 {
-            let small = small.entries();
-            let before = (small.listpack_bytes(), small.len);
-            let (bytes, len) =
-                elements.fold(before, |(bytes, len), element| (bytes + element.len(), len + 1));
-            if exceeds(limits.list_listpack_size, bytes, len) {
-                self.make_large();
-            }
+        let before = match &self.0 {
+            Form::Small(small) => (small.entries().listpack_bytes(), small.len()),
+            Form::Integers(integers) => (integers.listpack_bytes(), integers.len()),
+            Form::Large(_) => return,
+        };
+        let (bytes, len) = elements.fold(before, |(bytes, len), element| (bytes + element.len(), len + 1));
+        if exceeds(limits.list_listpack_size, bytes, len) {
+            self.make_large();
         }
     }
 
@@ -102,6 +115,9 @@ impl List {
     /// Like `push`, for an element of a file or of another collection.
     pub fn push_element(&mut self, end: End, element: Element<'_>, limits: &Limits) {
         let (entry, size) = (NewEntry::new(element), limits.list_listpack_size);
+        if self.try_put_integer(|len| end.outer(0, len), &entry, size) {
+            return;
+        }
         if let Form::Small(small) = &mut self.0 {
             let old = small.entries();
             if old.len == 0 || old.take(&entry, size) {
@@ -113,12 +129,13 @@ impl List {
 
     /// The element at an end.
     pub fn peek(&self, end: End) -> Option<Element<'_>> {
-        let entries = match &self.0 {
-            Form::Small(small) => small.entries(),
-            Form::Large(pieces) if end == End::Left => pieces.chunks.front()?.entries(),
-            Form::Large(pieces) => pieces.chunks.back()?.entries(),
+        let mut elements = match &self.0 {
+            Form::Small(small) => small.entries().iter(),
+            Form::Integers(integers) => integers.iter_from(0),
+            Form::Large(pieces) if end == End::Left => pieces.chunks.front()?.entries().iter(),
+            Form::Large(pieces) => pieces.chunks.back()?.entries().iter(),
         };
-        if end == End::Left { entries.iter().next() } else { entries.iter().next_back() }
+        if end == End::Left { elements.next() } else { elements.next_back() }
     }
 
     /// Removes the element at an end. Returns false if the list is empty.
@@ -127,7 +144,7 @@ impl List {
             return false;
         }
         match &mut self.0 {
-            Form::Small(_) => self.cut(end, 1),
+            Form::Small(_) | Form::Integers(_) => self.cut(end, 1),
             Form::Large(pieces) => pieces.pop(end),
         }
         true
@@ -140,26 +157,44 @@ impl List {
 
     /// Replaces the element at an index below `len`.
     pub fn set(&mut self, number: usize, element: &[u8], limits: &Limits) {
-        let (entry, size) = (NewEntry::new(Element::Bytes(element)), limits.list_listpack_size);
-        match &mut self.0 {
-            Form::Small(small) => {
-                small.splice(number..number + 1, Some(&entry));
-                self.divide(size);
-            }
-            Form::Large(pieces) => pieces.replace(number, &entry, size),
-        }
+        self.put(number..number + 1, element, limits);
     }
 
     /// Inserts an element before an index below `len`.
     pub fn insert(&mut self, number: usize, element: &[u8], limits: &Limits) {
+        self.put(number..number, element, limits);
+    }
+
+    /// Replaces one element or none.
+    fn put(&mut self, range: Range<usize>, element: &[u8], limits: &Limits) {
         let (entry, size) = (NewEntry::new(Element::Bytes(element)), limits.list_listpack_size);
-        match &mut self.0 {
-            Form::Small(small) => {
-                small.splice(number..number, Some(&entry));
-                self.divide(size);
-            }
-            Form::Large(pieces) => pieces.insert(number, &entry, size),
+        if self.try_put_integer(|_| range.clone(), &entry, size) {
+            return;
         }
+        if let Form::Small(small) = &mut self.0 {
+            small.splice(range, Some(&entry));
+            self.divide(size);
+        } else if range.is_empty() {
+            self.make_large().insert(range.start, &entry, size);
+        } else {
+            self.make_large().replace(range.start, &entry, size);
+        }
+    }
+
+    /// `range` gives the indexes to replace from the length. If this returns false, the form is no longer `Integers`.
+    #[inline(always)]
+    fn try_put_integer(
+        &mut self,
+        range: impl FnOnce(usize) -> Range<usize>,
+        entry: &NewEntry<'_>,
+        size: i32,
+    ) -> bool {
+        let Form::Integers(integers) = &mut self.0 else { return false };
+        let is_put = integers.try_put(range(integers.len()), entry, size);
+        if !is_put {
+            self.0 = Form::Small(integers.to_small());
+        }
+        is_put
     }
 
     /// Removes up to `count` elements from an end.
@@ -167,6 +202,7 @@ impl List {
         let count = count.min(self.len());
         match &mut self.0 {
             Form::Small(small) => small.splice(small.entries().outer(end, count), None),
+            Form::Integers(integers) => integers.remove(end.outer(count, integers.len())),
             Form::Large(pieces) => pieces.cut(end, count),
         }
     }
@@ -182,13 +218,19 @@ impl List {
                 }
                 numbers.len()
             }
+            Form::Integers(integers) => integers.remove_equal(wanted.raw().element(), limit, end),
             Form::Large(pieces) => pieces.remove_equal(wanted.raw(), limit, end, limits.list_listpack_size),
         }
     }
 
     /// All elements, from either end.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Element<'_>> {
-        self.entries().flat_map(Entries::iter)
+        let (only, chunks) = match &self.0 {
+            Form::Small(small) => (Some(small.entries().iter()), None),
+            Form::Integers(integers) => (Some(integers.iter_from(0)), None),
+            Form::Large(pieces) => (None, Some(pieces.chunks.iter().map(|chunk| chunk.entries().iter()))),
+        };
+        only.into_iter().chain(chunks.into_iter().flatten()).flatten()
     }
 
     /// Each chunk's size as a listpack, and its elements, starting at chunk `first`.
@@ -197,12 +239,13 @@ impl List {
         first: usize,
     ) -> impl ExactSizeIterator<Item = (usize, impl Iterator<Item = Element<'_>>)> {
         let count = match &self.0 {
-            Form::Small(_) => 1,
+            Form::Small(_) | Form::Integers(_) => 1,
             Form::Large(pieces) => pieces.chunks.len(),
         };
         (first..count).map(|at| {
             let entries = match &self.0 {
                 Form::Small(small) => small.entries(),
+                Form::Integers(integers) => return (integers.listpack_bytes(), integers.iter_from(0)),
                 Form::Large(pieces) => pieces.chunks[at].entries(),
             };
             (entries.listpack_bytes(), entries.iter())
@@ -218,6 +261,7 @@ impl List {
     pub fn iter_from(&self, number: usize) -> impl Iterator<Item = Element<'_>> {
         let (first, others) = match &self.0 {
             Form::Small(small) => (Some(small.entries().iter_from(number.min(small.len()))), None),
+            Form::Integers(integers) => (Some(integers.iter_from(number.min(integers.len()))), None),
             Form::Large(pieces) => {
                 let chunks = &pieces.chunks;
                 let (at, within) = pieces.locate(number).unwrap_or((chunks.len(), 0));
@@ -231,15 +275,6 @@ impl List {
             .chain(others.into_iter().flatten().flat_map(|chunk| chunk.entries().iter()))
     }
 
-    /// The entries of each chunk.
-    fn entries(&self) -> impl DoubleEndedIterator<Item = Entries<'_>> {
-        let (small, pieces) = match &self.0 {
-            Form::Small(small) => (Some(small.entries()), None),
-            Form::Large(pieces) => (None, Some(pieces.chunks.iter().map(Chunk::entries))),
-        };
-        small.into_iter().chain(pieces.into_iter().flatten())
-    }
-
     /// Splits a small list that has outgrown one chunk.
     fn divide(&mut self, size: i32) {
         if matches!(&self.0, Form::Small(small) if small.entries().are_too_large(size)) {
@@ -251,11 +286,15 @@ impl List {
     fn counted_heap_bytes(&self) -> usize {
         match &self.0 {
             Form::Small(entries) => entries.bytes.heap_bytes(),
+            Form::Integers(integers) => integers.bytes.heap_bytes(),
             Form::Large(pieces) => size_of::<Pieces>() + pieces.counted_heap_bytes(),
         }
     }
 
     fn make_large(&mut self) -> &mut Pieces {
+        if let Form::Integers(integers) = &self.0 {
+            self.0 = Form::Small(integers.to_small());
+        }
         if let Form::Small(small) = &self.0 {
             let chunks =
                 if small.len() == 0 { VecDeque::new() } else { VecDeque::from([small.entries().into()]) };
@@ -263,7 +302,7 @@ impl List {
         }
         match &mut self.0 {
             Form::Large(pieces) => pieces,
-            Form::Small(_) => unreachable!("made large above"),
+            Form::Small(_) | Form::Integers(_) => unreachable!("made large above"),
         }
     }
 }
@@ -274,7 +313,7 @@ impl DataType for List {
 
     fn encoding(&self) -> &'static str {
         match &self.0 {
-            Form::Small(_) => "listpack",
+            Form::Small(_) | Form::Integers(_) => "listpack",
             Form::Large(_) => "quicklist",
         }
     }
@@ -282,6 +321,7 @@ impl DataType for List {
     fn heap_bytes(&self) -> usize {
         match &self.0 {
             Form::Small(entries) => entries.bytes.heap_bytes(),
+            Form::Integers(integers) => integers.bytes.heap_bytes(),
             Form::Large(pieces) => size_of::<Pieces>() + pieces.heap_bytes(),
         }
     }
@@ -289,6 +329,7 @@ impl DataType for List {
     fn address(&self) -> Option<*const u8> {
         match &self.0 {
             Form::Small(entries) => entries.bytes.address(),
+            Form::Integers(integers) => integers.bytes.address(),
             Form::Large(pieces) => Some(std::ptr::from_ref(&**pieces).cast()),
         }
     }
@@ -300,14 +341,14 @@ impl DataType for List {
 
     fn share(&mut self) -> Self {
         match &mut self.0 {
-            Form::Small(_) => self.clone(),
+            Form::Small(_) | Form::Integers(_) => self.clone(),
             Form::Large(pieces) => Self(Form::Large(Box::new(pieces.share()))),
         }
     }
 
     fn merge(&mut self, budget: usize) -> Merge {
         match &mut self.0 {
-            Form::Small(_) => Merge::Done,
+            Form::Small(_) | Form::Integers(_) => Merge::Done,
             Form::Large(pieces) => pieces.chunks.merge(budget),
         }
     }

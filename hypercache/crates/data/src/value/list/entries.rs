@@ -12,13 +12,13 @@ use crate::value::list::{End, exceeds};
 use crate::value::varint::read_le;
 
 /// The size of a listpack's header and end marker.
-const FRAME_BYTES: usize = 7;
+pub const FRAME_BYTES: usize = 7;
 
 /// An element that is about to be stored.
 pub struct NewEntry<'a> {
     encoded: Encoded<'a>,
     /// Its size in a listpack.
-    weight: usize,
+    pub weight: usize,
 }
 
 impl<'a> NewEntry<'a> {
@@ -26,6 +26,11 @@ impl<'a> NewEntry<'a> {
     pub fn new(element: Element<'a>) -> Self {
         let encoded = Encoded::new(element);
         Self { weight: encoded.raw().listpack_bytes(), encoded }
+    }
+
+    #[inline(always)]
+    pub fn element(&self) -> Element<'_> {
+        self.encoded.raw().element()
     }
 }
 
@@ -85,12 +90,12 @@ impl<'a> Entries<'a> {
     /// The indexes of `count` entries at an end.
     #[inline]
     pub fn outer(self, end: End, count: usize) -> Range<usize> {
-        if end == End::Left { 0..count } else { self.len - count..self.len }
+        end.outer(count, self.len)
     }
 
     #[inline]
     pub fn iter(self) -> Elements<'a> {
-        Elements { rest: self.bytes, before: 0, after: 0 }
+        Elements { rest: self.bytes, before: 0, after: 0, width: 0 }
     }
 
     /// The elements starting at an index, which may equal `len`.
@@ -166,18 +171,25 @@ impl<'a> Entries<'a> {
 /// A double-ended iterator over the elements.
 #[derive(Debug, Clone)]
 pub struct Elements<'a> {
-    /// Begins and ends with a link.
+    /// Begins and ends with a link, unless there is a `width`.
     rest: &'a [u8],
     /// The headers on both sides of `rest`.
     before: u8,
     after: u8,
+    /// If not 0, `rest` consists of integers of this many bytes.
+    width: u8,
 }
 
 impl<'a> Elements<'a> {
+    #[inline(always)]
+    pub fn of_integers(rest: &'a [u8], width: u8) -> Self {
+        Self { rest, before: 0, after: 0, width }
+    }
+
     /// The elements up to the end, from a link that precedes `header`.
     #[inline(always)]
     fn at_link(rest: &'a [u8], header: u8) -> Self {
-        Self { rest, before: rest[0] ^ header, after: 0 }
+        Self { rest, before: rest[0] ^ header, after: 0, width: 0 }
     }
 
     #[inline(always)]
@@ -219,6 +231,9 @@ impl<'a> Iterator for Elements<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a>> {
+        if self.width > 0 {
+            return self.rest.split_off(..self.width.into()).map(integer);
+        }
         if self.rest.len() > 1 { Some(self.take_first().element()) } else { None }
     }
 }
@@ -226,6 +241,14 @@ impl<'a> Iterator for Elements<'a> {
 impl DoubleEndedIterator for Elements<'_> {
     #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
+        if self.width > 0 {
+            return self.rest.split_off(self.rest.len().checked_sub(self.width.into())?..).map(integer);
+        }
         if self.rest.len() > 1 { Some(self.take_last().element()) } else { None }
     }
+}
+
+#[inline(always)]
+fn integer(bytes: &[u8]) -> Element<'_> {
+    Element::Int(read_le(bytes).cast_signed())
 }

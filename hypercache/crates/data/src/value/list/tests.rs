@@ -65,6 +65,33 @@ fn small_elements_take_little_memory() {
     assert_eq!(size_of::<List>(), 16, "fits in an entry's wide slot");
 }
 
+/// What clients and files show of a list's structure.
+fn layout(list: &List) -> (&'static str, Vec<usize>) {
+    (list.encoding(), list.pieces_from(0).map(|(bytes, _)| bytes).collect())
+}
+
+#[test]
+fn integers_need_no_headers_unless_their_widths_differ_much() {
+    let limits = limits(-2);
+    assert_eq!(list(&[&b"9999999"[..]; 20], &limits).heap_bytes(), 64);
+    let mut digits = list(&[&b"7"[..]; 100], &limits);
+    digits.push(End::Left, b"1790000000000", &limits);
+    assert_eq!(digits.heap_bytes(), 112);
+}
+
+#[test]
+fn integers_are_divided_at_the_same_sizes_as_other_elements() {
+    for limits in [-1, -5, 100].map(limits) {
+        let mut lists = [List::new(), List(Form::Small(Small::default()))];
+        for integer in i64::MAX - 6600..=i64::MAX {
+            lists.iter_mut().for_each(|list| list.push_element(End::Right, Element::Int(integer), &limits));
+            assert_eq!(lists[0].encoding(), lists[1].encoding());
+        }
+        assert_eq!((lists[0].encoding(), &lists[0]), ("quicklist", &lists[1]));
+        assert_eq!(layout(&lists[0]), layout(&lists[1]));
+    }
+}
+
 #[derive(Debug, Clone)]
 enum Step {
     Push(bool, Vec<u8>),
@@ -76,16 +103,27 @@ enum Step {
     Clone,
 }
 
-fn step() -> impl Strategy<Value = Step> {
-    let element = || {
-        prop_oneof![
+fn any_element() -> BoxedStrategy<Vec<u8>> {
+    prop_oneof![
             3 => "[a-c]{0,2}".prop_map(String::into_bytes),
             3 => (-300..300_i64).prop_map(|number| number.to_string().into_bytes()),
             4 => text().prop_map(String::into_bytes),
             1 => (0..3000_usize).prop_map(|len| vec![b'x'; len]),
-            1 => prop_oneof![9 => 4000..9000_usize, 1 => 65_520..65_540_usize].prop_map(|len| vec![b'y'; len]),
-        ]
-    };
+            1 => prop_oneof![9 => 4000..9000_usize, 1 => 65_520..65_540_usize].prop_map(|len| vec![b'y'; len]), ].boxed()
+}
+
+/// Mostly of one width, with duplicates.
+fn integer_element() -> BoxedStrategy<Vec<u8>> {
+    let integer = prop_oneof![
+        30 => 254..258_i64,
+        5 => 0..2_i64,
+        2 => (0..63).prop_map(|shift| i64::MAX >> shift),
+    ];
+    prop_oneof![50 => integer.prop_map(|integer| integer.to_string().into_bytes()), 1 => any_element()]
+        .boxed()
+}
+
+fn step(element: fn() -> BoxedStrategy<Vec<u8>>) -> impl Strategy<Value = Step> {
     prop_oneof![
         8 => (any::<bool>(), element()).prop_map(|(left, element)| Step::Push(left, element)),
         2 => any::<bool>().prop_map(Step::Pop),
@@ -159,19 +197,26 @@ fn apply(list: &mut List, model: &mut VecDeque<Vec<u8>>, step: Step, limits: &Li
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(500))]
 
     /// Checks access from both ends and by index, and the memory accounting.
     #[test]
     fn a_list_behaves_as_a_deque(
-        steps in prop::collection::vec(step(), 0..80),
+        steps in prop_oneof![
+            prop::collection::vec(step(any_element), 0..80),
+            prop::collection::vec(step(integer_element), 0..80),
+        ],
         size in prop::sample::select(&SIZES[..]),
     ) {
         let (mut list, mut model, limits) = (List::new(), VecDeque::new(), limits(size));
+        let mut general = List(Form::Small(Small::default()));
         for step in steps {
+            apply(&mut general, &mut model.clone(), step.clone(), &limits);
+            general.settle(&limits);
             apply(&mut list, &mut model, step, &limits);
             list.settle(&limits);
             prop_assert_eq!(list.len(), model.len());
+            prop_assert_eq!(layout(&list), layout(&general));
             for (bytes, elements) in list.pieces_from(0) {
                 prop_assert_eq!(bytes, 7 + elements.map(Element::listpack_bytes).sum::<usize>());
             }
