@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypercache_config::PARTITIONS_MAX;
 use hypercache_data::rdb::part::{Splitter, WHOLE_BYTES_MAX};
 use hypercache_data::rdb::{footprint, payload};
+use hypercache_data::value::hash::SharingEstimate;
 use hypercache_persistence::backup::inventory::Inventory;
 use hypercache_persistence::backup::{Contents, Dataset, Key};
 
@@ -127,10 +128,11 @@ impl Survey {
     /// Reads the whole dataset. With a target, keys that have expired by its clock do not count.
     pub fn of(dataset: &mut dyn Dataset, target: Option<&Inventory>) -> Result<Self, String> {
         let now = target.map_or(0, |target| target.catalog.time);
-        let mut survey = Self::default();
+        let (mut survey, mut sharing) = (Self::default(), SharingEstimate::default());
         survey.contents = dataset.scan(&mut |store, key| {
             survey.scanned_bytes += key.bytes;
             if !has_expired(&key, now) {
+                let key = key.with_shared_names(store, &mut sharing);
                 survey.usage.entry(store).or_default().add(KeySize::of(&key));
                 if target.is_some_and(|target| target.can_compress) {
                     survey.candidates.entry(store).or_default().add(&key);

@@ -12,7 +12,7 @@ use hypercache_data::keyspace::slot::{partition_of, slot_of};
 use hypercache_data::rdb::file::describe_key;
 use hypercache_data::rdb::module::is_importable;
 use hypercache_data::rdb::payload;
-use hypercache_data::value::hash::Shapes;
+use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::limits::Limits;
 use hypercache_persistence::backup::StoreInfo;
 use hypercache_protocol::resp::OwnedArgs;
@@ -51,8 +51,7 @@ pub(super) struct Census {
     /// The size and name of the largest value that can be read only as a whole.
     pub largest_whole: Option<(u64, String)>,
     pub has_unknown_sizes: bool,
-    /// The shapes of the sampled hashes, by database.
-    shapes: BTreeMap<u64, Shapes>,
+    sharing: SharingEstimate,
     /// By database, type and the logarithm of the size.
     groups: BTreeMap<(u64, String, u32), Group>,
 }
@@ -116,11 +115,11 @@ impl Census {
                 match payload::value_of(&dumped.payload, &Limits::DEFAULT) {
                     Ok(value) => {
                         let access = Access { touched: 0, written: 0, hits: 0 };
-                        let mut entry = Entry::again(&key.name, value.into(), dumped.deadline, access);
+                        let entry = Entry::again(&key.name, value.into(), dumped.deadline, access);
                         let measured = &mut self.groups.entry(id).or_default().measured;
-                        // The running total tells the keys apart.
-                        entry.share_names(self.shapes.entry(database).or_default(), measured.1);
-                        let bytes = entry.footprint() as u64;
+                        let bytes = (entry.footprint()
+                            - self.sharing.saved_bytes(database as usize, entry.value()))
+                            as u64;
                         *measured =
                             (measured.0 + weight(key), measured.1 + bytes + SLOTS_PER_KEY * SLOT_BYTES);
                     }

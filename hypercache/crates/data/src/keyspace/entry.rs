@@ -226,7 +226,7 @@ impl Entry {
 
     /// Lets a hash share its field names. `key` is the hash value of the key.
     #[inline(always)]
-    pub fn share_names(&mut self, shapes: &mut Shapes, key: u64) {
+    pub(super) fn share_names(&mut self, shapes: &mut Shapes, key: u64) {
         if let Some(hash) = self.0.hash_mut() {
             shapes.offer(hash, key);
         }

@@ -8,7 +8,7 @@ mod shapes;
 mod times;
 
 pub use pair::Pair;
-pub use shapes::Shapes;
+pub use shapes::{Shapes, SharingEstimate};
 use smallvec::SmallVec;
 
 use crate::value::DataType;
@@ -16,13 +16,10 @@ use crate::value::element::Element;
 use crate::value::element::compact::Encoded;
 use crate::value::hash::fields::{Fields, Place};
 use crate::value::hash::pair::{Parts, with_parts};
-use crate::value::hash::shapes::NAMES_BYTES_MAX;
 use crate::value::hash::times::Times;
 use crate::value::limits::Limits;
 use crate::value::records::Position;
 use crate::value::shareable::Merge;
-use crate::value::size_class::size_class;
-use crate::value::varint;
 
 #[derive(Debug, Clone)]
 pub struct Hash(Form);
@@ -104,14 +101,6 @@ impl Hash {
         } else {
             0
         }
-    }
-
-    /// The heap bytes that sharing its field names would save.
-    pub fn shareable_bytes(&self) -> usize {
-        let Form::Plain(Fields::Packed(packed)) = &self.0 else { return 0 };
-        let (names, values) = packed.columns();
-        let shared = size_class(varint::width(self.len()) + values.len());
-        if names.len() <= NAMES_BYTES_MAX { self.heap_bytes().saturating_sub(shared) } else { 0 }
     }
 
     /// Prepares to write `count` fields. As in Redis, converts to a hash table first if `count` exceeds the

@@ -3,7 +3,7 @@
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::key::session_of;
 use hypercache_data::keyspace::slot;
-use hypercache_data::value::hash::Hash;
+use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::view::ValueRef;
 
 /// A key with its value, TTL and access statistics.
@@ -19,7 +19,7 @@ pub struct Key<'a> {
     pub idle: Option<u64>,
     /// Its LFU counter.
     pub frequency: Option<u8>,
-    /// The memory that it needs, without its share of the hash table and the field names that it may share.
+    /// The memory that it needs, without its share of the hash table.
     pub bytes: u64,
     /// Whether a node may compress its value.
     pub is_compressible: bool,
@@ -35,9 +35,14 @@ impl<'a> Key<'a> {
             session_ttl: None,
             idle: Some(entry.idle_seconds(now)),
             frequency: None,
-            bytes: (entry.footprint() - entry.value().as_hash().map_or(0, Hash::shareable_bytes)) as u64,
+            bytes: entry.footprint() as u64,
             is_compressible: entry.is_compressible(),
         }
+    }
+
+    /// Takes the field names that it would share in `store` off `bytes`.
+    pub fn with_shared_names(self, store: usize, estimate: &mut SharingEstimate) -> Self {
+        Self { bytes: self.bytes - estimate.saved_bytes(store, self.value) as u64, ..self }
     }
 
     /// Its partition in a cluster with this many partitions, which is a power of two.

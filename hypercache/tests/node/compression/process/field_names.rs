@@ -45,6 +45,22 @@ fn shared_names_count_once_also_after_a_restart_and_a_restore() {
 }
 
 #[test]
+fn a_restore_counts_names_that_cannot_be_shared_before_it_deletes_anything() {
+    let (work, source, target) =
+        (hypercache_test_support::temp_dir(), TestNode::start(), configured(&limited("none", LIMIT)));
+    let hset = |key: u64| {
+        let fields = (0..FIELDS).flat_map(|field| [name(key as usize * FIELDS + field), "7".into()]);
+        wire(&["HSET".into(), format!("row:{key}")].into_iter().chain(fields).collect::<Vec<_>>())
+    };
+    all_succeed(&source, (0..LIMIT / 400).map(hset));
+    assert_eq!(target.query("CONFIG SET value-compression no; SET kept 1"), "OK");
+    cli(&source, work.path(), "backup all.hcb").success();
+    let refusal = cli(&target, work.path(), "restore --replace all.hcb").failure();
+    assert!(refusal.contains("max_memory"), "{refusal}");
+    assert_eq!([target.query("GET kept"), target.query("DBSIZE")], ["1", "1"]);
+}
+
+#[test]
 fn field_ttls_cannot_multiply_the_size_of_a_full_store() {
     let (node, keys) = (configured(&limited("none", LIMIT)), 3 * LIMIT / 500);
     all_succeed(&node, (0..keys).map(hset));

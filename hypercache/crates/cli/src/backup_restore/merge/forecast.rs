@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypercache_data::rdb::part::WHOLE_BYTES_MAX;
+use hypercache_data::value::hash::SharingEstimate;
 use hypercache_persistence::backup::Dataset;
 use hypercache_persistence::backup::inventory::Inventory;
 use hypercache_protocol::resp::frame::Frame;
@@ -30,7 +31,7 @@ impl Forecast {
         plan: &Plan,
         target: &Inventory,
     ) -> Result<Self, String> {
-        let mut forecast = Self::default();
+        let (mut forecast, mut sharing) = (Self::default(), SharingEstimate::default());
         let mut batches = BTreeMap::<usize, (Pipeline, Vec<KeySize>)>::new();
         let mut ask = |forecast: &mut Self, store, (pipeline, sizes): &mut (Pipeline, Vec<KeySize>)| {
             let replies = std::mem::take(pipeline).run(client, plan.destinations[&store])?;
@@ -45,6 +46,7 @@ impl Forecast {
                 forecast.counts.not_selected += 1;
                 return Ok(());
             };
+            let key = key.with_shared_names(store, &mut sharing);
             if has_expired(&key, target.catalog.time) {
                 forecast.counts.expired += 1;
             } else if let Some(reason) = oversized(&key, target) {

@@ -1,16 +1,20 @@
 //! Decides which hashes share their field names.
 
+use std::collections::BTreeMap;
+
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::value::DataType;
 use crate::value::hash::fields::Fields;
 use crate::value::hash::shape::Shape;
 use crate::value::hash::{Form, Hash};
+use crate::value::view::ValueRef;
 
 /// The number of shapes, and the bytes from which none is added.
 const SHAPES_MAX: usize = 256;
 const BYTES_MAX: usize = 32 << 10;
 /// Longer names are not shared. This bounds what a hash gains when it leaves its shape.
-pub const NAMES_BYTES_MAX: usize = 512;
+const NAMES_BYTES_MAX: usize = 512;
 /// The unshared hashes that are remembered.
 const CANDIDATES: usize = 128;
 /// Unused shapes are dropped once per this many hashes that get none. They stay until then, because hashes that grow
@@ -29,6 +33,7 @@ pub struct Shapes {
     /// A hash table of the fingerprints of recent names without a shape, and of their keys.
     candidates: Vec<(u32, u32)>,
     misses: usize,
+    keeps_unused: bool,
 }
 
 impl Shapes {
@@ -54,7 +59,7 @@ impl Shapes {
             self.shapes.insert(at, (fingerprint, shape.clone()));
             return Some(shape);
         }
-        if self.misses.is_multiple_of(MISSES_PER_SWEEP) {
+        if self.misses.is_multiple_of(MISSES_PER_SWEEP) && !self.keeps_unused {
             let unused = self.shapes.extract_if(.., |(_, shape)| !shape.is_in_use());
             self.shape_bytes -= unused.map(|(_, shape)| shape.heap_bytes()).sum::<usize>();
         }
@@ -78,5 +83,25 @@ impl Shapes {
     #[inline]
     pub fn heap_bytes(&self) -> usize {
         self.shape_bytes + (self.shapes.capacity() + self.candidates.capacity()) * size_of::<(u32, u32)>()
+    }
+}
+
+/// Predicts what a node saves by sharing names, without keeping the hashes.
+#[derive(Debug, Default)]
+pub struct SharingEstimate {
+    stores: BTreeMap<usize, Shapes>,
+    hashes: u64,
+}
+
+impl SharingEstimate {
+    /// Adds the value of another key to a store, and returns the heap bytes that it would save.
+    pub fn saved_bytes(&mut self, store: usize, value: ValueRef<'_>) -> usize {
+        let ValueRef::Hash(hash @ Hash(Form::Plain(Fields::Packed(_)))) = value else { return 0 };
+        let shapes =
+            self.stores.entry(store).or_insert_with(|| Shapes { keeps_unused: true, ..Shapes::default() });
+        let mut shared = hash.clone();
+        self.hashes += 1;
+        shapes.offer(&mut shared, self.hashes);
+        hash.heap_bytes() - shared.heap_bytes()
     }
 }

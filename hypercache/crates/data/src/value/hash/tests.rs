@@ -167,10 +167,7 @@ fn shared_names_outlive_their_shard() {
     let (mut shapes, fields) = (Shapes::default(), ["name", "email", "plan", "visits", "created_at"]);
     let hashes = [1, 1, 2, 1].map(|key| offered(&mut shapes, &fields, key));
     assert_eq!(hashes.each_ref().map(Hash::heap_bytes), [16; 4]);
-    assert_eq!(
-        (hash_of(&fields).heap_bytes(), hash_of(&fields).shareable_bytes(), hashes[0].shareable_bytes()),
-        (56, 40, 0)
-    );
+    assert_eq!(hash_of(&fields).heap_bytes(), 56);
     drop(shapes);
     let copy = hashes[3].clone();
     drop(hashes);
@@ -226,6 +223,21 @@ proptest! {
                 prop_assert_eq!(hash.earliest(), model.iter().filter_map(|pair| pair.deadline).min());
                 prop_assert!(hash.earliest().is_none() || hash.shared_name_bytes() == 0);
             }
+        }
+    }
+}
+
+#[test]
+fn the_estimate_saves_what_a_shard_saves() {
+    for different_names in [1, 100, 2000] {
+        let (mut shapes, mut estimate, mut held) =
+            (Shapes::default(), SharingEstimate::default(), Vec::new());
+        for key in 1..2000 {
+            let name = format!("{:_<40}", key % different_names);
+            let (own, shared) = (hash_of(&[&name]), offered(&mut shapes, &[&name], key));
+            let saved = estimate.saved_bytes(0, crate::value::view::ValueRef::Hash(&own));
+            assert_eq!(own.heap_bytes() - saved, shared.heap_bytes(), "{key} of {different_names}");
+            held.push(shared);
         }
     }
 }
