@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypercache::resp::frame::Frame;
+use hypercache_data::value::hyperloglog::Registers;
 use hypercache_test_support::{Client, text};
 
 pub const DATABASES: [usize; 4] = [0, 2, 5, 15];
@@ -48,7 +49,7 @@ fn content(client: &mut Client, key: &str) -> Option<String> {
     let type_name = client.text(&format!("TYPE {key}"));
     let parts = match type_name.as_str() {
         "none" => return None,
-        "string" => vec![format!("{:?}", client.run(&format!("GET {key}")))],
+        "string" => vec![string(&client.run(&format!("GET {key}")))],
         "list" => texts(client.run(&format!("LRANGE {key} 0 -1"))),
         "set" => {
             let mut members = texts(client.run(&format!("SMEMBERS {key}")));
@@ -68,6 +69,21 @@ fn content(client: &mut Client, key: &str) -> Option<String> {
         other => panic!("{key} has the type {other}"),
     };
     (!parts.is_empty()).then(|| format!("{type_name} {parts:?}"))
+}
+
+/// `PFCOUNT` caches its result in a HyperLogLog, and `migrate` does not copy a key again for that. So the cache counts
+/// only if it is valid and wrong.
+fn string(value: &Frame) -> String {
+    if let Frame::Bulk(bytes) = value
+        && let Ok(registers) = Registers::of(bytes)
+        && (bytes[15] & 0x80 != 0 || bytes[8..16] == registers.cardinality().to_le_bytes())
+    {
+        return format!(
+            "{:?}",
+            registers.all().enumerate().filter(|(_, rank)| *rank > 0).collect::<Vec<_>>()
+        );
+    }
+    format!("{value:?}")
 }
 
 fn hash(client: &mut Client, key: &str) -> Vec<String> {

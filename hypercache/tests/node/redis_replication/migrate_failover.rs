@@ -1,6 +1,7 @@
 //! Sentinel fails the source over at each stage of `hypercache migrate`, under load.
 
 use hypercache_test_support::{Client, Process, Redis, RedisKind, Sentinel, TestNode, wait_until, wire};
+use rustix::process::Signal;
 
 use super::against_redis::migrate_tool::{calls, expect, finish, migrate, spawn};
 use super::*;
@@ -66,9 +67,10 @@ impl Service {
         });
     }
 
-    /// Kills the primary.
-    fn fail_over(&mut self) {
+    /// Kills the primary, and calls `while_down` before Sentinel reacts.
+    fn fail_over(&mut self, while_down: impl FnOnce()) {
         self.primary.kill();
+        while_down();
         std::mem::swap(&mut self.primary, &mut self.replica);
         self.sentinel.expect_failure();
         self.sentinel.wait_for_switch(self.primary.address);
@@ -116,10 +118,19 @@ fn run(kind: RedisKind, target: Target, stage: Stage) {
         process = spawn(&url, target.resp, &["--cut-over"]);
         wait_until("the cut-over compares keys", || calls(&mut service.writer, "dump") > before);
     }
-    service.fail_over();
+    service.fail_over(|| {
+        if stage == Stage::ScanPass {
+            // Otherwise it could find the new primary idle, and finish before the last writes.
+            wait_until("it has lost the source", || process.stderr().contains("retrying"));
+            process.signal(Signal::STOP);
+        }
+    });
     match stage {
         Stage::CutOver => {}
-        Stage::ScanPass => service.load.run_bursts(&mut service.writer, 30),
+        Stage::ScanPass => {
+            service.load.run_bursts(&mut service.writer, 30);
+            process.signal(Signal::CONT);
+        }
         _ => service.write_until("it has ended", |_| process.exit_status().is_some()),
     }
     let (code, output) = finish(&process);
