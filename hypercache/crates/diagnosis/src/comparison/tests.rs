@@ -129,6 +129,27 @@ fn a_finding_lasts_as_long_as_its_shift_even_with_another_evaluator() {
 }
 
 #[test]
+fn the_end_of_a_lull_is_a_finding_only_if_the_load_is_new() {
+    for (command, is_found) in [("MGET", false), ("SCAN", true)] {
+        let mut load = Workload::new(2);
+        load.flows.truncate(3);
+        let mut main = load.flows[0].clone();
+        (main.names[3], main.rates[0], main.rates[3]) = ("MGET".to_owned(), 1e5, 1e8);
+        load.flows.push(main.clone());
+        load.run(300);
+        load.flows.pop();
+        load.run(30);
+        main.names[3] = command.to_owned();
+        load.flows.push(main);
+        let rounds = [(); 20].map(|()| {
+            load.run(5);
+            findings(load.evaluate(&[]))
+        });
+        assert_eq!(!rounds.concat().is_empty(), is_found, "{rounds:?}");
+    }
+}
+
+#[test]
 fn after_a_fall_other_load_is_a_finding_but_the_earlier_load_is_not() {
     for (command, expected) in [("MSET", 0), ("SCAN", 1)] {
         let mut load = Workload::new(2);

@@ -15,7 +15,7 @@ use hypercache_telemetry::ChangeKind;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::changes::Change;
-use crate::comparison::shift::{Pair, Shift, order};
+use crate::comparison::shift::{Contribution, Pair, Shift, order};
 use crate::history::frames::SUBJECTS;
 use crate::history::journal::Period;
 use crate::history::totals::{Dimension, Frame, Totals};
@@ -62,6 +62,8 @@ pub(crate) struct Watch {
     ongoing: BTreeMap<Measure, Ongoing>,
     /// When each measure's last shift ended, and its baseline. A return to that baseline is not a new shift.
     settled: BTreeMap<Measure, (UnixMillis, Period)>,
+    /// When each measure last did harm.
+    harmed: BTreeMap<Measure, UnixMillis>,
     /// The baselines in which this round looks for new shifts.
     candidates: Vec<Period>,
     recorded: UnixMillis,
@@ -132,6 +134,28 @@ impl Watch {
         )
     }
 
+    /// Whether a rise from the short baseline only returns to a long baseline that was harmless.
+    fn ends_lull(
+        &self,
+        shift: &Shift,
+        baseline: Period,
+        end: UnixMillis,
+        totals: &BTreeMap<Period, Totals>,
+    ) -> bool {
+        let [short, long] = BASELINES_MS.map(|length| ending(windows(end)[2].0, length));
+        let normal = &totals[&long];
+        // A bulk load in the long baseline must not hide a flow that has grown.
+        let has_grown = |flow: &Contribution| {
+            flow.after.least >= 2.0 * normal.bounds((shift.measure, Dimension::Flow), &flow.name).most
+        };
+        baseline == short
+            && shift.after > shift.before
+            && totals[&short].rate(Measure::Commands) < normal.rate(Measure::Commands)
+            && self.harmed.get(&shift.measure).is_none_or(|time| *time < long.0)
+            && !exceeds(shift, normal)
+            && !shift.flows.first().is_some_and(has_grown)
+    }
+
     fn follow(
         &mut self,
         measure: Measure,
@@ -168,7 +192,9 @@ impl Watch {
             })
         };
         let baselines = self.candidates.iter().copied().chain(known.map(|it| it.baseline));
-        let found = baselines.filter_map(sustained).filter(is_new);
+        let is_return =
+            |it: &Ongoing| current(it).is_some_and(|now| self.ends_lull(&now, it.baseline, end, totals));
+        let found = baselines.filter_map(sustained).filter(|it| is_new(it) && !is_return(it));
         let mut ongoing = known.into_iter().chain(found).min_by_key(|it| it.harmed.is_none())?;
         let shift = current(&ongoing);
         ongoing.seen = if shift.is_some() { end } else { ongoing.seen };
@@ -186,6 +212,7 @@ impl Watch {
             self.settled.insert(measure, (ended, ongoing.baseline));
             return None;
         }
+        self.harmed.extend(ongoing.harmed.map(|time| (measure, time)));
         self.ongoing.insert(measure, ongoing);
         shift.map(|shift| (since, Shift { is_harmful, ..shift }))
     }
