@@ -59,10 +59,13 @@ pub fn phases() -> Vec<Draft> {
     let sessions = web_sessions().mix("getex=60,get=17,setex=20,expire=2,del=1");
     // Some sessions expire even in a shortened tour, but too few to lower the hit ratio.
     let sessions = sessions.keys("session:{#}:data", 2_000).ttl("1s..20m");
+    // Deleting a popular key that many connections read and write would be a stampede.
+    let sessions = sessions.choice(KeyChoice::Uniform);
     // In a cluster, MGET and MSET are split across the leaders.
     let sharded = steady().mix("get=65,set=25,mget=6,mset=4").keys("key:#", 2_000);
-    let misses = steady().mix("get=79,mget=5,set=15,del=1").no_preload().misses(0.25);
+    let misses = steady().mix("get=79,mget=5,set=16").no_preload().misses(0.25);
     let http = Draft { transport: Transport::Http, ..steady().over_http("get=70,set=28,del=2") };
+    let http = http.keys("item:#", 2_000).choice(KeyChoice::Uniform).ttl("5m..10m");
     vec![
         steady().misses(USUAL_MISSES).phase("warm-up", 10, 0.5),
         reads.on_shared_keys().phase("reads", 15, 1.0),
@@ -78,7 +81,7 @@ pub fn phases() -> Vec<Draft> {
         misses.phase("misses", 10, 1.0),
         // On a sharded store, every leader would run every search.
         semantic_cache().in_store("tour-search", &["SHARDED", "NO"]).phase("search", 15, 0.1),
-        http.on_shared_keys().phase("http", 15, 0.5),
+        http.phase("http", 15, 0.5),
         pause("steady-1", 95),
         stampede().phase("expiry", 10, 0.1).incident("A popular key expires while many clients read it"),
         slow()
