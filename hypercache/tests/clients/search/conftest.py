@@ -51,11 +51,14 @@ def sharded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     yield from start_cluster(tmp_path_factory.mktemp("sharded"), sharded=True)
 
 
+@pytest.fixture
+def disposable(tmp_path: pathlib.Path) -> Iterator[Cluster]:
+    """For one failover. A leader that is killed repeatedly would be held back for minutes."""
+    yield from start_cluster(tmp_path, sharded=False)
+
+
 def settle(cluster: Cluster) -> Node:
-    """Restarts killed nodes and waits until no leader moves. Returns the leader of the first partition."""
-    for node in cluster.nodes:
-        if node.process.poll() is not None:
-            node.start()
+    """Waits until no leader moves. Returns the leader of the first partition."""
 
     def leader() -> Node | None:
         cluster.wait_until_whole()
@@ -84,7 +87,7 @@ def server(request: pytest.FixtureRequest) -> Deployment:
     if kind == "standalone":
         deployment = Deployment(kind, request.getfixturevalue(kind).address)
     else:
-        cluster = request.getfixturevalue("unsharded" if kind in ("non-leader", "failover") else "sharded")
+        cluster = request.getfixturevalue({"non-leader": "unsharded", "failover": "disposable"}.get(kind, "sharded"))
         leader = settle(cluster)
         other = next(node for node in cluster.nodes if node is not leader)
         deployment = Deployment(kind, other.at["cluster"] if kind == "cluster-client" else other.resp)
