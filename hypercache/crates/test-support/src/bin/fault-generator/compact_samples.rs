@@ -20,6 +20,11 @@ pub static COMPACT_SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
         sample("ttl:days", "SET KEY 007 EX 1000000", "PEXPIRETIME KEY"),
         sample("ttl:ages", "SET KEY -129 EX 1000000; PEXPIREAT KEY 281474976710657", "PEXPIRETIME KEY"),
         sample("ttl:counter", "SET KEY 4294967295 EX 1000000; INCR KEY", "GET KEY"),
+        sample(
+            "ids:list",
+            "RPUSH KEY 200 70000 300; LPUSH KEY 1790000000; LREM KEY 1 300",
+            "LRANGE KEY 0 -1",
+        ),
     ];
     for (name, words) in [("integers", &integers), ("mixed", &mixed), ("large", &large)] {
         samples.extend(collections(name, words));
