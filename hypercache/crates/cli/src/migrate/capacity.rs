@@ -117,9 +117,9 @@ impl Census {
                         let access = Access { touched: 0, written: 0, hits: 0 };
                         let entry = Entry::again(&key.name, value.into(), dumped.deadline, access);
                         let measured = &mut self.groups.entry(id).or_default().measured;
-                        let bytes = (entry.footprint()
-                            - self.sharing.saved_bytes(database as usize, entry.value()))
-                            as u64;
+                        // One shard, because a sample has too few keys to fill the shapes of many.
+                        let saved = self.sharing.saved_bytes(database as usize, 0, entry.value());
+                        let bytes = (entry.footprint() - saved) as u64;
                         *measured =
                             (measured.0 + weight(key), measured.1 + bytes + SLOTS_PER_KEY * SLOT_BYTES);
                     }

@@ -6,6 +6,9 @@ use hypercache_data::keyspace::slot;
 use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::view::ValueRef;
 
+/// The default of `cache.shards`.
+const ASSUMED_SHARDS: usize = 64;
+
 /// A key with its value, TTL and access statistics.
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {
@@ -42,7 +45,8 @@ impl<'a> Key<'a> {
 
     /// Takes the field names that it would share in `store` off `bytes`.
     pub fn with_shared_names(self, store: usize, estimate: &mut SharingEstimate) -> Self {
-        Self { bytes: self.bytes - estimate.saved_bytes(store, self.value) as u64, ..self }
+        let shard = usize::from(slot::slot_of(self.name)) % ASSUMED_SHARDS;
+        Self { bytes: self.bytes - estimate.saved_bytes(store, shard, self.value) as u64, ..self }
     }
 
     /// Its partition in a cluster with this many partitions, which is a power of two.

@@ -52,12 +52,17 @@ fn a_restore_counts_names_that_cannot_be_shared_before_it_deletes_anything() {
         let fields = (0..FIELDS).flat_map(|field| [name(key as usize * FIELDS + field), "7".into()]);
         wire(&["HSET".into(), format!("row:{key}")].into_iter().chain(fields).collect::<Vec<_>>())
     };
-    all_succeed(&source, (0..LIMIT / 400).map(hset));
-    assert_eq!(target.query("CONFIG SET value-compression no; SET kept 1"), "OK");
+    assert_eq!(target.query("CONFIG SET value-compression no"), "OK");
+    // These fit, because each shard makes shapes of its first names.
+    all_succeed(&source, (0..LIMIT / 450).map(hset));
+    cli(&source, work.path(), "backup few.hcb").success();
+    cli(&target, work.path(), "restore few.hcb").success();
+    let before = target.query("DEBUG DIGEST");
+    all_succeed(&source, (0..LIMIT / 200).map(hset));
     cli(&source, work.path(), "backup all.hcb").success();
     let refusal = cli(&target, work.path(), "restore --replace all.hcb").failure();
     assert!(refusal.contains("max_memory"), "{refusal}");
-    assert_eq!([target.query("GET kept"), target.query("DBSIZE")], ["1", "1"]);
+    assert_eq!(target.query("DEBUG DIGEST"), before);
 }
 
 #[test]

@@ -89,16 +89,19 @@ impl Shapes {
 /// Predicts what a node saves by sharing names, without keeping the hashes.
 #[derive(Debug, Default)]
 pub struct SharingEstimate {
-    stores: BTreeMap<usize, Shapes>,
+    /// By store and shard.
+    shards: BTreeMap<(usize, usize), Shapes>,
     hashes: u64,
 }
 
 impl SharingEstimate {
-    /// Adds the value of another key to a store, and returns the heap bytes that it would save.
-    pub fn saved_bytes(&mut self, store: usize, value: ValueRef<'_>) -> usize {
+    /// Adds the value of another key to a shard of a store, and returns the heap bytes that it would save.
+    pub fn saved_bytes(&mut self, store: usize, shard: usize, value: ValueRef<'_>) -> usize {
         let ValueRef::Hash(hash @ Hash(Form::Plain(Fields::Packed(_)))) = value else { return 0 };
-        let shapes =
-            self.stores.entry(store).or_insert_with(|| Shapes { keeps_unused: true, ..Shapes::default() });
+        let shapes = self
+            .shards
+            .entry((store, shard))
+            .or_insert_with(|| Shapes { keeps_unused: true, ..Shapes::default() });
         let mut shared = hash.clone();
         self.hashes += 1;
         shapes.offer(&mut shared, self.hashes);

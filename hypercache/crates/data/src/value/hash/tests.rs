@@ -235,7 +235,7 @@ fn the_estimate_saves_what_a_shard_saves() {
         for key in 1..2000 {
             let name = format!("{:_<40}", key % different_names);
             let (own, shared) = (hash_of(&[&name]), offered(&mut shapes, &[&name], key));
-            let saved = estimate.saved_bytes(0, crate::value::view::ValueRef::Hash(&own));
+            let saved = estimate.saved_bytes(0, 0, crate::value::view::ValueRef::Hash(&own));
             assert_eq!(own.heap_bytes() - saved, shared.heap_bytes(), "{key} of {different_names}");
             held.push(shared);
         }
