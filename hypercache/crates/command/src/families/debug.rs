@@ -85,7 +85,7 @@ fn object(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         entry.encoding(),
         entry.plain_bytes().max(1),
         // Redis's LRU clock: seconds, in 24 bits.
-        (now / 1000).saturating_sub(idle) & 0xff_ffff,
+        entry.last_access_second(now) & 0xff_ffff,
         if entry.is_compressed() { " compressed:1" } else { "" },
     ));
     Ok(())

@@ -121,6 +121,11 @@ impl Entry {
         since(self.0.access().touched, now)
     }
 
+    /// When it was last read or written, in seconds since the Unix epoch.
+    pub fn last_access_second(&self, now: UnixMillis) -> u64 {
+        unix_ticks(now).saturating_sub(self.idle_ticks(now).into()) / u64::from(TICKS_PER_SECOND)
+    }
+
     /// Seconds since the key was created or last overwritten.
     pub fn age_seconds(&self, now: UnixMillis) -> u64 {
         (self.age_ticks(now) / TICKS_PER_SECOND).into()

@@ -70,3 +70,10 @@ fn overwriting_resets_access_metadata() {
     assert_eq!(entry.value().encoding(), "int");
     assert!(format!("{entry:?}").contains("20000"));
 }
+
+#[test]
+fn the_second_of_the_last_access_does_not_depend_on_when_it_is_read() {
+    let mut entry = entry(b"v", None);
+    entry.touch(7900);
+    assert!((7900..11_000).all(|now| entry.last_access_second(now) == 7));
+}
