@@ -143,6 +143,9 @@ impl Registry {
             if is_moved {
                 store.note_layout();
                 self.advance();
+            } else {
+                // A disk that hangs below must not keep the shards locked, because a hand-over needs them.
+                held.clear();
             }
             held
         };

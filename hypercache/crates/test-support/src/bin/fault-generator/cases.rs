@@ -79,6 +79,12 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=aof_only,fsync=always,fill=10",
         "fsync-stall:leader@0+1000",
     ),
+    // The script delays the change until the disk has stalled.
+    case(
+        "alter-on-stalled-disk",
+        "unsharded,factor=3,persistence=aof_only,fsync=periodic,fill=10,orders=1",
+        "slow-script:replica@0+2500,alter:leader@100+500,fsync-stall:leader@450+1500",
+    ),
     case("isolated-replica", "unsharded,factor=3,eviction=none,fill=10,burst=0", "isolate:replica@500+2000"),
     case("one-way-cut", "unsharded,factor=3,fill=10,orders=1", "cut-link:replica@0+1000"),
     case(
