@@ -69,7 +69,7 @@ impl Fill {
         run.note(&format!("filled with {count} strings and {} cold keys", cold.count));
         let counting = chunks(OVERWRITTEN..count, 100 * strings.block());
         let counting = counting.map(|numbers| strings.command("EXISTS", numbers)).collect();
-        let evictable = COMPACT_SAMPLES.iter().filter(|sample| is_evictable(shape, sample));
+        let evictable = COMPACT_SAMPLES.iter().filter(|sample| shape.evicts() && is_evictable(shape, sample));
         let exists = Pipeline::of(evictable.map(|sample| format!("EXISTS {}", sample.key)));
         let evictable_samples =
             run.wait("fill", || connection.sum(&exists)).ok_or("the samples were not counted")?;
@@ -91,6 +91,9 @@ impl Fill {
         connection: &mut Connection,
     ) -> Result<(), String> {
         let shape = &scenario.shape;
+        // While the cold keys are locked, a burst cannot compress them to make room.
+        let is_locked_out = scenario.has(Trait::ChangesColdKeys) && shape.fill >= 90 && shape.burst_mb > 0;
+        let is_full = shape.fill == 100 || is_locked_out;
         let expected = history.expects(Write { span: self.span, outcome: Outcome::Acknowledged });
         let allows = |found: u64, all: u64, is_evictable: bool| match expected {
             Expected::Present => found == all || is_evictable,
@@ -100,7 +103,7 @@ impl Fill {
         for (sample, reply) in &self.samples {
             let key = sample.key;
             let exists = connection.sum(&Pipeline::of([format!("EXISTS {key}")]))?;
-            ensure(allows(exists, 1, is_evictable(shape, sample)), || {
+            ensure(allows(exists, 1, is_full && is_evictable(shape, sample)), || {
                 format!("EXISTS {key} is {exists}, not {expected:?}")
             })?;
             // A crash may leave a sample with only some of its commands.
@@ -111,9 +114,8 @@ impl Fill {
         }
         let found = self.counting.iter().map(|it| connection.sum(it)).sum::<Result<u64, _>>()?;
         let all = self.count.saturating_sub(OVERWRITTEN);
-        // While the cold keys are locked, a burst cannot compress them to make room.
-        let is_locked_out = scenario.has(Trait::ChangesColdKeys) && shape.fill >= 90 && shape.burst_mb > 0;
-        ensure(allows(found, all, shape.evicts() || is_locked_out && shape.eviction != "none"), || {
+
+        ensure(allows(found, all, is_full && shape.eviction != "none"), || {
             format!("{found} of {all} strings exist, not {expected:?}")
         })?;
         let step = all as usize / if shape.is_compressible() { 128 } else { 16 } + 1;
@@ -127,8 +129,9 @@ impl Fill {
     }
 }
 
+/// Whether a full store may evict it.
 fn is_evictable(shape: &Shape, sample: &Sample) -> bool {
-    shape.evicts_any_key() || shape.evicts() && sample.key.starts_with("ttl")
+    shape.eviction != "none" && (!shape.needs_ttls() || sample.key.starts_with("ttl"))
 }
 
 /// Returns how many strings the store has accepted. It must accept the `fitting` ones, or nearly all if they fill it.

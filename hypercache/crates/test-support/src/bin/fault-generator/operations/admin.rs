@@ -225,7 +225,12 @@ pub fn migrate(run: &Run<'_>, node: usize, _: Duration) {
     let (sharded, factor) = (if shape.is_sharded() { "NO" } else { "YES" }, shape.factor.max(2));
     let alter =
         format!("STORE ALTER default SHARDED {sharded} REPLICAS {factor} RATE {}mb", shape.memory_mb / 4 + 1);
-    if run.operate(|| command(run, node, &alter)).is_none() {
+    // Compressible data fits twice only once the nodes have compressed it.
+    let once_it_fits = || match command(run, node, &alter) {
+        Err(error) if shape.is_compressible() && error.contains("would not fit") => Err(error),
+        result => Ok(result),
+    };
+    if run.operate(|| run.wait("operation", once_it_fits).transpose()).flatten().is_none() {
         return;
     }
     run.finally(move |run| {

@@ -82,7 +82,7 @@ impl Client<'_> {
         let key = kind.key(slot);
         let first = self.indexes.iter().position(|index| index.kind == kind && index.is_live());
         let action = self.random.below(20);
-        // During an upgrade, most attempts are refused.
+        // During an upgrade from a release without search, most attempts are refused.
         let created = self.indexes.iter().filter(|index| index.created.outcome != Outcome::Refused).count();
         if created < INDEXES_MAX && (action < 2 || first.is_none() && action < 10) {
             return self.create(node, kind, number);
@@ -112,9 +112,7 @@ impl Client<'_> {
         let command = kind.create(&name, self.random.pick(&[false, true]));
         let Some(created) = self.define(node, &command) else { return };
         self.run.note(&format!("FT.CREATE {name} ON {kind:?}: {:?}", created.outcome));
-        if created.outcome == Outcome::Acknowledged && !self.run.nodes.lock().is_upgraded() {
-            self.run.fail("index", &format!("{name} was created while a node runs the last release"));
-        }
+
         self.indexes.push(Index { name, kind, created, dropped: None });
     }
 
