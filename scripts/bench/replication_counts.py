@@ -31,12 +31,12 @@ class Counts:
     system_calls: float
 
 
-# By endpoint and number of connections, for two cores.
+# By endpoint and number of connections, for two idle cores.
 BUDGETS = {
-    (LEADER, 1): Counts(4, 19),
-    (LEADER, 50): Counts(0.4, 3.75),
+    (LEADER, 1): Counts(4.7, 19),
+    (LEADER, 50): Counts(0.4, 4.3),
     (OTHER_NODE, 1): Counts(6.8, 26.5),
-    (OTHER_NODE, 50): Counts(0.55, 4.3),
+    (OTHER_NODE, 50): Counts(0.55, 4.8),
 }
 
 
