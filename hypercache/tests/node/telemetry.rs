@@ -252,22 +252,24 @@ fn errors_and_administration_are_always_logged() {
 fn every_command_is_measured_under_its_own_name() {
     let node = TestNode::start();
     let mut client = node.client();
-    let names: Vec<String> =
-        hypercache::command::table::table().all().iter().skip(1).map(|c| c.name.clone()).collect();
-    for name in names.iter().filter(|name| {
-        !matches!(name.as_str(), "SHUTDOWN" | "QUIT" | "CLIENT|REPLY" | "CLIENT|PAUSE" | "RESET")
-    }) {
-        // Most commands reject these arguments, but they are counted anyway.
-        client.run(&if name == "SYNC" { "SYNC never".to_owned() } else { name.replace('|', " ") });
+    let all = hypercache::command::table::table().all().iter().skip(1);
+    let mut names: Vec<&str> = all.map(|command| command.name.as_str()).collect();
+    names.retain(|name| !["SHUTDOWN", "QUIT", "CLIENT|REPLY", "CLIENT|PAUSE", "RESET"].contains(name));
+    for &name in &names {
+        // Most commands reject these arguments, but they are counted anyway. Those that would start a stream must do so.
+        client.run(&if matches!(name, "SYNC" | "MONITOR") {
+            format!("{name} never")
+        } else {
+            name.replace('|', " ")
+        });
         if name == "MULTI" {
             // Queued commands are not counted, so leave the transaction.
             client.run("DISCARD");
         }
+        assert_eq!(client.text(&format!("ECHO {name}")), name, "more than one reply");
     }
     let page = node.metrics();
-    for name in names.iter().filter(|name| {
-        !matches!(name.as_str(), "SHUTDOWN" | "QUIT" | "CLIENT|REPLY" | "CLIENT|PAUSE" | "RESET")
-    }) {
+    for name in names {
         let counted = format!("hypercache_command_duration_seconds_count{{command=\"{name}\",");
         assert!(page.contains(&counted), "{name} is not on the page");
     }
