@@ -247,6 +247,10 @@ impl<'a> Part<'a> {
                 string.make_room(string.len() + bytes.len()).extend_from_slice(bytes);
             }
         }
+        // A string that was compressed or copied between two parts has lost the exact capacity that it began with.
+        if self.is_last {
+            string.make_growing().shrink_to_fit();
+        }
     }
 
     /// Adds it to a value that it `continues`.

@@ -198,6 +198,20 @@ fn a_missing_or_repeated_part_is_refused() {
 }
 
 #[test]
+fn a_string_that_is_copied_between_its_parts_has_no_spare_capacity() {
+    let parts = split(&build(STRING, &[]).freeze(), 10_000);
+    let length = build(STRING, &[]).as_str().unwrap().len();
+    assert!(parts.len() > 2);
+    for copied in 1..parts.len() {
+        let mut string = Str::new(&join(&parts[..copied]).unwrap().as_str().unwrap().bytes());
+        for payload in &parts[copied..] {
+            Part::read(payload).unwrap().extend_string(&mut string);
+        }
+        assert_eq!((string.len(), string.heap_bytes()), (length, length));
+    }
+}
+
+#[test]
 fn a_long_string_is_compressed_and_decompressed_in_pieces() {
     let text: String = (0..150_000_u64).map(|number| format!("{}--------", number * number)).collect();
     let value = Value::from(Str::new(text.as_bytes()));
