@@ -114,6 +114,10 @@ impl Replication {
 
     /// Whether a node has the memory to catch up with a partition, by a report no older than `map_version`.
     pub(super) fn has_memory_for(&self, node: NodeId, partition: Partition, map_version: u64) -> bool {
+        // Reports leave out a group without stores, but its empty partitions still move between nodes.
+        if self.view().map().unused.contains(&partition.group) {
+            return true;
+        }
         let Some(peers) = self.memory.peers.load_full() else { return true };
         let peer = peers.iter().find(|peer| peer.node == node && peer.map_version >= map_version);
         peer.is_some_and(|peer| peer.may_sync && peer.partitions.binary_search(&partition).is_ok())

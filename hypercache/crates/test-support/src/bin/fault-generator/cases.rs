@@ -85,6 +85,12 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=aof_only,fsync=periodic,fill=10,orders=1",
         "slow-script:replica@0+2500,alter:leader@100+500,fsync-stall:leader@450+1500",
     ),
+    // The partitions that the store leaves behind need a full sync too.
+    case(
+        "join-after-unsharding",
+        "sharded,nodes=3,factor=3,eviction=lru,fill=10,orders=0,value=32000,burst=0,rate=1000,databases=1,limit=128",
+        "migrate:leader@2500+0,join:replica@3500+500",
+    ),
     case("isolated-replica", "unsharded,factor=3,eviction=none,fill=10,burst=0", "isolate:replica@500+2000"),
     case("one-way-cut", "unsharded,factor=3,fill=10,orders=1", "cut-link:replica@0+1000"),
     case(
