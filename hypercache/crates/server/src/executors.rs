@@ -7,7 +7,7 @@ use hypercache_admin::dispatch::Dispatch;
 use hypercache_admin::dispatch::databases::Databases;
 use hypercache_engine::{Executor, Observed};
 use hypercache_routing::Routed;
-use hypercache_routing::forward::handler::Holding;
+use hypercache_routing::forward::holding::Holding;
 use hypercache_security::Guarded;
 use hypercache_security::forwarded::Forwarded;
 use hypercache_security::renamed::Renamed;

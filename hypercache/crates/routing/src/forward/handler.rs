@@ -21,7 +21,7 @@ use hypercache_cluster::peers::{Answer, Kind, Request, RespondShared};
 use hypercache_cluster::{NodeId, View};
 use hypercache_command::context::ahead;
 use hypercache_command::context::wait::Unserved;
-use hypercache_command::error::{Cause, LOADING, NO_LONGER_LED, NOT_LED};
+use hypercache_command::error::{Cause, NO_LONGER_LED, NOT_LED};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::Recent;
@@ -91,24 +91,6 @@ pub struct Dependencies {
     pub identify: Identify,
     /// `cluster.election_timeout`, which determines how long a failover takes.
     pub election_timeout: Duration,
-}
-
-/// Holds a command that did not run because its partition is changing its leader. The next leader runs it, so the
-/// client sees no error and none is counted.
-pub struct Holding<E>(pub E);
-
-impl<E: Executor> Executor for Holding<E> {
-    fn execute(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-        reply: &mut ReplyWriter,
-    ) -> Result<Execution, ReplyError> {
-        match self.0.execute(call, session, reply) {
-            Err(error) if error == NOT_LED || error == LOADING => Ok(held()),
-            result => result,
-        }
-    }
 }
 
 /// Serves forwarded requests on its own threads.
