@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Implements `scripts/bench.sh headline`: the README's figures, in one run on the build that the README makes.
+# Implements `scripts/bench.sh headline`: the README's figures, in one run of BINARY and LOADGEN.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -8,17 +8,12 @@ case ${1:-} in
   --help | -h) echo "Usage: headline.sh    See scripts/bench.sh --help."; exit 0 ;;
   *) echo "bench.sh: headline takes no options (see --help)" >&2; exit 2 ;;
 esac
-if [ -z "${BINARY:-}" ] || [ -z "${LOADGEN:-}" ]; then
-  cargo build --quiet --locked --release --package hypercache --package loadgen
-fi
-release=${CARGO_TARGET_DIR:-target}/release
-node=$(realpath "${BINARY:-$release/hypercache}") loadgen=$(realpath "${LOADGEN:-$release/loadgen}")
 
 measure() { # benchmark, option ...
-  python3 "scripts/bench/$1_bench.py" --node "$node" --loadgen "$loadgen" "${@:2}"
+  python3 "scripts/bench/$1_bench.py" --node "$BINARY" --loadgen "$LOADGEN" "${@:2}"
 }
-"$node" --version
+"$BINARY" --version
 measure speed --pin 0/1 --rounds 7 --requests 200000 --redis
 measure replicated --rounds 7 --requests 200000
 measure compression --pin 0/1 --parts memory
-HYPERCACHE=$node scripts/bench/memory-per-key.sh
+HYPERCACHE=$BINARY scripts/bench/memory-per-key.sh

@@ -64,7 +64,7 @@ pub use replicaof::ServerAddress;
 pub use role::{Role, pattern_roles};
 pub use secret::Secret;
 pub use sections::Config;
-pub use sections::cache::Cache;
+pub use sections::cache::{Cache, DEFAULT_SHARDS};
 pub use sections::cluster::{Announce, Cluster};
 pub use sections::network::{Network, OutputLimit, OutputLimits};
 pub use sections::node::Node;

@@ -10,6 +10,8 @@ use crate::setting::declare::settings;
 use crate::setting::form::Print;
 use crate::{Eviction, MemoryLimit, STORES_MAX, ValueCompression};
 
+/// The default of `cache.shards`.
+pub const DEFAULT_SHARDS: usize = 64;
 /// Shortest interval between sweeps for expired keys.
 pub const SWEEP_INTERVAL_MIN: Duration = millis(10);
 pub const MEMORY: Bound = bytes(64 * KB, 1024 * TB).or_zero();
@@ -23,7 +25,7 @@ settings! {
         databases: usize = 16, range(count(1, STORES_MAX as u64)), env("HYPERCACHE_DATABASES"),
             flag("COUNT", "Number of numbered databases, 1 to 64"), redis(&["databases"]), redis_conf(Capped);
         /// Number of shards per store, each with its own lock. Must be a power of two.
-        shards: usize = 64, range(count(1, 1024));
+        shards: usize = DEFAULT_SHARDS, range(count(1, 1024));
         /// Interval between sweeps for expired keys.
         expiry_interval: Duration = millis(100), range(time(SWEEP_INTERVAL_MIN, minutes(1)));
         /// Alias: an upper bound for `expiry_interval`.

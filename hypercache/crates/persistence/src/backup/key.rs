@@ -1,13 +1,11 @@
 //! A key in transit to a node or a file.
 
+use hypercache_config::DEFAULT_SHARDS;
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::key::session_of;
 use hypercache_data::keyspace::slot;
 use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::view::ValueRef;
-
-/// The default of `cache.shards`.
-const ASSUMED_SHARDS: usize = 64;
 
 /// A key with its value, TTL and access statistics.
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +43,7 @@ impl<'a> Key<'a> {
 
     /// Takes the field names that it would share in `store` off `bytes`.
     pub fn with_shared_names(self, store: usize, estimate: &mut SharingEstimate) -> Self {
-        let shard = usize::from(slot::slot_of(self.name)) % ASSUMED_SHARDS;
+        let shard = usize::from(slot::slot_of(self.name)) % DEFAULT_SHARDS;
         Self { bytes: self.bytes - estimate.saved_bytes(store, shard, self.value) as u64, ..self }
     }
 

@@ -105,11 +105,13 @@ enum Step {
 
 fn any_element() -> BoxedStrategy<Vec<u8>> {
     prop_oneof![
-            3 => "[a-c]{0,2}".prop_map(String::into_bytes),
-            3 => (-300..300_i64).prop_map(|number| number.to_string().into_bytes()),
-            4 => text().prop_map(String::into_bytes),
-            1 => (0..3000_usize).prop_map(|len| vec![b'x'; len]),
-            1 => prop_oneof![9 => 4000..9000_usize, 1 => 65_520..65_540_usize].prop_map(|len| vec![b'y'; len]), ].boxed()
+        3 => "[a-c]{0,2}".prop_map(String::into_bytes),
+        3 => (-300..300_i64).prop_map(|number| number.to_string().into_bytes()),
+        4 => text().prop_map(String::into_bytes),
+        1 => (0..3000_usize).prop_map(|len| vec![b'x'; len]),
+        1 => prop_oneof![9 => 4000..9000_usize, 1 => 65_520..65_540_usize].prop_map(|len| vec![b'y'; len]),
+    ]
+    .boxed()
 }
 
 /// Mostly of one width, with duplicates.
