@@ -95,6 +95,7 @@ impl Context<'_> {
     }
 
     /// Records the author of the change that was just made to a key.
+    #[inline(always)]
     pub(super) fn sign(&mut self, key: HashedKey<'_>, at: usize) {
         self.locks[at].data.journal().sign(key.hash, self.author.as_ref());
     }

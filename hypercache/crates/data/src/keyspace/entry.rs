@@ -214,12 +214,24 @@ impl Entry {
         self.0.set_access(Access { touched: ticks(now), hits: access.hits.saturating_add(1), ..access });
     }
 
-    /// Overwrites the value and the deadline, and resets the access metadata.
+    /// Overwrites the value and the deadline, and resets the access metadata. Returns true only if the type, the length and
+    /// the footprint are unchanged.
     #[inline(always)]
-    pub(super) fn rewrite(&mut self, value: NewValue<'_>, deadline: Option<UnixMillis>, now: UnixMillis) {
-        value.with_content(|content| self.0.put(normalized(deadline), content));
+    pub(super) fn rewrite(
+        &mut self,
+        value: NewValue<'_>,
+        deadline: Option<UnixMillis>,
+        now: UnixMillis,
+    ) -> bool {
+        let deadline = normalized(deadline);
+        let keeps_size =
+            matches!(value, NewValue::Str(StrRef::Fixed(text)) if self.0.overwrite_text(deadline, text));
+        if !keeps_size {
+            value.with_content(|content| self.0.put(deadline, content));
+        }
         let now = ticks(now);
         self.0.set_access(Access { touched: now, written: now, hits: 0 });
+        keeps_size
     }
 
     /// Applies `change` to the value. An inline string is copied out and back.

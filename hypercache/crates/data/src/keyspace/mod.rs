@@ -76,6 +76,7 @@ pub struct ByteSum(AtomicUsize);
 
 impl ByteSum {
     /// The sum, accurate to `locked::UNPUBLISHED_BYTES` per shard.
+    #[inline]
     pub fn get(&self) -> usize {
         // The sum can be briefly negative if a decrease is published before an increase.
         isize::try_from(self.0.load(Relaxed)).map_or(0, isize::unsigned_abs)

@@ -307,12 +307,13 @@ impl Shard {
             usage.popularity.note(key.hash);
         }
         let old = entry.take_own();
-        entry.rewrite(value, deadline, now);
+        let keeps_size = entry.rewrite(value, deadline, now);
         entry.share_names(&mut self.shapes, key.hash);
         if let Some(compressing) = &mut self.compressing {
             compressing.written(key.hash, entry, before.plain_bytes != 0);
         }
-        let after = Noted::of(entry);
+        let after = if keeps_size { before.with_deadline(entry.deadline()) } else { Noted::of(entry) };
+        debug_assert_eq!(after.bytes, entry.footprint());
         self.note_change(key.hash, before, after);
         self.journal.written(key.hash, after.bytes, deadline, false, now);
         Stored::Replaced(old)

@@ -292,13 +292,7 @@ impl Piece {
     pub(super) fn put(&mut self, deadline: Option<u64>, content: Content<'_>) {
         match content {
             // The layout stays the same.
-            Content::Short(StrRef::Fixed(text))
-                if self.fixed_text().is_some_and(|old| old.len() == text.len())
-                    && self.shape().suits(deadline) =>
-            {
-                self.write_deadline(deadline);
-                self.write_content(Content::Short(StrRef::Fixed(text)));
-            }
+            Content::Short(StrRef::Fixed(text)) if self.overwrite_text(deadline, text) => {}
             Content::Short(StrRef::Int(number))
                 if self.shape().kind() == INTEGER
                     && self.plan().text_len == integer_bytes(number)
@@ -309,6 +303,18 @@ impl Piece {
             }
             content => self.reshape(deadline, content),
         }
+    }
+
+    /// As `put`, if that keeps the layout. Otherwise it changes nothing and returns false.
+    #[inline(always)]
+    pub(super) fn overwrite_text(&mut self, deadline: Option<u64>, text: &[u8]) -> bool {
+        let fits =
+            self.fixed_text().is_some_and(|old| old.len() == text.len()) && self.shape().suits(deadline);
+        if fits {
+            self.write_deadline(deadline);
+            self.write_content(Content::Short(StrRef::Fixed(text)));
+        }
+        fits
     }
 
     fn reshape(&mut self, deadline: Option<u64>, content: Content<'_>) {

@@ -51,6 +51,10 @@ impl Noted {
         }
     }
 
+    pub(super) fn with_deadline(self, deadline: Option<UnixMillis>) -> Self {
+        Self { deadline, ..self }
+    }
+
     #[cold]
     fn of_compressed(entry: &Entry) -> Self {
         let summary = entry.summary().unwrap_or_default();
