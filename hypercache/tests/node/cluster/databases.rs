@@ -117,8 +117,10 @@ fn compare(node: &TestNode, model: &Model) {
 /// Each node in turn misses some swaps, returns, and then has to serve what it has.
 fn swaps_survive_failovers(persistence: &'static str, seed: u64) {
     println!("seed {seed}");
-    let (mut cluster, mut random) =
-        (Cluster::builder().factor(2).persistence(persistence).start(), StdRng::seed_from_u64(seed));
+    let (mut cluster, mut random) = (
+        Cluster::builder().factor(2).persistence(persistence).yaml(STABLE_LEADERS).start(),
+        StdRng::seed_from_u64(seed),
+    );
     let mut model = Model::default();
     for victim in [0, 1, 2, 0] {
         change(&cluster[victim], &mut model, &mut random);

@@ -274,7 +274,7 @@ fn a_flush_that_reaches_only_some_nodes_says_so() {
     // If the node was already marked down, the command is refused as a whole.
     let was_refused = reply == "CLUSTERDOWN The cluster is down";
     assert!(was_refused || reply.contains(" have been executed"), "{reply}");
-    assert_eq!(client.text(&format!("EXISTS {key}")), if was_refused { "1" } else { "0" });
+    assert_eq!(client.text_when_served(&format!("EXISTS {key}")), if was_refused { "1" } else { "0" });
 }
 
 #[test]

@@ -291,7 +291,7 @@ fn a_session_store_migrates_through_http(node: &TestNode) {
 
 #[test]
 fn a_node_gets_the_partitions_that_a_migration_has_left_empty() {
-    let cluster = Cluster::builder().factor(3).yaml(STABLE_LEADERS).start();
+    let mut cluster = Cluster::builder().founders(3).factor(3).yaml(STABLE_LEADERS).start();
     cluster.wait_until_settled();
     let (node, value) = (&cluster[0], "v".repeat(1 << 20));
     // More than a backlog holds, so that a new replica needs a full sync.
@@ -300,12 +300,13 @@ fn a_node_gets_the_partitions_that_a_migration_has_left_empty() {
     }
     alter(node, "0 SHARDED NO");
     cluster.running().for_each(|node| wait_until_placed(node, "0", ["no", "3"]));
-    for task in [&["leave", "node-3"][..], &["join", "node-3"], &["rebalance"]] {
-        node.cli(&[&["cluster"], task].concat()).success();
-    }
-    alter(node, "0 SHARDED YES");
-    cluster.running().for_each(|node| wait_until_placed(node, "0", ["yes", "3"]));
-    assert!(cluster[2].client().text_when_served("GET key") == value);
+    let added = cluster.add();
+    cluster.start(added);
+    cluster.wait_until_healthy();
+    cluster[0].cli(&["cluster", "leave", "node-3", "--wait", "1m"]).success();
+    alter(&cluster[0], "0 SHARDED YES");
+    wait_until_placed(&cluster[added], "0", ["yes", "3"]);
+    assert!(cluster[added].client().text_when_served("GET key") == value);
 }
 
 #[test]
