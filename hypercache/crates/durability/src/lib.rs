@@ -250,10 +250,12 @@ impl Durability {
         let mut waited = Waited::default();
         let replication = self.replication().filter(|_| !due.replicated.is_empty());
         if let Some((wal, (sequence, fsync))) = self.log().zip(due.logged) {
-            let logged = match replication {
-                None => wait_for_wal(wal, sequence, fsync).await,
-                Some(_) if fsync != Fsync::Always => write_wal(wal, sequence),
-                Some(replication) => self.synced_while_leading(wal, sequence, replication, due).await,
+            let logged = match self.replication() {
+                Some(cluster) if fsync == Fsync::Always => {
+                    self.synced_while_leading(wal, sequence, cluster, due).await
+                }
+                _ if replication.is_some() => write_wal(wal, sequence),
+                _ => wait_for_wal(wal, sequence, fsync).await,
             };
             logged.map_err(Uncertain::Log)?;
             waited.log_ns = nanoseconds(began.elapsed());
@@ -276,12 +278,16 @@ impl Durability {
         replication: &Replication,
         due: &PendingCommit,
     ) -> Result<(), LogFailure> {
+        let leads = || match &due.replicated[..] {
+            // A read, a refused command or an unreplicated write names no partition.
+            [] => replication.leads_data_that_syncs_always(),
+            all => all.iter().any(|awaited| replication.leads(awaited.partition)),
+        };
         loop {
             if let Ok(synced) = tokio::time::timeout(STALL_CHECK, wal.until_synced(sequence)).await {
                 return synced;
             }
-            if self.is_stalled() && !due.replicated.iter().any(|awaited| replication.leads(awaited.partition))
-            {
+            if self.is_stalled() && !leads() {
                 return Err(LogFailure(STALLED.to_owned()));
             }
         }

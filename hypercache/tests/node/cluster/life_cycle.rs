@@ -204,6 +204,22 @@ fn a_leader_with_a_stalled_disk_hands_over_and_reports_why() {
 }
 
 #[test]
+fn a_read_stops_waiting_for_a_stalled_fsync_when_the_leader_has_handed_over() {
+    let cluster = unsharded("aof_only").flags(&["--fsync", "always"]).faults().start();
+    let [leader, other, _] = roles(&cluster);
+    let mut writer = cluster[leader].client();
+    assert_eq!(writer.text_when_served("SET key value"), "OK");
+    cluster.set_disk(leader, Disk::StalledFsync);
+    writer.send("INCR writes\r\n");
+    wait_until("the leader has handed over", || {
+        // The connection may be closed, but a timeout fails the test.
+        cluster[leader].client().try_text("GET key");
+        cluster.leader_of("default", other) != leader
+    });
+    assert_eq!(cluster[other].client().text_when_served("GET key"), "value");
+}
+
+#[test]
 fn replicas_that_apply_a_slow_script_stay_in_sync() {
     let cluster = unsharded("disabled").yaml(STABLE_LEADERS).start();
     let [leader, other, _] = roles(&cluster);
