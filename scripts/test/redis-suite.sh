@@ -223,12 +223,12 @@ run_file() { # name
   # `CONFIG SET maxmemory-policy` is for the default store, so the files that set it work there.
   case $name in unit/dump | unit/maxmemory | unit/pubsub) options+=(--singledb) ;; esac
   # --durable: a failed test does not end its file. --timeout: how long one test may take. --baseport: the processes of
-  # the suite talk at a port below it, which may be another run's.
+  # the suite talk at a port below it, which may be another run's. The other tests use ports up to 26000.
   (
     cd "$folder/suite"
     exec timeout --kill-after 5 "${FILE_TIMEOUT:-600}" tclsh "$folder/suite.tcl" \
       --host 127.0.0.1 --port "${resp##*:}" --single "$name" --durable --timeout "${TEST_TIMEOUT:-240}" \
-      --baseport "$((20000 + RANDOM % 9000))" --skipfile "$folder/left-out" --tags '-needs:repl -needs:save' "${options[@]}"
+      --baseport "$((27000 + RANDOM % 5000))" --skipfile "$folder/left-out" --tags '-needs:repl -needs:save' "${options[@]}"
   ) >"$log" 2>&1 </dev/null &
   suite=$!
   wait "$suite" || code=$?
