@@ -337,13 +337,22 @@ pub fn has_data(
     verdict.is_some_and(|verdict| verdict.inspect_err(|problem| run.fail(check, problem)).is_ok())
 }
 
+/// The shape by which data is judged. From the pressure level `high`, a store evicts as if it were full.
+fn effective_shape(run: &Run<'_>) -> Shape {
+    let (nodes, mut shape) = (run.nodes.lock(), run.scenario.shape.clone());
+    if (0..nodes.cluster.size()).any(|node| nodes.log(node).contains(r#""hypercache.level":"high""#)) {
+        shape.fill = 100;
+    }
+    shape
+}
+
 fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -> Result<(), String> {
-    let shape = &run.scenario.shape;
+    let shape = &effective_shape(run);
     let (mut default, mut orders) = (connect(), connect().in_store("orders"));
     for lane in run.load.lanes.lock().iter() {
         let connection = if lane.store == "orders" { &mut orders } else { &mut default };
         let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
         history.verify(lane, &lane.decode(run.scenario.seed, leaves(&reply)), shape.evicts_any_key())?;
     }
-    run.fill().verify(run.scenario, history, &mut default)
+    run.fill().verify(run.scenario, shape, history, &mut default)
 }

@@ -87,10 +87,10 @@ impl Fill {
     pub fn verify(
         &self,
         scenario: &Scenario,
+        shape: &Shape,
         history: &History,
         connection: &mut Connection,
     ) -> Result<(), String> {
-        let shape = &scenario.shape;
         // While the cold keys are locked, a burst cannot compress them to make room.
         let is_locked_out = scenario.has(Trait::ChangesColdKeys) && shape.fill >= 90 && shape.burst_mb > 0;
         let is_full = shape.fill == 100 || is_locked_out;
@@ -115,7 +115,9 @@ impl Fill {
         let found = self.counting.iter().map(|it| connection.sum(it)).sum::<Result<u64, _>>()?;
         let all = self.count.saturating_sub(OVERWRITTEN);
 
-        ensure(allows(found, all, is_full && shape.eviction != "none"), || {
+        // Memory pressure alone explains only a few evictions.
+        let is_explained = scenario.shape.fill == 100 || is_locked_out || found >= all - all / 100;
+        ensure(allows(found, all, is_full && is_explained && shape.eviction != "none"), || {
             format!("{found} of {all} strings exist, not {expected:?}")
         })?;
         let step = all as usize / if shape.is_compressible() { 128 } else { 16 } + 1;
