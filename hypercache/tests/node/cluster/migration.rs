@@ -304,6 +304,13 @@ fn a_node_gets_the_partitions_that_a_migration_has_left_empty() {
     cluster.start(added);
     cluster.wait_until_healthy();
     cluster[0].cli(&["cluster", "leave", "node-3", "--wait", "1m"]).success();
+    // No status shows this partition, but other moves may be queued behind it.
+    wait_until("the key's former partition is synced", || {
+        let mut lines = cluster.running().flat_map(|node| node.lines("node"));
+        lines.any(|line| {
+            line["event.action"] == "replication-copy-sent" && line["hypercache.cluster.partition"] != "3/db"
+        })
+    });
     alter(&cluster[0], "0 SHARDED YES");
     wait_until_placed(&cluster[added], "0", ["yes", "3"]);
     assert!(cluster[added].client().text_when_served("GET key") == value);
