@@ -92,7 +92,8 @@ impl Fill {
         connection: &mut Connection,
     ) -> Result<(), String> {
         // While the cold keys are locked, a burst cannot compress them to make room.
-        let is_locked_out = scenario.has(Trait::ChangesColdKeys) && shape.fill >= 90 && shape.burst_mb > 0;
+        let is_locked_out =
+            scenario.has(Trait::ChangesColdKeys) && scenario.shape.fill >= 90 && shape.burst_mb > 0;
         let is_full = shape.fill == 100 || is_locked_out;
         let expected = history.expects(Write { span: self.span, outcome: Outcome::Acknowledged });
         let allows = |found: u64, all: u64, is_evictable: bool| match expected {
