@@ -1,6 +1,6 @@
 //! The WAL record and the replication entries that must be acknowledged before a reply is sent.
 
-use hypercache_config::Fsync;
+use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_persistence::log::Sequence;
 use hypercache_store::streams::Awaited;
 use smallvec::SmallVec;
@@ -12,6 +12,8 @@ pub struct PendingCommit {
     pub logged: Option<(Sequence, Fsync)>,
     /// The last entry that replicas must acknowledge, for each partition.
     pub replicated: SmallVec<[Awaited; 1]>,
+    /// The group of the last store whose unsynced writes a command may have read.
+    pub read_from: Option<PlacementGroup>,
 }
 
 impl PendingCommit {
@@ -37,6 +39,7 @@ impl PendingCommit {
     pub fn add(&mut self, other: Self) {
         if let Some((sequence, fsync)) = other.logged {
             self.add_logged(sequence, fsync);
+            self.read_from = other.read_from.or(self.read_from);
         }
         other.replicated.into_iter().for_each(|awaited| self.add_replicated(awaited));
     }
@@ -51,7 +54,7 @@ mod tests {
     #[test]
     fn merging_retains_the_latest_positions() {
         let awaited = |number, term, index| Awaited {
-            partition: Partition { group: hypercache_config::PlacementGroup::sharded(2), number },
+            partition: Partition { group: PlacementGroup::sharded(2), number },
             term,
             index,
         };

@@ -10,7 +10,7 @@ use std::time::{Instant, SystemTime};
 use hypercache_command::Call;
 use hypercache_command::context::Stamp;
 use hypercache_command::translate::Clock;
-use hypercache_config::Fsync;
+use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::Via;
 use hypercache_data::value::split_mix;
@@ -397,6 +397,12 @@ impl Session {
         self.last_logged = self.last_logged.max(sequence);
         self.defers = true;
         self.due.add_logged(sequence, fsync);
+    }
+
+    /// Makes the replies wait for the fsync of the writes to a store of `group` that a command may have read.
+    pub fn note_unsynced_read(&mut self, sequence: Sequence, group: PlacementGroup) {
+        self.note_logged(sequence, Fsync::Always);
+        self.due.read_from = Some(group);
     }
 
     /// Makes the replies wait for these acknowledgements.

@@ -191,7 +191,7 @@ impl Durability {
         }
         let appended = log.appended();
         if appended > log.synced() && log.check().is_ok() {
-            session.note_logged(appended, Fsync::Always);
+            session.note_unsynced_read(appended, store.group());
         }
     }
 
@@ -280,7 +280,7 @@ impl Durability {
     ) -> Result<(), LogFailure> {
         let leads = || match &due.replicated[..] {
             // A read, a refused command or an unreplicated write names no partition.
-            [] => replication.leads_data_that_syncs_always(),
+            [] => due.read_from.is_none_or(|group| replication.leads_any_of(group)),
             all => all.iter().any(|awaited| replication.leads(awaited.partition)),
         };
         loop {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 use hypercache_cluster::ClusterMap;
 use hypercache_cluster::life_cycle::{Condition, Phase};
-use hypercache_store::Store;
+use hypercache_config::PlacementGroup;
 use hypercache_store::streams::Partition;
 
 use crate::Replication;
@@ -46,10 +46,9 @@ impl Replication {
         !storage.is_failing() || self.stores_of(partition).all(|store| storage.can_persist(store))
     }
 
-    /// Whether this node leads a partition of a store with `fsync: always`.
-    pub fn leads_data_that_syncs_always(&self) -> bool {
-        self.streams()
-            .any(|stream| stream.leads() && self.stores_of(stream.partition).any(Store::syncs_always))
+    /// Whether this node leads a partition of a group.
+    pub fn leads_any_of(&self, group: PlacementGroup) -> bool {
+        self.streams().any(|stream| stream.leads() && stream.partition.group == group)
     }
 
     /// The state of this node's replica of a partition.
