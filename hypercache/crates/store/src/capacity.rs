@@ -15,6 +15,8 @@ use crate::streams::Partition;
 
 /// A node may exceed its capacity by this fraction while another leader evicts.
 const SLACK_DIVISOR: u64 = 32;
+/// A leader may have this fraction of a node's capacity in evictable keys, however full the node is.
+const NEGLIGIBLE_DIVISOR: u64 = 256;
 /// The fraction of a full node's capacity that a leader may write between two checks.
 const CHECK_DIVISOR: u64 = 4096;
 /// A leader reports when its data has changed by this fraction of a node's capacity, or of its free memory if that is more.
@@ -139,9 +141,11 @@ impl Holder {
             || fixed >= self.ceiling
     }
 
-    /// Whether a leader that has nothing left to evict must wait for the other leaders.
-    pub(crate) fn overflows(&self, bytes: u64) -> bool {
-        bytes > self.with_slack().max(self.process_capacity).min(self.ceiling)
+    /// Whether a leader that has nothing left to evict must wait for the other leaders. A small write that
+    /// `is_evictable` need not, because the next write evicts it.
+    pub(crate) fn overflows(&self, load: &Load, wanted: u64, is_evictable: bool) -> bool {
+        let is_negligible = is_evictable && load.own_evictable + wanted <= self.capacity / NEGLIGIBLE_DIVISOR;
+        !is_negligible && load.bytes + wanted > self.with_slack().max(self.process_capacity).min(self.ceiling)
     }
 
     /// The part of the excess that is beyond this leader's share. The other leaders evict the rest.

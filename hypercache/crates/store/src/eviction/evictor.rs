@@ -266,8 +266,6 @@ impl Evictor {
                 let beyond = self.registry.replica_bytes_beyond_share(std::iter::once(store), limit);
                 store.approximate_bytes(limit).saturating_sub(beyond)
             }
-            // Under memory pressure, replicas count in full.
-            Scope::All if limit != self.registry.limit_bytes() => self.registry.approximate_bytes(limit),
             Scope::All => {
                 let beyond = self.registry.replica_bytes_beyond_share(self.registry.all(), limit);
                 self.registry.approximate_bytes(limit).saturating_sub(beyond)

@@ -10,8 +10,9 @@ use hypercache_data::value::string::Str;
 use parking_lot::Mutex;
 use proptest::prelude::*;
 
+use crate::capacity::{Holder, Layout, Placed, Role, Size};
 use crate::events::{Listener, Notices, Selection};
-use crate::eviction::Evictor;
+use crate::eviction::{Evictor, Freed};
 use crate::pressure::{Level, Reading};
 use crate::registry::LimitKind;
 use crate::streams::{Awaited, Partition, Section, Streams};
@@ -175,8 +176,11 @@ fn writes_that_eviction_cannot_fit_are_refused_without_emptying_the_store() {
 
 #[test]
 fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
-    for (own_limit, limit) in [(200_000, 0), (0, 200_000)] {
+    for (own_limit, limit, pressure_target) in
+        [(200_000, 0, None), (0, 200_000, None), (0, 250_000, Some(200_000))]
+    {
         let (registry, evictor, _) = registry_of(&[(Rule::Lru, own_limit)], limit, 16, 8);
+        registry.pressure().note(Reading::default(), 0, Level::Normal, pressure_target, 0);
         registry.set_streams(Arc::new(Leader(4)));
         let store = registry.get(0).unwrap();
         let is_own =
@@ -194,6 +198,44 @@ fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
         assert!(replicated[..300].iter().all(|key| holds(store, key)), "only the leader evicts");
         assert!(!evictor.relieve(2, Duration::from_millis(50)).1);
         assert_eq!(own.iter().filter(|key| holds(store, *key)).count(), left);
+    }
+}
+
+#[test]
+fn a_leader_without_keys_accepts_small_evictable_writes_while_another_leader_evicts() {
+    const CAPACITY: u64 = 1 << 20;
+    for (rule, wanted, is_accepted) in
+        [(Rule::Lru, 1000, true), (Rule::Lru, 100_000, false), (Rule::VolatileLru, 1000, false)]
+    {
+        let (registry, evictor, _) = registry_of(&[(rule, 0)], 0, 16, 2);
+        registry.set_streams(Arc::new(Leader(1)));
+        let store = registry.get(0).unwrap();
+        let placed = |number, role, bytes| {
+            let partition = Partition { group: store.group(), number };
+            Placed { partition, role, reported: Size { bytes, evictable: bytes }, weight: 1 }
+        };
+        let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
+        let own = [partitions[0].partition];
+        let replica = Holder {
+            is_local: false,
+            capacity: CAPACITY,
+            process_capacity: CAPACITY,
+            ceiling: CAPACITY,
+            partitions: vec![0, 1],
+        };
+        let limit_changes = registry.capacity().limit_changes();
+        registry.set_layout(Layout { partitions, holders: vec![replica], limit_changes });
+        let is_own = |key: &[u8; 8]| {
+            registry.leads(store, store.keyspace().shard_of(store.keyspace().hashed(key).hash))
+        };
+        for key in (0_u64..).map(u64::to_le_bytes).filter(is_own).take(100) {
+            let reached = evictor.evict_for_replicas((store, &own), wanted, 1, &mut Freed::default());
+            assert_eq!(reached.is_none(), is_accepted, "{rule:?}, {wanted} bytes");
+            if is_accepted {
+                set(store, &key, wanted as usize, None, 1);
+            }
+        }
+        assert_eq!(store.census().keys, usize::from(is_accepted), "each write evicts the one before");
     }
 }
 

@@ -72,7 +72,8 @@ impl Evictor {
                     let end = self.free_on((&layout, holder, store), quota, u32::MAX, now, freed);
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
-                    if end == End::Nothing && holder.overflows(load.bytes + wanted) {
+                    let is_evictable = store.policy().is_some_and(|policy| !policy.expiring_only);
+                    if end == End::Nothing && holder.overflows(&load, wanted, is_evictable) {
                         return Some(reached);
                     }
                 }
