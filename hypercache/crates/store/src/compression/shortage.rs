@@ -13,6 +13,9 @@ use crate::{Registry, Store};
 
 /// The most batches for one caller, and two more for each shard. Each examines at most about 100 entries.
 const BATCHES_MAX: usize = 1024;
+/// Compressing values again with a new dictionary frees little. If a command is waiting and the store can evict instead,
+/// such a batch counts as this many.
+const RECOMPRESSION_COST: usize = 64;
 /// A store counts as evicting for this long after nothing was left to compress.
 const EVICTING: Duration = Duration::from_secs(2);
 /// How long a load lasts after its latest data, and the least time between two dense walks.
@@ -121,7 +124,7 @@ impl Store {
     /// Never waits for a shard.
     fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress<'_>) {
         let (keyspace, next_shard) = (self.keyspace(), &self.compression.shortage.next_shard);
-        let first = next_shard.load(Relaxed);
+        let (first, may_evict) = (next_shard.load(Relaxed), demand.last.is_none() && self.evicts());
         for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
             let mut has_more = true;
             while has_more && keyspace.has_work(index, pass) {
@@ -130,14 +133,15 @@ impl Store {
                     let mut batch = shard.take_batch(pass, now);
                     has_more = batch.has_more;
                     self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
-                    shard.put_batch(batch) as u64
+                    let cost = if may_evict && batch.is_recompression() { RECOMPRESSION_COST } else { 1 };
+                    (shard.put_batch(batch) as u64, cost)
                 });
-                let Some(freed) = done else {
+                let Some((freed, cost)) = done else {
                     progress.is_blocked = true;
                     break;
                 };
                 progress.freed += freed;
-                progress.batches_left -= 1;
+                progress.batches_left = progress.batches_left.saturating_sub(cost);
                 if progress.is_over(demand) {
                     next_shard.store(index, Relaxed);
                     return;

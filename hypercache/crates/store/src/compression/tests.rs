@@ -2,6 +2,7 @@ use std::sync::atomic::AtomicBool;
 
 use hypercache_config::{Config, Eviction};
 use hypercache_data::keyspace::HeldShards;
+use hypercache_data::keyspace::compression::Method;
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::NewValue;
 use hypercache_data::keyspace::key::HashSeed;
@@ -216,6 +217,26 @@ fn a_replica_over_its_limit_does_not_recompress_the_store_for_an_entry() {
     }
     let compressed = fixture.store().compression_stats().compressions - before;
     assert!((1..=20).contains(&compressed), "{compressed}");
+}
+
+#[test]
+fn a_command_leaves_most_of_the_work_after_a_new_dictionary_to_the_eviction_thread() {
+    let fixture = Fixture::new(ValueCompression::Yes, Eviction::Lru);
+    (0..3 * FULL).for_each(|number| fixture.set(number));
+    fixture.registry.finish_loading();
+    fixture.registry.compress_to(0);
+    let (store, held) = (fixture.store(), &mut HeldShards::default());
+    let (encoder, _) = store.keyspace().sample_values(256 << 10, 1, held).train(Method::Quick, || 0);
+    assert!(store.keyspace().compression().adopt(encoder));
+    store.compression.shortage.exhausted.forget();
+    store.limit_bytes.store(fixture.used() / 2, Relaxed);
+    let before = store.compression_stats().compressions;
+    // A script holds its locks meanwhile.
+    fixture.registry.admit_under(Arrival::Write, 0, held);
+    let compressed = store.compression_stats().compressions - before;
+    assert!((1..FULL / 4).contains(&compressed), "{compressed}");
+    while fixture.evictor.relieve(fixture.now, Duration::ZERO).1 {}
+    assert!(store.compression_stats().compressions - before >= 3 * FULL);
 }
 
 #[test]

@@ -43,6 +43,11 @@ impl Batch {
         self.jobs.is_empty()
     }
 
+    /// Whether it has values, and all were compressed already.
+    pub fn is_recompression(&self) -> bool {
+        !self.is_empty() && self.jobs.iter().all(|job| job.before.is_some())
+    }
+
     pub fn compress(&mut self) {
         let Some(encoder) = &self.encoder else { return };
         self.jobs.iter_mut().for_each(|job| job.encoded = job.value.encode(encoder, self.is_dense));
