@@ -18,7 +18,7 @@ Environment:
   WINDOW      duration of each of the three measurements, in seconds (default: 2)
   LEAD        seconds from the first write to the expiry (default: 40)
   ROUNDS      rounds per server (default: 3)
-  PROFILE     cargo profile (default: dist)
+  PROFILE     cargo profile (default: release)
   MAX_RATIO   fail if the node's ratio is higher (default: 2)
 
 Requires cargo, python3 and redis-cli.
@@ -35,7 +35,7 @@ for tool in python3 redis-cli; do
 done
 
 keys=${KEYS:-1000000} rate=${RATE:-5000} window=${WINDOW:-2} lead=${LEAD:-40} rounds=${ROUNDS:-3}
-profile=${PROFILE:-dist}
+profile=${PROFILE:-release}
 source scripts/lib/await-node.sh
 cargo build --quiet --profile "$profile" -p hypercache -p loadgen
 [ "$profile" = dev ] && built=debug || built=$profile

@@ -16,4 +16,4 @@ measure() { # benchmark, option ...
 measure speed --pin 0/1 --rounds 7 --requests 200000 --redis
 measure replicated --rounds 7 --requests 200000
 measure compression --pin 0/1 --parts memory
-HYPERCACHE=$BINARY scripts/bench/memory-per-key.sh
+scripts/bench/memory-per-key.sh

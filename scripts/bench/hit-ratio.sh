@@ -15,7 +15,7 @@ skipped. Machine speed matters only through the resolution of the servers' LRU c
   --smoke   fewer keys and requests; takes a few seconds
 
 Environment:
-  BINARY          hypercache binary (default: a dist build)
+  BINARY          hypercache binary (default: a release build)
   REDIS_SERVER    Redis binary (default: redis-server)
   VALKEY_SERVER   Valkey binary (default: valkey-server)
 
@@ -35,10 +35,10 @@ root=$PWD
 source "$root/scripts/lib/await-node.sh"
 binary=${BINARY:-}
 if [ -z "$binary" ]; then
-  cargo build --profile dist --quiet -p hypercache
+  cargo build --profile "${PROFILE:-release}" --quiet -p hypercache
   target=${CARGO_TARGET_DIR:-$root/target}
   [[ $target == /* ]] || target=$root/$target
-  binary=$target/dist/hypercache
+  binary=$target/${PROFILE:-release}/hypercache
 fi
 source "$root/scripts/lib/own-processes.sh"
 own_folder hit-ratio

@@ -19,7 +19,7 @@ HyperCache uses less. A server that is not installed is reported as skipped. 3 m
   --json FILE     write all readings, and an example of each shape
 
 Environment (each command may include arguments):
-  HYPERCACHE      command that starts the node, like --node (default: a dist build)
+  HYPERCACHE      command that starts the node, like --node (default: BINARY, or a release build)
   VALKEY_SERVER   command that starts Valkey (default: valkey-server)
   REDIS_SERVER    command that starts Redis (default: redis-server-8.8, or else redis-server)
 
@@ -28,7 +28,7 @@ scripts/test.sh application-drill has installed its libraries.
 HELP
 }
 
-node=${HYPERCACHE:-}
+node=${HYPERCACHE:-${BINARY:-}}
 for argument in "$@"; do
   case $argument in
     --help | -h) usage; exit 0 ;;
@@ -41,7 +41,7 @@ done
 if [ -z "$node" ]; then
   # Reports a wrong argument before the build.
   python3 scripts/bench/memory_bench.py --list "$@" >/dev/null
-  cargo build --quiet --locked --profile dist -p hypercache
-  node=${CARGO_TARGET_DIR:-target}/dist/hypercache
+  cargo build --quiet --locked --profile "${PROFILE:-release}" -p hypercache
+  node=${CARGO_TARGET_DIR:-target}/${PROFILE:-release}/hypercache
 fi
 exec python3 scripts/bench/memory_bench.py --node "$node" "$@"
