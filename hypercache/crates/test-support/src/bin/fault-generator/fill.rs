@@ -156,8 +156,9 @@ fn write_strings(
     for (round, numbers) in chunks(0..wanted, blocks * strings.block()).enumerate() {
         let may_be_full = shape.refuses() && numbers.start >= promised;
         if !store(run, connection, &strings.set_in_bulk(numbers.clone()), may_be_full)? {
-            // Leaves a little room, so that most small writes succeed.
-            let kept = numbers.start - numbers.start / 32;
+            // Leaves a little room, so that most small writes succeed. At the limit of the process, the code that the load
+            // runs for the first time needs room too.
+            let kept = numbers.start - numbers.start / if promised == 0 { 16 } else { 32 };
             for numbers in chunks(kept..numbers.end, 100 * strings.block()) {
                 run.wait("fill", || connection.all_succeed(&strings.command("DEL", numbers.clone())));
             }
