@@ -1,5 +1,6 @@
 //! Reads a number that only grows through every node. No read may return less than an earlier read or acknowledged write.
 
+use std::collections::HashMap;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
@@ -7,6 +8,7 @@ use std::thread::Scope;
 use std::time::Duration;
 
 use hypercache_test_support::Cluster;
+use parking_lot::Mutex;
 
 use crate::operations::Trait;
 use crate::run::Run;
@@ -21,6 +23,8 @@ pub struct Register {
     /// The highest number that a client has seen.
     floor: AtomicU64,
     is_flushed: AtomicBool,
+    /// For the last number of each acknowledged pipeline, `last_sent` at that time.
+    acknowledged: Mutex<HashMap<u64, u64>>,
 }
 
 impl Register {
@@ -29,6 +33,17 @@ impl Register {
         self.is_flushed.store(true, SeqCst);
         work();
         self.is_flushed.store(false, SeqCst);
+    }
+
+    fn acknowledge(&self, number: u64) {
+        self.acknowledged.lock().insert(number, self.last_sent.load(SeqCst));
+        self.floor.fetch_max(number, SeqCst);
+    }
+
+    /// Whether the write of `number` may have taken effect after that of a `higher` one.
+    fn may_follow(&self, number: u64, higher: u64) -> bool {
+        let last = number.next_multiple_of(2);
+        last < higher && self.acknowledged.lock().get(&last).is_none_or(|sent| higher <= *sent)
     }
 }
 
@@ -56,7 +71,7 @@ fn write(run: &Run<'_>, node: usize) {
             format!("{first}; {last}; {READ}")
         };
         if let Some(Ok(reply)) = run.load.unless_paused(|| connection.text(&pipeline)) {
-            register.floor.fetch_max(number, SeqCst);
+            register.acknowledge(number);
             check(run, node, &reply, number);
         }
         thread::sleep(WRITE_INTERVAL);
@@ -82,9 +97,27 @@ fn check(run: &Run<'_>, node: usize, reply: &str, floor: u64) {
         Err(_) if run.scenario.shape.evicts() || register.is_flushed.load(SeqCst) => return,
         Err(_) => 0,
     };
-    if number < floor {
+    // After an eviction, a late write creates the key again.
+    let may_be_recreated = run.scenario.shape.evicts() && register.may_follow(number, floor);
+    if number < floor && !may_be_recreated {
         let name = Cluster::name(node);
         run.fail("stale-read", &format!("{name} returned {reply} after a client had seen {floor}"));
     }
     register.floor.fetch_max(number, SeqCst);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_concurrent_write_may_follow_a_higher_one() {
+        let register = Register::default();
+        register.last_sent.store(4, SeqCst);
+        register.acknowledge(2);
+        assert!(register.may_follow(1, 3) && register.may_follow(2, 4));
+        assert!(!register.may_follow(2, 5), "it was acknowledged before the other was sent");
+        assert!(!register.may_follow(3, 4), "a pipeline keeps its order");
+        assert!(register.may_follow(4, 100), "its outcome is unknown");
+    }
 }
