@@ -59,10 +59,11 @@ impl Service {
     }
 
     fn write_until(&mut self, what: &str, mut holds: impl FnMut(&mut Client) -> bool) {
+        let slows_at = std::time::Instant::now() + Duration::from_secs(10);
         wait_until(what, || {
             self.load.run_bursts(&mut self.writer, 1);
-            // A debug build must be able to keep up.
-            std::thread::sleep(Duration::from_millis(20));
+            // A debug build must be able to keep up, and a target on a busy machine to catch up.
+            std::thread::sleep(Duration::from_millis(20) + slows_at.elapsed() / 10);
             holds(&mut self.writer)
         });
     }
