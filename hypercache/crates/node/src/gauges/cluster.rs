@@ -82,7 +82,8 @@ pub fn set(state: &NodeState) {
 fn set_memory(cluster: &Cluster, map: &ClusterMap) {
     let reports = cluster.view().reports().read(map).unwrap_or_default();
     let capacity = Some(reports.limits(cluster.me()).capacity()).filter(|bytes| *bytes != u64::MAX);
-    catalogue::CLUSTER_MEMORY_CAPACITY.of(&[]).set(capacity.unwrap_or(0) as f64);
+    // 0 would mean no limit.
+    catalogue::CLUSTER_MEMORY_CAPACITY.of(&[]).set(capacity.map_or(0, |bytes| bytes.max(1)) as f64);
     catalogue::CLUSTER_MEMORY_MISSING.of(&[]).set(placement::missing_bytes(map, &reports) as f64);
     let after_failure = placement::missing_bytes_after_failure(map, &reports);
     catalogue::CLUSTER_FAILOVER_MEMORY_MISSING.of(&[]).set(after_failure as f64);
