@@ -240,6 +240,18 @@ impl Registry {
         loads.into_iter().flatten()
     }
 
+    /// Whether only other leaders have evictable keys on this node, and a write would fit without those. They evict once the
+    /// node exceeds its capacity, so the write has to come first.
+    pub(crate) fn others_can_evict_for(&self, wanted: u64) -> bool {
+        let Some(layout) = self.capacity().layout().filter(|_| !self.following().is_active()) else {
+            return false;
+        };
+        layout.holders.iter().find(|holder| holder.is_local).is_some_and(|holder| {
+            let load = layout.load(holder, &layout.sizes(self));
+            load.own_evictable == 0 && load.evictable > 0 && !holder.refuses(&load, wanted)
+        })
+    }
+
     /// The part of `used_bytes` that other nodes lead.
     pub fn replica_bytes(&self) -> u64 {
         let Some(streams) = self.streams() else { return 0 };

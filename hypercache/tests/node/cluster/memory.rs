@@ -126,6 +126,22 @@ fn leaders_evict_for_their_replicas_and_a_full_cache_regains_its_replicas() {
 }
 
 #[test]
+fn a_leader_without_evictable_keys_gets_the_memory_of_another_leaders_keys() {
+    let cluster = start(3, "volatile-lru", [LIMIT; 3]);
+    let (tags, mut client) = (tags(&cluster), cluster[2].client());
+    for number in 0..50 {
+        let key = format!("{}{number}", tags[1]);
+        assert_eq!(set(&mut client, &key), "OK");
+        assert_eq!(client.text(&format!("EXPIRE {key} 86400")), "1");
+    }
+    let keys = fill(&mut client, &tags[0]);
+    let written = (keys.len() * VALUE_BYTES) as u64;
+    assert!((LIMIT * 9 / 10..LIMIT).contains(&written), "{written}");
+    wait_until("the other leader has evicted", || fullest(&cluster) < TOLERATED);
+    keys.iter().for_each(|key| assert_eq!(client.text(&format!("EXISTS {key}")), "1"));
+}
+
+#[test]
 fn replicas_that_do_not_fit_are_placed_once_memory_is_free() {
     let mut cluster = start(2, "none", [LIMIT; 3]);
     let (mut client, forecast) = (cluster[0].client(), "hypercache_cluster_failover_memory_missing_bytes");

@@ -171,7 +171,9 @@ impl Evictor {
             let passes = |blocking: &LimitReached| {
                 target == own || own != 0 && blocking.used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN) > own
             };
-            reached = blocking.filter(passes).map(|blocking| LimitReached { limit_bytes: own, ..blocking });
+            reached = blocking
+                .filter(|it| passes(it) && !self.registry.others_can_evict_for(wanted))
+                .map(|blocking| LimitReached { limit_bytes: own, ..blocking });
         }
         reached = self.clear_process(now, &mut freed).or(reached);
         freed.took = began.elapsed();

@@ -72,8 +72,7 @@ impl Evictor {
                     let end = self.free_on((&layout, holder, store), quota, u32::MAX, now, freed);
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
-                    let is_evictable = store.policy().is_some_and(|policy| !policy.expiring_only);
-                    if end == End::Nothing && holder.overflows(&load, wanted, is_evictable) {
+                    if end == End::Nothing && holder.overflows(&load, wanted, store.evicts_any_key()) {
                         return Some(reached);
                     }
                 }
