@@ -13,9 +13,11 @@ use crate::{Registry, Store};
 
 /// The most batches for one caller, and two more for each shard. Each examines at most about 100 entries.
 const BATCHES_MAX: usize = 1024;
-/// Compressing values again with a new dictionary frees little. If a command is waiting and the store can evict instead,
-/// such a batch counts as this many.
-const RECOMPRESSION_COST: usize = 64;
+/// Compressing values again with a new dictionary is worth a command's time if it frees this fraction of them.
+const RECOMPRESSION_GAIN_DIVISOR: u64 = 16;
+/// Otherwise the command tries another shard for each so many bytes that it needs.
+const ATTEMPT_BYTES: u64 = 1024;
+const ATTEMPTS_MAX: u64 = 32;
 /// A store counts as evicting for this long after nothing was left to compress.
 const EVICTING: Duration = Duration::from_secs(2);
 /// How long a load lasts after its latest data, and the least time between two dense walks.
@@ -72,6 +74,7 @@ struct Progress<'a> {
     pressure: &'a Pressure,
     freed: u64,
     batches_left: usize,
+    attempts_left: u64,
     is_blocked: bool,
 }
 
@@ -124,26 +127,33 @@ impl Store {
     /// Never waits for a shard.
     fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress<'_>) {
         let (keyspace, next_shard) = (self.keyspace(), &self.compression.shortage.next_shard);
-        let (first, may_evict) = (next_shard.load(Relaxed), demand.last.is_none() && self.evicts());
+        let first = next_shard.load(Relaxed);
+        // These callers have no write to refuse if they free too little.
+        let may_skip = demand.last.map_or_else(|| self.evicts(), |last| last == Step::Existing);
         for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
-            let mut has_more = true;
+            let (mut has_more, mut expected) = (true, progress.freed);
             while has_more && keyspace.has_work(index, pass) {
                 let done = demand.held.with((keyspace, index), Duration::ZERO, |shard| {
                     let now = shard.clock();
                     let mut batch = shard.take_batch(pass, now);
                     has_more = batch.has_more;
+                    expected += batch.recompressed_bytes() / RECOMPRESSION_GAIN_DIVISOR;
                     self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
-                    let cost = if may_evict && batch.is_recompression() { RECOMPRESSION_COST } else { 1 };
-                    (shard.put_batch(batch) as u64, cost)
+                    shard.put_batch(batch) as u64
                 });
-                let Some((freed, cost)) = done else {
+                let Some(freed) = done else {
                     progress.is_blocked = true;
                     break;
                 };
                 progress.freed += freed;
-                progress.batches_left = progress.batches_left.saturating_sub(cost);
+                progress.batches_left -= 1;
+                let skips = may_skip && progress.freed < expected;
+                if skips {
+                    (has_more, progress.is_blocked) = (false, true);
+                    progress.attempts_left -= 1;
+                }
                 if progress.is_over(demand) {
-                    next_shard.store(index, Relaxed);
+                    next_shard.store(index + usize::from(skips), Relaxed);
                     return;
                 }
             }
@@ -176,7 +186,7 @@ impl Store {
 
 impl Progress<'_> {
     fn is_over(&self, demand: &Demand<'_, '_, '_>) -> bool {
-        self.freed >= demand.wanted || self.batches_left == 0
+        self.freed >= demand.wanted || self.batches_left == 0 || self.attempts_left == 0
     }
 
     /// Whether the steps so far have found all that they can, and it is too little.
@@ -199,6 +209,7 @@ impl Registry {
             pressure: self.pressure(),
             freed: 0,
             batches_left: BATCHES_MAX + 2 * self.shards,
+            attempts_left: (demand.wanted / ATTEMPT_BYTES).clamp(1, ATTEMPTS_MAX),
             is_blocked: false,
         };
         for step in [Step::Queued, Step::Existing, Step::Hot, Step::Dictionary, Step::Dense] {

@@ -226,15 +226,18 @@ fn a_command_leaves_most_of_the_work_after_a_new_dictionary_to_the_eviction_thre
     fixture.registry.finish_loading();
     fixture.registry.compress_to(0);
     let (store, held) = (fixture.store(), &mut HeldShards::default());
-    let (encoder, _) = store.keyspace().sample_values(256 << 10, 1, held).train(Method::Quick, || 0);
+    // It is no better than the current one.
+    let (encoder, _) = store.keyspace().sample_values(4 << 10, 1, held).train(Method::Quick, || 0);
     assert!(store.keyspace().compression().adopt(encoder));
     store.compression.shortage.exhausted.forget();
     store.limit_bytes.store(fixture.used() / 2, Relaxed);
     let before = store.compression_stats().compressions;
     // A script holds its locks meanwhile.
     fixture.registry.admit_under(Arrival::Write, 0, held);
+    fixture.registry.compress_cold(LIMIT);
+    (0..20).for_each(|_| _ = fixture.registry.admit(Arrival::Replicated));
     let compressed = store.compression_stats().compressions - before;
-    assert!((1..FULL / 4).contains(&compressed), "{compressed}");
+    assert!((1..FULL).contains(&compressed), "{compressed}");
     while fixture.evictor.relieve(fixture.now, Duration::ZERO).1 {}
     assert!(store.compression_stats().compressions - before >= 3 * FULL);
 }

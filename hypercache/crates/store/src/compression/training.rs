@@ -34,6 +34,8 @@ const WRITTEN_BYTES_MIN: u64 = 32 << 10;
 const STALE: Duration = Duration::from_secs(600);
 /// A new dictionary must reduce the memory by this fraction, because all values are then compressed again.
 const GAIN_DIVISOR: u64 = 32;
+/// The same for a quick one in an evicting store. It is tried on few values, so a small gain may be chance.
+const QUICK_GAIN_DIVISOR: u64 = 8;
 
 /// The pause after a training, as a multiple of its duration. It doubles with each dictionary that is not adopted.
 const PAUSE_FACTOR: u32 = 50;
@@ -201,8 +203,9 @@ impl Store {
         let samples = self.keyspace().sample_values(bytes, stopwatch(), held);
         let (encoder, trial) = samples.train(method, stopwatch);
         let current = control.encoder().map(|current| samples.try_out(&current).compressed_bytes());
-        let is_better =
-            current.is_none_or(|current| trial.compressed_bytes() < current - current / GAIN_DIVISOR);
+        let divisor =
+            if method == Method::Quick && self.evicts() { QUICK_GAIN_DIVISOR } else { GAIN_DIVISOR };
+        let is_better = current.is_none_or(|current| trial.compressed_bytes() < current - current / divisor);
         let is_adopted = is_better && control.adopt(encoder);
         let took = began.elapsed();
         let mut schedule = self.compression.schedule.lock();

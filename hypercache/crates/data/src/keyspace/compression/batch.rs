@@ -43,9 +43,9 @@ impl Batch {
         self.jobs.is_empty()
     }
 
-    /// Whether it has values, and all were compressed already.
-    pub fn is_recompression(&self) -> bool {
-        !self.is_empty() && self.jobs.iter().all(|job| job.before.is_some())
+    /// The stored size of the values that were compressed already.
+    pub fn recompressed_bytes(&self) -> u64 {
+        self.jobs.iter().filter_map(|job| job.before.as_ref()).map(|before| before.len() as u64).sum()
     }
 
     pub fn compress(&mut self) {
