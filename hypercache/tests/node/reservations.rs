@@ -266,7 +266,7 @@ fn large_requests_and_transactions_are_refused_and_the_connection_stays_usable()
     refuse(
         &node,
         client,
-        "EVAL local s = string.rep('x', 10000) for i = 1, 50000 do redis.call('RPUSH', i, s) end",
+        "EVAL local s = string.rep('x', 100000) for i = 1, 5000 do redis.call('RPUSH', i, s) end",
     );
 }
 
