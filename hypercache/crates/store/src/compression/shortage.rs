@@ -128,8 +128,9 @@ impl Store {
     fn run(&self, pass: Pass, demand: &mut Demand<'_, '_, '_>, progress: &mut Progress<'_>) {
         let (keyspace, next_shard) = (self.keyspace(), &self.compression.shortage.next_shard);
         let first = next_shard.load(Relaxed);
-        // These callers have no write to refuse if they free too little.
-        let may_skip = demand.last.map_or_else(|| self.evicts(), |last| last == Step::Existing);
+        // These callers have no write to refuse if they free too little. A restore must not evict instead.
+        let may_evict = || self.evicts() && self.last_step_of_write() != Step::Dense;
+        let may_skip = demand.last.map_or_else(may_evict, |last| last == Step::Existing);
         for index in (first..first + keyspace.shards()).map(|index| index % keyspace.shards()) {
             let (mut has_more, mut expected) = (true, progress.freed);
             while has_more && keyspace.has_work(index, pass) {
