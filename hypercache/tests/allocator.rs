@@ -1,9 +1,15 @@
 //! Tests that need jemalloc as the global allocator. Each measures the whole process, so each runs in its own.
 
+use std::time::Duration;
+
 use hypercache::allocator;
 use hypercache::allocator::sparse::Sparse;
 use hypercache::config::Config;
 use hypercache::telemetry::{NodeIdentity, Telemetry};
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_store::Registry;
+use hypercache_store::compression::Relief;
+use hypercache_store::reclaim::Urgency;
 use hypercache_test_support::in_own_process;
 
 #[global_allocator]
@@ -56,6 +62,22 @@ fn defragmentation_frees_sparse_pages() {
             );
             let freed = before.saturating_sub(active());
             assert!(freed > bytes, "{size}: {freed} bytes are free, and {bytes} are in use");
+        }
+    });
+}
+
+#[test]
+fn a_write_that_reclaims_pages_waits_for_one_locked_shard_at_most() {
+    in_own_process(|| {
+        let mut config = Config::default();
+        config.cache.shards = 2;
+        let registry = Registry::new(&config.stores[..1], &config.cache, HashSeed(11));
+        let _sparse = fragmented(300);
+        // As a script does.
+        let _locked = [0, 1].map(|shard| registry.get(0).unwrap().keyspace().lock(shard));
+        for _ in 0..2 {
+            assert_eq!(registry.reclaim(0, Urgency::Early, Duration::from_millis(5)), Relief::Later);
+            assert!(registry.has_open_pass());
         }
     });
 }

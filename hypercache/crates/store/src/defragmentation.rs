@@ -41,6 +41,8 @@ pub struct Pass {
     /// The next store, shard and table segment.
     at: (usize, usize, usize),
     relocated: Relocated,
+    /// The time spent on shards that stayed locked.
+    pub(crate) waited: Duration,
     began: Instant,
     operation: Operation,
 }
@@ -49,7 +51,14 @@ impl Pass {
     pub fn begin(registry: &Registry, extent: Extent) -> Self {
         registry.defragmentation().running.fetch_add(1, Relaxed);
         let (began, operation) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
-        Self { extent, at: (0, 0, 0), relocated: Relocated::default(), began, operation }
+        Self {
+            extent,
+            at: (0, 0, 0),
+            relocated: Relocated::default(),
+            waited: Duration::ZERO,
+            began,
+            operation,
+        }
     }
 
     /// Defragments one table segment, which holds its shard's lock for tens of microseconds. Returns false at the end.
@@ -57,6 +66,9 @@ impl Pass {
         let (index, shard, segment) = self.at;
         let Some(store) = registry.all().find(|store| store.index() >= index) else { return false };
         let locked = store.keyspace().try_lock_for(shard, LOCK_TIMEOUT);
+        if locked.is_none() {
+            self.waited += LOCK_TIMEOUT;
+        }
         let relocated =
             locked.and_then(|mut it| it.relocate(segment, self.extent, &mut |at| sparse.holds(at)));
         self.at = match relocated {

@@ -48,8 +48,9 @@ impl std::fmt::Debug for Reclaim {
 }
 
 impl Registry {
-    /// Works until the process takes at most `goal_bytes`, for about `cpu_time` at most. The caller holds no lock.
-    pub fn reclaim(&self, goal_bytes: u64, urgency: Urgency, cpu_time: Duration) -> Relief {
+    /// Works until the process takes at most `goal_bytes`, for about `time` at most. That counts CPU time and waits for
+    /// locked shards. The caller holds no lock.
+    pub fn reclaim(&self, goal_bytes: u64, urgency: Urgency, mut time: Duration) -> Relief {
         let excess = || process::footprint_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
         let worthwhile = self.pressure().limit().bytes / if urgency == Urgency::Full { 256 } else { 64 };
         let mut began = None;
@@ -58,7 +59,9 @@ impl Registry {
             let mut state = self.reclaim.0.lock();
             let sparse_bytes = purge_and_measure(worthwhile);
             let Some(excess) = excess() else { break };
-            if !self.defragment(&mut state, sparse_bytes, worthwhile) {
+            if let Some(waited) = self.defragment(&mut state, sparse_bytes, worthwhile) {
+                time = time.saturating_sub(waited);
+            } else {
                 drop(state);
                 let is_exhausted = match urgency {
                     Urgency::Early => self.compress_cold(STEP_BYTES) == 0,
@@ -70,7 +73,7 @@ impl Registry {
                     return Relief::Exhausted;
                 }
             }
-            if thread_time().saturating_sub(began) >= cpu_time {
+            if thread_time().saturating_sub(began) >= time {
                 return Relief::Later;
             }
         }
@@ -82,14 +85,17 @@ impl Registry {
         self.reclaim.0.try_lock().is_none_or(|state| state.pass.is_some())
     }
 
-    /// Advances the pass, or starts one if that could release `worthwhile` bytes. Returns whether it did.
-    fn defragment(&self, state: &mut State, sparse_bytes: u64, worthwhile: u64) -> bool {
+    /// Advances the pass, or starts one if that could release `worthwhile` bytes. If it did, returns how long it
+    /// waited. It stops at a shard that stays locked, because other commands may be waiting for `state`.
+    fn defragment(&self, state: &mut State, sparse_bytes: u64, worthwhile: u64) -> Option<Duration> {
         state.unreclaimed = state.unreclaimed.min(sparse_bytes);
         let is_due = state.pass.is_some() || sparse_bytes - state.unreclaimed > worthwhile;
-        let Some(mut sparse) = is_due.then(Sparse::finder).flatten() else { return false };
+        let mut sparse = is_due.then(Sparse::finder).flatten()?;
         let (mut pass, before) =
             state.pass.take().unwrap_or_else(|| (Pass::begin(self, Extent::Everything), sparse_bytes));
-        if (0..STEP_SEGMENTS).all(|_| pass.step(self, &mut sparse)) {
+        let has_more = (0..STEP_SEGMENTS).all(|_| !pass.waited.is_zero() || pass.step(self, &mut sparse));
+        let waited = std::mem::take(&mut pass.waited);
+        if has_more {
             state.pass = Some((pass, before));
         } else {
             pass.end(self);
@@ -97,7 +103,7 @@ impl Registry {
             let left = purge_and_measure(worthwhile);
             state.unreclaimed = if left + worthwhile <= before { 0 } else { left };
         }
-        true
+        Some(waited)
     }
 }
 

@@ -219,18 +219,34 @@ fn a_replica_over_its_limit_does_not_recompress_the_store_for_an_entry() {
     assert!((1..=20).contains(&compressed), "{compressed}");
 }
 
-#[test]
-fn a_command_leaves_most_of_the_work_after_a_new_dictionary_to_the_eviction_thread() {
+/// An evicting store over its limit, whose new dictionary is no better than the last.
+fn after_a_useless_dictionary() -> Fixture {
     let fixture = Fixture::new(ValueCompression::Yes, Eviction::Lru);
     (0..3 * FULL).for_each(|number| fixture.set(number));
     fixture.registry.finish_loading();
     fixture.registry.compress_to(0);
     let (store, held) = (fixture.store(), &mut HeldShards::default());
-    // It is no better than the current one.
     let (encoder, _) = store.keyspace().sample_values(4 << 10, 1, held).train(Method::Quick, || 0);
     assert!(store.keyspace().compression().adopt(encoder));
     store.compression.shortage.exhausted.forget();
     store.limit_bytes.store(fixture.used() / 2, Relaxed);
+    fixture
+}
+
+#[test]
+fn a_restore_recompresses_values_however_little_that_frees() {
+    let fixture = after_a_useless_dictionary();
+    let before = fixture.store().compression_stats().compressions;
+    fixture.store().note_restore();
+    fixture.registry.compress_for(fixture.registry.all(), LIMIT);
+    let compressed = fixture.store().compression_stats().compressions - before;
+    assert!(compressed >= FULL / 2, "{compressed}");
+}
+
+#[test]
+fn a_command_leaves_most_of_the_work_after_a_new_dictionary_to_the_eviction_thread() {
+    let fixture = after_a_useless_dictionary();
+    let (store, held) = (fixture.store(), &mut HeldShards::default());
     let before = store.compression_stats().compressions;
     // A script holds its locks meanwhile.
     fixture.registry.admit_under(Arrival::Write, 0, held);
