@@ -19,7 +19,6 @@ pub(super) struct Stack {
 struct Sampled {
     hash: u64,
     place: usize,
-    bytes: u64,
     /// `UnixMillis::MAX`: none.
     deadline: UnixMillis,
 }
@@ -48,14 +47,14 @@ impl Stack {
 
     /// Returns a key's depth and moves it to the top. `None` if it is missing or expired.
     pub(super) fn use_key(&mut self, hash: u64, now: UnixMillis) -> Option<Depth> {
-        let Sampled { place, bytes, deadline, .. } = self.keys[usize::from(self.number(hash)?)];
+        let Sampled { place, deadline, .. } = self.keys[usize::from(self.number(hash)?)];
         if deadline <= now {
             self.remove(hash);
             return None;
         }
-        let depth = Depth { above: self.order.after(place), own: bytes };
+        let depth = Depth { above: self.order.after(place), own: self.order.size(place) };
         if depth.above > 0 {
-            self.push_on_top(hash, bytes, deadline);
+            self.push_on_top(hash, depth.own, deadline);
         }
         Some(depth)
     }
@@ -66,18 +65,14 @@ impl Stack {
     }
 
     fn push_on_top(&mut self, hash: u64, bytes: u64, deadline: UnixMillis) {
-        self.order.make_room(|number, place| {
-            let sampled = &mut self.keys[usize::from(number)];
-            sampled.place = place;
-            sampled.bytes
-        });
+        self.order.make_room(|number, place| self.keys[usize::from(number)].place = place);
         let known = self.number(hash);
         let number =
             known.unwrap_or_else(|| self.len().try_into().expect("the sample has a few thousand keys"));
-        let sampled = Sampled { hash, place: self.order.push(number, bytes), bytes, deadline };
+        let sampled = Sampled { hash, place: self.order.push(number, bytes), deadline };
         if known.is_some() {
             let before = std::mem::replace(&mut self.keys[usize::from(number)], sampled);
-            return self.order.remove(before.place, before.bytes);
+            return self.order.remove(before.place);
         }
         if self.keys.len() == self.keys.capacity() {
             self.keys.reserve_exact(self.keys.len() / 4 + 4);
@@ -88,9 +83,8 @@ impl Stack {
 
     /// Changes a key's size without moving it.
     pub(super) fn resize(&mut self, hash: u64, bytes: u64) {
-        if let Some(sampled) = self.number(hash).map(|number| &mut self.keys[usize::from(number)]) {
-            self.order.add(sampled.place, bytes.wrapping_sub(sampled.bytes));
-            sampled.bytes = bytes;
+        if let Some(number) = self.number(hash) {
+            self.order.resize(self.keys[usize::from(number)].place, bytes);
         }
     }
 
@@ -101,8 +95,7 @@ impl Stack {
             return;
         };
         let (number, _) = entry.remove();
-        let Sampled { place, bytes, .. } = self.keys.swap_remove(number.into());
-        self.order.remove(place, bytes);
+        self.order.remove(self.keys.swap_remove(number.into()).place);
         if let Some(moved) = self.keys.get(usize::from(number))
             && let Some(last) =
                 self.numbers.find_mut(mix(moved.hash), |other| usize::from(*other) == self.keys.len())
@@ -115,11 +108,11 @@ impl Stack {
     /// Removes keys from the bottom until at most `bytes_max` bytes remain.
     pub(super) fn trim(&mut self, bytes_max: u64) {
         let (mut left, mut surplus) = (self.order.total, Vec::new());
-        for Sampled { hash, bytes, .. } in self.oldest_first() {
+        for Sampled { hash, place, .. } in self.oldest_first() {
             if left <= bytes_max {
                 break;
             }
-            left -= bytes;
+            left -= self.order.size(place);
             surplus.push(hash);
         }
         surplus.into_iter().for_each(|hash| self.remove(hash));
@@ -134,8 +127,8 @@ impl Stack {
     /// Frees the memory of the keys that were removed.
     pub(super) fn shrink(&mut self) {
         let before = std::mem::take(self);
-        for Sampled { hash, bytes, deadline, .. } in before.oldest_first() {
-            self.push_on_top(hash, bytes, deadline);
+        for Sampled { hash, place, deadline } in before.oldest_first() {
+            self.push_on_top(hash, before.order.size(place), deadline);
         }
     }
 
