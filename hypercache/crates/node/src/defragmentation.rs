@@ -6,7 +6,7 @@ use std::time::Duration;
 use hypercache_admin::NodeState;
 use hypercache_data::keyspace::relocation::Extent;
 use hypercache_data::keyspace::shard::relocating::Relocated;
-use hypercache_store::defragmentation::Pass;
+use hypercache_store::defragmentation::{Pass, Step};
 use hypercache_store::pressure::Level;
 use hypercache_store::slices::Slices;
 use hypercache_system::allocator;
@@ -61,7 +61,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
                 && let Some(extent) = unreclaimed.next_pass(Heap::now(), occasion)
             {
                 let (mut pass, mut slices) = (Pass::begin(&state.registry, extent), Slices::begin());
-                while pass.step(&state.registry, &mut sparse) && !stop.is_requested() {
+                while pass.step(&state.registry, &mut sparse) != Step::Finished && !stop.is_requested() {
                     slices.step(Duration::ZERO);
                 }
                 unreclaimed.note(extent, pass.end(&state.registry), Heap::now());

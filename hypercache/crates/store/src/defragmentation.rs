@@ -14,7 +14,7 @@ use hypercache_telemetry::{Event, nanoseconds, operation};
 use crate::Registry;
 
 /// A shard that stays locked for longer, as by a script, is left for the next pass.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// The statistics of all passes.
 #[derive(Debug, Default)]
@@ -35,14 +35,21 @@ impl Totals {
     }
 }
 
+/// The result of `Pass::step`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Advanced,
+    /// A shard stayed locked.
+    Skipped,
+    Finished,
+}
+
 /// One pass over all stores.
 pub struct Pass {
     extent: Extent,
     /// The next store, shard and table segment.
     at: (usize, usize, usize),
     relocated: Relocated,
-    /// The time spent on shards that stayed locked.
-    pub(crate) waited: Duration,
     began: Instant,
     operation: Operation,
 }
@@ -51,24 +58,15 @@ impl Pass {
     pub fn begin(registry: &Registry, extent: Extent) -> Self {
         registry.defragmentation().running.fetch_add(1, Relaxed);
         let (began, operation) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
-        Self {
-            extent,
-            at: (0, 0, 0),
-            relocated: Relocated::default(),
-            waited: Duration::ZERO,
-            began,
-            operation,
-        }
+        Self { extent, at: (0, 0, 0), relocated: Relocated::default(), began, operation }
     }
 
-    /// Defragments one table segment, which holds its shard's lock for tens of microseconds. Returns false at the end.
-    pub fn step(&mut self, registry: &Registry, sparse: &mut Sparse) -> bool {
+    /// Defragments one table segment, which holds its shard's lock for tens of microseconds.
+    pub fn step(&mut self, registry: &Registry, sparse: &mut Sparse) -> Step {
         let (index, shard, segment) = self.at;
-        let Some(store) = registry.all().find(|store| store.index() >= index) else { return false };
+        let Some(store) = registry.all().find(|store| store.index() >= index) else { return Step::Finished };
         let locked = store.keyspace().try_lock_for(shard, LOCK_TIMEOUT);
-        if locked.is_none() {
-            self.waited += LOCK_TIMEOUT;
-        }
+        let step = if locked.is_some() { Step::Advanced } else { Step::Skipped };
         let relocated =
             locked.and_then(|mut it| it.relocate(segment, self.extent, &mut |at| sparse.holds(at)));
         self.at = match relocated {
@@ -77,7 +75,7 @@ impl Pass {
             None => (store.index() + 1, 0, 0),
         };
         self.relocated.add(relocated.unwrap_or_default());
-        true
+        step
     }
 
     /// Counts and logs the pass.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use crate::Registry;
 use crate::compression::Relief;
-use crate::defragmentation::Pass;
+use crate::defragmentation::{LOCK_TIMEOUT, Pass, Step};
 use crate::slices::thread_time;
 
 /// The table segments that are defragmented between two measurements, in about 2 ms.
@@ -93,17 +93,17 @@ impl Registry {
         let mut sparse = is_due.then(Sparse::finder).flatten()?;
         let (mut pass, before) =
             state.pass.take().unwrap_or_else(|| (Pass::begin(self, Extent::Everything), sparse_bytes));
-        let has_more = (0..STEP_SEGMENTS).all(|_| !pass.waited.is_zero() || pass.step(self, &mut sparse));
-        let waited = std::mem::take(&mut pass.waited);
-        if has_more {
-            state.pass = Some((pass, before));
-        } else {
+        let last =
+            (0..STEP_SEGMENTS).map(|_| pass.step(self, &mut sparse)).find(|step| *step != Step::Advanced);
+        if last == Some(Step::Finished) {
             pass.end(self);
             // A productive pass may be repeated.
             let left = purge_and_measure(worthwhile);
             state.unreclaimed = if left + worthwhile <= before { 0 } else { left };
+        } else {
+            state.pass = Some((pass, before));
         }
-        Some(waited)
+        Some(if last == Some(Step::Skipped) { LOCK_TIMEOUT } else { Duration::ZERO })
     }
 }
 
