@@ -44,7 +44,6 @@ const OPTIONAL: &[(&str, &[&str])] = &[
         &[
             "event consensus-failed",
             "event gossip-failed",
-            "event metadata-not-applied",
             "event replication-differs",
             "event replication-entry-refused",
             "event request-failed",

@@ -14,6 +14,7 @@ mod life_cycle;
 mod members;
 mod memory;
 mod migration;
+mod outdated;
 mod own_invalidations;
 #[cfg(target_os = "linux")]
 mod pipelines;

@@ -40,7 +40,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until every reachable node has applied a version of the metadata. A slow node applies it later.
+    /// Waits until every reachable node has applied a version of the metadata. A slow node applies it later; see
+    /// `next_awaited_version`.
     pub fn await_members(&self, version: u64, within: Duration) {
         let shared = Arc::clone(&self.shared);
         self.block_on(async move {

@@ -44,6 +44,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use hypercache_config as config;
 use hypercache_config::PlacementGroup;
 use hypercache_persistence::disk::Disk;
@@ -153,6 +154,8 @@ struct Shared {
     is_cleared: watch::Sender<bool>,
     /// The metadata version up to which the local stores have been updated.
     followed: watch::Sender<u64>,
+    /// See `Cluster::next_awaited_version`; 0 if there is none.
+    awaited: watch::Sender<u64>,
 }
 
 impl Cluster {
@@ -267,6 +270,23 @@ impl Cluster {
         *self.shared.followed.borrow()
     }
 
+    /// Waits until the local stores match this metadata version.
+    pub async fn await_applied(&self, version: u64) {
+        drop(self.shared.followed.subscribe().wait_for(|seen| *seen >= version).await);
+    }
+
+    /// Waits until a command on any node has committed a change, and returns its metadata version. Only one task may
+    /// call this.
+    pub async fn next_awaited_version(&self) -> u64 {
+        drop(self.shared.awaited.subscribe().wait_for(|version| *version > 0).await);
+        self.shared.awaited.send_replace(0)
+    }
+
+    /// Stops or resumes the renewal of the lease. Without it, other nodes take over this node's partitions.
+    pub fn pause_lease(&self, is_paused: bool) {
+        self.shared.lease.pause(is_paused);
+    }
+
     pub fn status(&self) -> Status {
         let (view, metadata) =
             (self.shared.raft_group.view(), Arc::clone(&self.shared.raft_group.metadata_updates().borrow()));
@@ -370,17 +390,24 @@ impl Shared {
 
     /// Waits until every reachable node has updated its stores to this metadata version.
     async fn await_applied_on_all(&self, version: u64, within: Duration) {
-        // Wait for this node first, so that the member list is current.
-        let mut followed = self.followed.subscribe();
-        drop(followed.wait_for(|seen| *seen >= version).await);
-        let (metadata, me) = (Arc::clone(&self.raft_group.metadata_updates().borrow()), self.identity.node());
-        let others = metadata.map.members.keys().filter(|node| **node != me && metadata.map.is_live(**node));
-        let calls = others.map(|node| {
+        let call = |node: NodeId| {
             let body = Bytes::copy_from_slice(&version.to_le_bytes());
-            self.wire.call(*node, Request { kind: Kind::Follow, body, deadline: within, trace: None })
-        });
-        // A node that has gone down catches up when it returns.
-        drop(futures_util::future::join_all(calls).await);
+            self.wire.call(node, Request { kind: Kind::Follow, body, deadline: within, trace: None })
+        };
+        let (me, metadata_updates) = (self.identity.node(), self.raft_group.metadata_updates());
+        let before = Arc::clone(&metadata_updates.borrow());
+        // A node that is down may still have clients, and must learn that it is behind.
+        before.map.down().into_iter().for_each(|node| drop(tokio::spawn(call(node))));
+        let own = async {
+            self.awaited.send_modify(|awaited| *awaited = version.max(*awaited));
+            drop(self.followed.subscribe().wait_for(|seen| *seen >= version).await);
+            // Only now is the member list current.
+            let after = Arc::clone(&metadata_updates.borrow());
+            join_all(after.map.live().filter(|node| *node != me && !before.map.is_live(*node)).map(call))
+                .await
+        };
+        let others = join_all(before.map.live().filter(|node| *node != me).map(call));
+        drop(tokio::join!(own, others));
     }
 
     fn live_nodes(&self) -> Arc<LiveNodes> {

@@ -20,11 +20,14 @@ impl Respond for RaftHandler {
 }
 
 /// Replies once the local stores match the requested metadata version.
-pub(super) struct AppliedHandler(pub(super) watch::Receiver<u64>);
+pub(super) struct AppliedHandler {
+    pub(super) followed: watch::Receiver<u64>,
+    pub(super) awaited: watch::Sender<u64>,
+}
 
 impl Respond for AppliedHandler {
     fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
-        let mut followed = self.0.clone();
+        let (mut followed, awaited) = (self.followed.clone(), self.awaited.clone());
         Box::pin(async move {
             let version = request
                 .body
@@ -32,6 +35,9 @@ impl Respond for AppliedHandler {
                 .copied()
                 .map(u64::from_le_bytes)
                 .ok_or("the request has no metadata version")?;
+            if version > *followed.borrow() {
+                awaited.send_modify(|awaited| *awaited = version.max(*awaited));
+            }
             // The caller cancels the request when it times out.
             let seen = followed.wait_for(|seen| *seen >= version).await;
             seen.map(|_| Bytes::new()).map_err(|_| "the node is shutting down".to_owned())

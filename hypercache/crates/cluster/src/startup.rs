@@ -95,6 +95,7 @@ impl Shared {
             is_lease_held: watch::Sender::new(false),
             is_cleared: watch::Sender::new(!claim.is_moved),
             followed: watch::Sender::new(0),
+            awaited: watch::Sender::new(0),
         });
         shared.serve(common.clone(), setup.can_persist, was_member);
         tokio::spawn(grantor.run());
@@ -132,7 +133,8 @@ impl Shared {
             raft_group: Arc::clone(&self.raft_group),
         };
         self.wire.answer(Kind::Join, Arc::new(join_handler));
-        self.wire.answer(Kind::Follow, Arc::new(AppliedHandler(self.followed.subscribe())));
+        let applied = AppliedHandler { followed: self.followed.subscribe(), awaited: self.awaited.clone() };
+        self.wire.answer(Kind::Follow, Arc::new(applied));
         let shared = Arc::clone(self);
         tokio::spawn(async move {
             if was_member && !shared.identity.is_upgraded() {

@@ -12,7 +12,6 @@ use hypercache_client::identity::Identity;
 use hypercache_command::ReplyError;
 use hypercache_security::acl::log::DenialContext;
 use hypercache_security::authenticator::{Refusal, TOKEN_BYTES_MIN};
-use hypercache_security::catch_up::NOT_CAUGHT_UP;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::connection::ConnectionRefused;
 use hypercache_telemetry::events::security::{AuthenticationFailed, AuthenticationSucceeded};
@@ -42,7 +41,7 @@ pub(super) fn is_open(path: &str) -> bool {
     OPEN_PATHS.contains(&path) || path.starts_with(console::PATH_PREFIX)
 }
 
-/// Gives a starting cluster node a moment to learn the cluster's users.
+/// Gives a cluster node a moment to learn the cluster's users.
 pub async fn wait_for_users(path: &str, state: &HttpState) {
     let catch_up = state.authenticator.catch_up();
     if !catch_up.is_done() && !is_open(path) {
@@ -61,8 +60,8 @@ pub fn check(
     if is_open(path) {
         return Ok(authenticator.anonymous());
     }
-    if !catch_up.is_done() && catch_up.users.borrow().is_behind && !DIAGNOSTIC_PATHS.contains(&path) {
-        return Err(Problem::unavailable(NOT_CAUGHT_UP.prefix, NOT_CAUGHT_UP.text));
+    if let Some(refusal) = catch_up.refusal().filter(|_| !DIAGNOSTIC_PATHS.contains(&path)) {
+        return Err(Problem::unavailable(refusal.prefix, refusal.text));
     }
     let user = authenticate(headers, peer, state)?;
     if ALL_STORES_PATHS.iter().any(|prefix| path.starts_with(prefix))

@@ -1,7 +1,8 @@
 //! How far a cluster node has caught up with the cluster's users and function libraries.
 //!
 //! A node that starts cannot know which passwords were revoked or required while it was away. Until a quorum
-//! has confirmed its users, it holds requests briefly and then refuses all but diagnostics.
+//! has confirmed its users, it holds requests briefly and then refuses all but diagnostics. So does a running
+//! node that cannot apply a change to the cluster metadata.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -22,10 +23,17 @@ use tokio::time::{Instant, timeout_at};
 const WAIT: Duration = Duration::from_secs(3);
 
 /// The reply while the node does not have the cluster's users.
-pub const NOT_CAUGHT_UP: ReplyError = ReplyError::new(
+const NOT_CAUGHT_UP: ReplyError = ReplyError::new(
     "CLUSTERDOWN",
     "this node has not reached a quorum since it started, so it does not know the cluster's users yet",
 );
+/// The reply while the node lacks a change that other nodes have applied.
+const OUTDATED: ReplyError = ReplyError::new(
+    "CLUSTERDOWN",
+    "this node cannot apply the latest cluster-wide change; use another node, and check this one's disk",
+);
+/// The `Hold::database` of a request that waits here.
+const CATCH_UP_HOLD: usize = usize::MAX - 3;
 
 /// The state of this node's users, or of its libraries.
 #[derive(Debug, Clone, Copy, Default)]
@@ -41,8 +49,10 @@ pub struct Progress {
 /// Connects the tasks that follow the cluster metadata with the requests that depend on them.
 #[derive(Debug, Default)]
 pub struct CatchUp {
-    /// Whether users or libraries are behind. Every command reads it.
+    /// Whether anything is behind. Every command reads it.
     is_behind: AtomicBool,
+    /// Held while `is_behind` is recomputed.
+    updating: Mutex<()>,
     /// The end of the wait after the start, and whether the node has had the cluster's users before.
     start: OnceLock<(Instant, bool)>,
     /// Whether the node knows that the cluster has formed, and so may have other passwords than its
@@ -52,6 +62,8 @@ pub struct CatchUp {
     pub users: watch::Sender<Progress>,
     /// The state of the libraries.
     pub libraries: watch::Sender<Progress>,
+    /// Whether a running node has fallen behind the metadata as a whole.
+    pub metadata: watch::Sender<Progress>,
     /// Held during an edit, so that edits on this node do not conflict with one another.
     pub editing: Mutex<()>,
     /// Clients whose own edit is in progress. They are not disconnected before they have its reply.
@@ -62,10 +74,13 @@ impl CatchUp {
     /// Starts to hold requests. Must be called before the node accepts clients.
     pub fn begin(&self, has_had_users: bool) {
         self.start.get_or_init(|| (Instant::now() + WAIT, has_had_users));
-        for progress in [&self.users, &self.libraries] {
-            progress.send_modify(|progress| progress.is_behind = true);
-        }
-        self.is_behind.store(true, Release);
+        self.set(&self.users, true);
+        self.set(&self.libraries, true);
+    }
+
+    /// Holds requests again, until `end` is called for `metadata`.
+    pub fn fall_behind(&self) {
+        self.set(&self.metadata, true);
     }
 
     /// Stops accepting logins by the node's own configuration.
@@ -73,11 +88,24 @@ impl CatchUp {
         self.cluster_exists.store(true, Release);
     }
 
-    /// Lets the requests through that wait for `progress`, which is `users` or `libraries`.
+    /// Lets the requests through that wait for `progress`, which is `users`, `libraries` or `metadata`.
     pub fn end(&self, progress: &watch::Sender<Progress>) {
-        progress.send_modify(|progress| progress.is_behind = false);
-        if !self.users.borrow().is_behind && !self.libraries.borrow().is_behind {
-            self.is_behind.store(false, Release);
+        self.set(progress, false);
+    }
+
+    fn set(&self, progress: &watch::Sender<Progress>, is_behind: bool) {
+        let _updating = self.updating.lock();
+        progress.send_modify(|progress| progress.is_behind = is_behind);
+        let all = [&self.users, &self.libraries, &self.metadata];
+        self.is_behind.store(all.iter().any(|progress| progress.borrow().is_behind), Release);
+    }
+
+    /// The error for a request that depends on the users, if they may be out of date.
+    pub fn refusal(&self) -> Option<ReplyError> {
+        match () {
+            () if self.is_done() => None,
+            () if self.users.borrow().is_behind => Some(NOT_CAUGHT_UP),
+            () => self.metadata.borrow().is_behind.then_some(OUTDATED),
         }
     }
 
@@ -96,11 +124,14 @@ impl CatchUp {
         if self.users.borrow().is_behind {
             return Some(&self.users);
         }
+        if self.metadata.borrow().is_behind && !is_safe_when_outdated(command) {
+            return Some(&self.metadata);
+        }
         let needs_libraries = command.has_or_inherits(Flags::USES_LIBRARIES);
         (needs_libraries && self.libraries.borrow().is_behind).then_some(&self.libraries)
     }
 
-    /// Returns whether a command can run. If not, the session has a hold. A connection waits only once.
+    /// Returns whether a command can run. If not, it is to be held. A connection waits only once.
     ///
     /// # Errors
     /// The node has not caught up in time.
@@ -124,9 +155,17 @@ impl CatchUp {
         if is_allowed && (Instant::now() >= grace || !logs_in && !has_had_users) {
             return Ok(true);
         }
-        let has_waited = |hold: &Hold| hold.database == Hold::NO_DATABASE && hold.failure().is_some();
+        let has_waited = |hold: &Hold| hold.database == CATCH_UP_HOLD && hold.failure().is_some();
         if !is_allowed && session.hold.as_deref().is_some_and(has_waited) {
-            return Err(if self.users.borrow().is_behind { NOT_CAUGHT_UP } else { LOADING });
+            match call.command.spec.run {
+                Run::Session(SessionCommand::Exec) => session.end_transaction(),
+                _ => session.fail_transaction(),
+            }
+            return Err(self.refusal().unwrap_or(LOADING));
+        }
+        if session.routing.outbox.is_some() {
+            // The command comes back here once the forwarded commands before it are answered.
+            return Ok(false);
         }
         let (mut awaited, (sender, progress)) = (awaited.subscribe(), watch::channel(None));
         let deadline = if is_allowed { grace } else { Instant::now() + WAIT };
@@ -135,7 +174,7 @@ impl CatchUp {
                 timeout_at(deadline, awaited.wait_for(|progress| !progress.is_behind)).await.is_ok();
             sender.send_replace(Some(if in_time || is_allowed { Ok(()) } else { Err(NOT_CAUGHT_UP) }));
         });
-        session.hold = Some(Box::new(Hold { database: Hold::NO_DATABASE, progress }));
+        session.hold = Some(Box::new(Hold { database: CATCH_UP_HOLD, progress }));
         Ok(false)
     }
 
@@ -146,7 +185,14 @@ impl CatchUp {
             Some(&(grace, true)) => grace,
             _ => return,
         };
-        let mut users = self.users.subscribe();
-        drop(timeout_at(deadline, users.wait_for(|progress| !progress.is_behind)).await);
+        for mut awaited in [self.users.subscribe(), self.metadata.subscribe()] {
+            drop(timeout_at(deadline, awaited.wait_for(|progress| !progress.is_behind)).await);
+        }
     }
+}
+
+/// If one of these were refused, the rest of its pipeline could run in the wrong database or outside its transaction.
+fn is_safe_when_outdated(command: &Command) -> bool {
+    use SessionCommand::{Discard, Multi, Reset, Select, Unwatch};
+    matches!(command.spec.run, Run::Session(Discard | Multi | Reset | Select | Unwatch))
 }

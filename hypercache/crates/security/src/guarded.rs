@@ -47,9 +47,7 @@ impl<E: Executor> Executor for Guarded<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         let catch_up = self.authenticator.catch_up();
-        if !catch_up.is_done()
-            && !catch_up.admit(call, session).inspect_err(|_| session.fail_transaction())?
-        {
+        if !catch_up.is_done() && !catch_up.admit(call, session)? {
             return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
         }
         if let Err(error) = self.check(call, session) {

@@ -58,6 +58,7 @@ pub struct Holder {
     end: Mutex<Option<Instant>>,
     /// Whether the lease has been released.
     is_released: AtomicBool,
+    is_paused: AtomicBool,
 }
 
 impl Holder {
@@ -72,8 +73,25 @@ impl Holder {
     ) -> Self {
         let (renew_after, end, is_released) =
             (AtomicU64::new(u64::MAX), Mutex::default(), AtomicBool::new(false));
-        let answered = Notify::new();
-        Self { me, process, terms, peers, raft_group, view, renew_after, answered, end, is_released }
+        let (answered, is_paused) = (Notify::new(), AtomicBool::new(false));
+        Self {
+            me,
+            process,
+            terms,
+            peers,
+            raft_group,
+            view,
+            renew_after,
+            answered,
+            end,
+            is_released,
+            is_paused,
+        }
+    }
+
+    /// Stops or resumes the requests for a lease.
+    pub fn pause(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Relaxed);
     }
 
     /// Starts once the node has loaded its data. `ready` then holds whether all of that data survived the restart.
@@ -154,6 +172,9 @@ impl Holder {
     }
 
     async fn renew(self: Arc<Self>, leader: NodeId) {
+        if self.is_paused.load(Relaxed) {
+            return;
+        }
         // The lease is measured from here.
         let sent = Instant::now();
         let asked = self.ask(leader, false).await;

@@ -1,5 +1,6 @@
 //! Keeps a node's users, function libraries and settings in line with the cluster metadata.
 
+mod lag;
 mod libraries;
 mod users;
 
@@ -58,6 +59,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         tokio::spawn(Follower::new(&state, &cluster, Kind::Users, users).run());
         // The view has a map only after the node has loaded its data, and with that its libraries.
         cluster.view().newer_than(0).await;
+        tokio::spawn(lag::guard(Arc::clone(&state), Arc::clone(&cluster)));
         tokio::spawn(warn_of_differences(Arc::clone(&state), Arc::clone(&cluster)));
         Follower::new(&state, &cluster, Kind::Libraries, libraries::Libraries).run().await;
     });

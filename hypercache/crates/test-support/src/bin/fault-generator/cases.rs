@@ -85,6 +85,12 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=aof_only,fsync=periodic,fill=10,orders=1",
         "slow-script:replica@0+2500,alter:leader@100+500,fsync-stall:leader@450+1500",
     ),
+    // The stall outlasts the wait of `FT.CREATE`.
+    case(
+        "indexes-on-stalled-disk",
+        "sharded,nodes=3,factor=2,persistence=aof_only,fsync=always,fill=10,orders=0",
+        "fsync-stall:raft@0+7000,indexes:leader@50+8000",
+    ),
     // The partitions that the store leaves behind need a full sync too.
     case(
         "join-after-unsharding",
