@@ -34,6 +34,8 @@ pub enum DataDirError {
 fn advice(path: &Path, error: &io::Error) -> &'static str {
     if error.kind() == io::ErrorKind::PermissionDenied && path.exists() {
         "run the node as the owner of this directory, or give its user the directory and its files (chown -R)"
+    } else if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+        "free some space on this file system, or enlarge it"
     } else {
         "choose a writable data directory with --data-dir"
     }
