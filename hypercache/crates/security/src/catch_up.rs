@@ -10,8 +10,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::time::Duration;
 
-use hypercache_client::Session;
 use hypercache_client::hold::Hold;
+use hypercache_client::{CloseReason, Session};
 use hypercache_command::error::LOADING;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::{Call, Command, ReplyError};
@@ -157,11 +157,9 @@ impl CatchUp {
         }
         let has_waited = |hold: &Hold| hold.database == CATCH_UP_HOLD && hold.failure().is_some();
         if !is_allowed && session.hold.as_deref().is_some_and(has_waited) {
-            match call.command.spec.run {
-                Run::Session(SessionCommand::Exec) => session.end_transaction(),
-                _ => session.fail_transaction(),
-            }
-            return Err(self.refusal().unwrap_or(LOADING));
+            let error = self.refusal().unwrap_or(LOADING);
+            note_refusal(call.command, session, &error);
+            return Err(error);
         }
         if session.routing.outbox.is_some() {
             // The command comes back here once the forwarded commands before it are answered.
@@ -191,8 +189,22 @@ impl CatchUp {
     }
 }
 
-/// If one of these were refused, the rest of its pipeline could run in the wrong database or outside its transaction.
+/// Keeps the commands that follow a refused one from running in the wrong transaction or database.
+fn note_refusal(command: &Command, session: &mut Session, error: &ReplyError) {
+    match command.spec.run {
+        Run::Session(SessionCommand::Exec) => session.end_transaction(),
+        Run::Session(SessionCommand::Select) if session.transaction.is_none() && *error == OUTDATED => {
+            let mut nothing = session.selected();
+            nothing.incarnation = 0;
+            session.select(nothing);
+            session.client.disconnect(CloseReason::Killed);
+        }
+        _ => session.fail_transaction(),
+    }
+}
+
+/// If one of these were refused, the client and the node would disagree on whether a transaction is open.
 fn is_safe_when_outdated(command: &Command) -> bool {
-    use SessionCommand::{Discard, Multi, Reset, Select, Unwatch};
-    matches!(command.spec.run, Run::Session(Discard | Multi | Reset | Select | Unwatch))
+    use SessionCommand::{Discard, Multi, Reset, Unwatch};
+    matches!(command.spec.run, Run::Session(Discard | Multi | Reset | Unwatch))
 }

@@ -37,6 +37,9 @@ fn a_revoked_password_does_not_work_on_a_node_with_a_broken_disk() {
             assert!(reply.starts_with("CLUSTERDOWN this node cannot apply"), "{command}: {reply}");
         }
         assert_eq!(open.text("PING"), "PONG", "the transaction has ended");
+        let mut selecting = cluster[broken].client();
+        assert!(selecting.try_text("SELECT 1").is_none_or(|reply| reply.starts_with("CLUSTERDOWN")));
+        assert_eq!(selecting.try_text("PING"), None, "it must not go on in database 0");
         assert_eq!(cluster[broken].get("/api/cache/key").status, 503);
         assert_eq!(cluster[broken].get("/metrics").status, 200);
         cluster.wait_for_event("metadata-not-applied");
