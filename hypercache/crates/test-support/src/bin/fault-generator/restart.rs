@@ -3,6 +3,7 @@
 use std::thread;
 
 use hypercache_test_support::Cluster;
+use serde_json::Value;
 
 use crate::checks;
 use crate::operations::{Trait, processes};
@@ -22,6 +23,7 @@ pub struct Contents {
 /// Returns whether the nodes are running again. With `has_right_data`, the data is also compared with the history.
 pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let (shape, members) = (&run.scenario.shape, run.members());
+    let evicted_before = logged_evictions(run);
     let Some(before) = run.wait(CHECK, || contents(run)) else { return false };
     // Such a node evicts by its resident memory, which differs from one process to the next.
     let was_under_pressure = members.iter().any(|node| {
@@ -63,16 +65,28 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     if !shape.is_persistent() && !is_rolling {
         run.history.lock().loss = Some(run.now());
     } else if after != before && !may_evict {
-        run.fail(
-            CHECK,
-            &format!("the digest has changed; there were {} keys, and are {}", before.keys, after.keys),
-        );
+        let problem =
+            format!("the digest has changed; there were {} keys, and are {}", before.keys, after.keys);
+        let missing = before.keys.saturating_sub(after.keys);
+        // A full node may be up to 3 % above its capacity, and evict that excess later.
+        if shape.evicts() && shape.size == Size::Small && (1..=before.keys / 32).contains(&missing) {
+            run.wait(CHECK, || ensure(logged_evictions(run) >= evicted_before + missing, || problem.clone()));
+        } else {
+            run.fail(CHECK, &problem);
+        }
     }
     if has_right_data {
         checks::data(run, ["restart-data", "restart-replica-data"]);
     }
     checks::data_fits(run);
     true
+}
+
+/// The keys that all processes have logged as evicted.
+fn logged_evictions(run: &Run<'_>) -> u64 {
+    let logs: Vec<_> = run.members().into_iter().map(|node| run.nodes.lock().log(node)).collect();
+    let lines = logs.iter().flat_map(|log| log.lines()).filter(|line| line.contains("\"store-evicted\""));
+    lines.filter_map(|line| serde_json::from_str::<Value>(line).ok()?["hypercache.keys"].as_u64()).sum()
 }
 
 /// Fails if keys were evicted or leaders changed meanwhile.

@@ -69,9 +69,6 @@ pub fn indexes(run: &Run<'_>, _: usize, duration: Duration) {
     let indexes = client.indexes;
     run.finally(move |run| {
         verify(run, indexes, kinds, number / 2);
-        if run.scenario.shape.evicts() {
-            kinds.iter().for_each(|kind| drop_last(run, *kind));
-        }
         // A key that expired during the final restart would count as lost.
         let keys = kinds.iter().flat_map(|kind| (0..VOLATILE_SLOTS).map(|slot| kind.key(slot)));
         let persist = Pipeline::of(keys.map(|key| format!("PERSIST {key}")));
@@ -195,7 +192,8 @@ impl Client<'_> {
     /// Whether the schedule explains a refusal that only the search commands have.
     fn is_expected(&self, error: &str) -> bool {
         let is_too_early = error.contains("unknown command") || error.contains("upgrade");
-        is_too_early && self.run.scenario.has(Trait::Upgrades) || is_missing(error) && self.may_lose_data()
+        let is_missing = error.contains("no such index") || error.contains("Unknown Index name");
+        is_too_early && self.run.scenario.has(Trait::Upgrades) || is_missing && self.may_lose_data()
     }
 }
 
@@ -237,18 +235,6 @@ fn verify(run: &Run<'_>, indexes: Vec<Index>, kinds: &[Kind], middle: u64) {
             }
         }
     }
-}
-
-/// Drops an index that `verify` has built. A full store would otherwise evict keys for it during the final restart.
-fn drop_last(run: &Run<'_>, kind: Kind) {
-    run.wait("index", || match run.connect(run.reachable(0)).run(&format!("FT.DROPINDEX last-{kind:?}")) {
-        Err(error) if !is_missing(&error) => Err(error),
-        _ => Ok(()),
-    });
-}
-
-fn is_missing(error: &str) -> bool {
-    error.contains("no such index") || error.contains("Unknown Index name")
 }
 
 /// The outer error means that there is no verdict: a command failed, or a key expired or was evicted meanwhile.
