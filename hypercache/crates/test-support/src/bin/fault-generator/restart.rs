@@ -97,6 +97,10 @@ pub fn contents(run: &Run<'_>) -> Result<Contents, String> {
         for node in members.iter().filter(|_| run.scenario.shape.is_clustered()) {
             leaders.extend(list(&run.status(*node)?["partitions"]).iter().map(|it| it["leader"].clone()));
         }
+        if run.scenario.shape.has_orders {
+            // Waits for a handover to end, as the count does. Until then, no node's digest has the store's keys.
+            run.connect(members[0]).in_store("orders").run("DBSIZE")?;
+        }
         checks::count_keys(&run.scenario.shape, &mut run.connect(members[0])).map(|keys| (keys, leaders))
     };
     let (first, mut digest) = (state()?, [0; 3]);
