@@ -53,7 +53,7 @@ COMMANDS = {
 # The instructions that each may take with 16 requests at once: a tenth more than in December 2026.
 MOST = {"GET": 2300, "SET": 3100, "INCR": 3600, "SADD": 4650, "HGET": 2850, "LPUSH": 5650, "ZADD": 6550, "EVAL": 19_000}
 # The counts are the mean of this many nodes. Depending on the hash seed, a compaction of the miss-ratio stack can fall into a
-# command's run, and then adds about 100 instructions per request.
+# command's run, and then adds a few tens of instructions per request.
 ROUNDS = 3
 # What is called for them, by the names of functions.
 ALLOCATION = re.compile(r"_rjem_(m|c|re|r)alloc(x?)")
