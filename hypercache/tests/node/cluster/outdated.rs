@@ -2,6 +2,7 @@
 
 use hypercache_test_support::{Cluster, Disk, wait_for, wait_until};
 
+use super::reachability::raft_roles;
 use super::routine::unsharded;
 
 /// Repeats an idempotent change until a quorum has accepted it.
@@ -20,10 +21,13 @@ fn await_refusal(cluster: &Cluster, node: usize) {
 
 #[test]
 fn a_revoked_password_does_not_work_on_a_node_with_a_broken_disk() {
-    for disk in [Disk::StalledFsync, Disk::Full] {
+    for (disk, leads_raft) in
+        [(Disk::StalledFsync, false), (Disk::StalledFsync, true), (Disk::Full, false), (Disk::Full, true)]
+    {
         // A node without a lease keeps only the connections to sharded stores open.
         let cluster = Cluster::builder().factor(3).persistence("disabled").faults().start();
-        let (broken, other) = (1, 2);
+        let [raft_leader, follower, other] = raft_roles(&cluster);
+        let broken = if leads_raft { raft_leader } else { follower };
         change(&cluster, other, "ACL SETUSER app on >old +@all ~*");
         change(&cluster, other, "SET key before");
         let mut open = cluster[broken].client();

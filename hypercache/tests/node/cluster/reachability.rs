@@ -11,7 +11,7 @@ fn builder() -> ClusterBuilder {
 }
 
 /// The indexes of the Raft leader and of the two other nodes.
-fn raft_roles(cluster: &Cluster) -> [usize; 3] {
+pub(super) fn raft_roles(cluster: &Cluster) -> [usize; 3] {
     let leader = wait_for("Raft has a leader", || {
         let status = cluster[0].status();
         let member = status["nodes"].as_array()?.iter().find(|member| member["leads"] == true)?;
