@@ -23,6 +23,7 @@ use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Registry;
 use hypercache_store::events::{Notices, Selection};
+use hypercache_store::indexes::StoredIndex;
 
 use crate::context::{Effects, Garbage, Locks, Stamp};
 use crate::spec::Run;
@@ -189,6 +190,12 @@ impl Bench {
     /// Sets the size limits of the compact encodings.
     pub fn limit(&mut self, limits: Limits) {
         self.registry.change_limits(|present| *present = limits);
+    }
+
+    /// Gives the selected store one index, with these arguments of `FT.CREATE`.
+    pub fn set_index(&mut self, definition: &str) {
+        let args = words(definition).into_iter().map(Vec::from).collect();
+        self.registry.get(self.selected).unwrap().set_indexes(vec![StoredIndex { id: 1, args }]);
     }
 
     /// Runs the expiry sweep on the selected store.

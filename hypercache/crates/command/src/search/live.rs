@@ -38,7 +38,7 @@ const SCANNED_PER_STEP: usize = 32;
 const CLEARED_PER_STEP: usize = 256;
 const BYTES_PER_STEP: usize = 64 << 10;
 /// Existing keys are indexed only while the node has this much free memory.
-const FREE_BYTES_MIN: usize = 1 << 20;
+pub(super) const FREE_BYTES_MIN: usize = 1 << 20;
 
 /// What one step has achieved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 use parking_lot::RwLockReadGuard;
 
-use crate::search::live::{LOCK_WAIT, LiveIndex, State, Step};
+use crate::search::live::{FREE_BYTES_MIN, LOCK_WAIT, LiveIndex, State, Step};
 use crate::search::page::{Page, Row};
 use crate::search::shards::Shards;
 use crate::search::{Failure, aggregation, catalog, cursors, index_name, page};
@@ -247,7 +247,10 @@ impl<'a> Query<'a> {
         loop {
             match step(&mut self.shards) {
                 Step::Done => return Ok(()),
-                Step::NoMemory => return Err(Failure::NoMemory),
+                // The index is new data, so it gets room as a write does.
+                Step::NoMemory => {
+                    drop(BUDGET.charge(Purpose::Write, FREE_BYTES_MIN).map_err(|_| Failure::NoMemory)?);
+                }
                 Step::Worked => blocked_since = None,
                 // All other clients wait for the shards meanwhile.
                 Step::Blocked if !self.shards.held.is_empty() => {
@@ -371,3 +374,6 @@ pub fn merge(
         parts.iter().map(|part| Page::decode(part)).collect::<Option<_>>().ok_or(Failure::Unreadable)?;
     query.finish(&index, &parsed, &Page::merge(pages, parsed.request()), reply)
 }
+
+#[cfg(test)]
+mod tests;
