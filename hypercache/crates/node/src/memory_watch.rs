@@ -42,8 +42,8 @@ const fn changed(level: Level) -> &'static str {
             "expiry cycles run twice as long, and unused pages are returned to the operating system"
         }
         Level::High => {
-            "stores with an eviction policy also evict keys, and client buffers are limited to 10% of the \
-             memory limit"
+            "stores with an eviction policy also evict keys, and client buffers are limited to 12.5% of \
+             the memory limit"
         }
         Level::Critical => {
             "writes that need memory are rejected with OOM, and client buffers are limited to 5% of the \
