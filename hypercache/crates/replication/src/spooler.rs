@@ -140,5 +140,6 @@ fn sample(
     let in_memory = confirmed.saturating_sub(released);
     let free = ((free_bytes + state.limits.syncing as u64) / entry_bytes).saturating_sub(in_memory);
     let space = live().next().map(|_| (spool_bytes / entry_bytes + in_memory, free));
-    Sample { confirmed, catching_up, space }
+    let overrun_syncs = live().map(|it| it.overrun_syncs).max().unwrap_or(0);
+    Sample { confirmed, catching_up, space, overrun_syncs }
 }

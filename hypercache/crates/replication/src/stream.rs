@@ -104,6 +104,8 @@ pub struct Follower {
     pub peak_bytes: u64,
     /// It has had a full sync since it was last in sync.
     pub has_synced: bool,
+    /// How many full syncs since then were wasted, because the writes that followed the image did not fit.
+    pub overrun_syncs: u8,
     /// Wakes its sender.
     signal: Arc<SenderSignal>,
 }
@@ -408,12 +410,13 @@ impl Stream {
                 image: None,
                 peak_bytes: 0,
                 has_synced: false,
+                overrun_syncs: 0,
                 signal: Arc::clone(signal),
             };
             let follower = state.followers.entry(*node).or_insert_with(new);
             follower.required = *required;
             if *required {
-                (follower.has_synced, follower.peak_bytes) = (false, 0);
+                (follower.has_synced, follower.overrun_syncs, follower.peak_bytes) = (false, 0, 0);
             }
         }
         state.update_retention();

@@ -14,6 +14,8 @@ const SLOW_SHARE: f64 = 0.8;
 const THROTTLED_SHARE: f64 = 0.5;
 /// Once half of the space is used, writers get the rate that would fill the rest in this time.
 const FILL_SECONDS: f64 = 5.0;
+/// Each full sync that has run out of space multiplies that time by this.
+const FILL_GROWTH: f64 = 8.0;
 /// Writers always get this many entries per second.
 const RATE_MIN: f64 = 20.0;
 /// An unused allowance is kept for this long.
@@ -28,6 +30,8 @@ pub struct Sample {
     pub catching_up: Option<u64>,
     /// The used and the free space, while a live replica depends on it.
     pub space: Option<(u64, u64)>,
+    /// The highest `Follower::overrun_syncs` of those replicas.
+    pub overrun_syncs: u8,
 }
 
 /// The throttle of one partition.
@@ -45,8 +49,9 @@ impl Throttle {
     /// Returns the last entry that may be confirmed until the next call; none if writers need not slow down.
     pub fn ceiling(&mut self, sample: Sample, now: Instant) -> Option<u64> {
         self.compare_rates(sample, now);
+        let fill_seconds = FILL_SECONDS * FILL_GROWTH.powi(sample.overrun_syncs.into());
         let filling =
-            sample.space.filter(|(used, free)| used > free).map(|(_, free)| free as f64 / FILL_SECONDS);
+            sample.space.filter(|(used, free)| used > free).map(|(_, free)| free as f64 / fill_seconds);
         let rate = filling.into_iter().chain(self.converging_rate).reduce(f64::min);
         let confirmed = sample.confirmed as f64;
         let (since, allowed) = self.allowance.unwrap_or((now, confirmed));
@@ -93,7 +98,7 @@ mod tests {
             let (mut throttle, began) = (Throttle::default(), Instant::now());
             let (mut confirmed, mut has, mut ticks, mut was_throttled) = (lag, 0, 0, false);
             while has < confirmed {
-                let sample = Sample { confirmed, catching_up: Some(has), space: None };
+                let sample = Sample { confirmed, catching_up: Some(has), ..Sample::default() };
                 let ceiling = throttle.ceiling(sample, began + TICK * ticks);
                 was_throttled |= ceiling.is_some();
                 confirmed = (confirmed + writes).min(ceiling.unwrap_or(u64::MAX));
@@ -109,12 +114,30 @@ mod tests {
             const SPACE: u64 = 100_000;
             let (mut throttle, began, mut confirmed) = (Throttle::default(), Instant::now(), 0);
             for tick in 0..2_000 {
-                let sample = Sample { confirmed, catching_up: None, space: Some((confirmed, SPACE - confirmed)) };
+                let sample = Sample { confirmed, space: Some((confirmed, SPACE - confirmed)), ..Sample::default() };
                 let ceiling = throttle.ceiling(sample, began + TICK * tick);
                 prop_assert_eq!(ceiling.is_some(), confirmed > SPACE / 2);
                 confirmed = (confirmed + writes).min(ceiling.unwrap_or(u64::MAX));
                 prop_assert!(confirmed < SPACE);
             }
+        }
+
+        /// At the lowest rate, the second half of the space lasts 500 s.
+        #[test]
+        fn a_slow_full_sync_completes_after_at_most_three_overruns(writes in 1..400_u64, seconds in 1..450_u32) {
+            const SPACE: u64 = 20_000;
+            let completes = |overrun_syncs| {
+                let (mut throttle, began, mut confirmed) = (Throttle::default(), Instant::now(), 0);
+                (0..seconds * 100).all(|tick| {
+                    let space = Some((confirmed, SPACE - confirmed));
+                    let sample = Sample { confirmed, catching_up: None, space, overrun_syncs };
+                    let ceiling = throttle.ceiling(sample, began + TICK * tick);
+                    confirmed = (confirmed + writes).min(ceiling.unwrap_or(u64::MAX));
+                    confirmed < SPACE
+                })
+            };
+            prop_assert!((0..=3).any(completes));
+            prop_assert!(completes(u8::MAX));
         }
     }
 }

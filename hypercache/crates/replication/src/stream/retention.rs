@@ -120,6 +120,9 @@ impl State {
         };
         let overrun = self.followers.iter_mut().filter(|(_, follower)| is_overrun(follower));
         let lose = |(node, follower): (&NodeId, &mut Follower)| {
+            if follower.image.is_some() || follower.has_synced {
+                follower.overrun_syncs = follower.overrun_syncs.saturating_add(1);
+            }
             follower.lose();
             *node
         };

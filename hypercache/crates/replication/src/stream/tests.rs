@@ -143,6 +143,23 @@ fn without_a_spool_a_replica_is_given_up_instead_of_delaying_replies() {
 }
 
 #[test]
+fn only_an_overrun_of_a_full_sync_counts_and_only_until_the_replica_is_in_sync() {
+    for (image, has_synced, expected) in [(None, false, 0), (Some(0), false, 1), (None, true, 1)] {
+        let (stream, push) = with_absent_replica(BacklogLimits { normal: 64 << 10, syncing: 1 << 20 });
+        let overrun_syncs = || stream.state().followers[&NodeId(1)].overrun_syncs;
+        for follower in stream.state().followers.values_mut() {
+            (follower.image, follower.has_synced) = (image, has_synced);
+        }
+        stream.regulate(stream.state(), None, false);
+        push(200);
+        assert_eq!(stream.state().lose_overrun_replicas(true, Instant::now()), [NodeId(1)]);
+        assert_eq!(overrun_syncs(), expected);
+        stream.set_followers(&[(NodeId(1), true, open().1)], false);
+        assert_eq!(overrun_syncs(), 0);
+    }
+}
+
+#[test]
 fn replies_wait_for_the_throttle_and_for_a_replica_that_is_joining() {
     let (stream, push) = with_absent_replica(BacklogLimits::default());
     stream.regulate(stream.state(), Some(2), true);
