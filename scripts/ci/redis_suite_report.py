@@ -26,7 +26,7 @@ WHOLE = "(whole file)"
 FAILS, LEFT_OUT = "fails", "left out"
 OUTCOMES = {FAILS, LEFT_OUT}
 
-COUNTS_BEGIN = "<!-- counts of Redis {}: written by scripts/redis-suite.sh -->"
+COUNTS_BEGIN = "<!-- counts of Redis {}: written by scripts/test.sh redis-suite -->"
 COUNTS_END = "<!-- end of counts -->"
 EXPECTATION = re.compile(
     r"^\| `(?P<file>unit/[\w/-]+)` \| (?P<name>.+?) \| (?P<redis>all|\d+\.\d+) \| (?P<outcome>[a-z ]+) \|(?: (?P<why>.+) \|)?$"
