@@ -111,7 +111,8 @@ fn a_standalone_node_is_restored_into_a_cluster_and_survives_a_failover() {
     let mut target = Cluster::builder().factor(2).start();
     data::run(&mut target[0].client(), &["SELECT 1", "SET stale 1"]);
     let restore = format!("restore all.hcb {}", url(&target[1]));
-    fails(work.path(), &restore, "the target already has 1 keys");
+    let refusal = format!("the target already has 1 keys; if http://{} is the right --url", target[1].http);
+    fails(work.path(), &restore, &refusal);
     succeeds(work.path(), &format!("{restore} --replace --dry-run"));
     assert_eq!(image(&mut target[0].client(), &[0, 1]).len(), 1);
     assert!(!target[0].client().text("STORE LIST").contains("pages"));

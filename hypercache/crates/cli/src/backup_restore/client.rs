@@ -42,6 +42,10 @@ impl Client {
         })
     }
 
+    pub fn url(&self) -> &str {
+        self.http.url()
+    }
+
     /// Fetches the inventory.
     pub fn inventory(&mut self) -> Result<Inventory, String> {
         self.retry("cannot list the stores", |client| {

@@ -32,7 +32,8 @@ pub fn restore(
 ) -> Result<String, String> {
     let before = client.inventory()?;
     let clock = Clock::of(&before);
-    let plan = check(survey, &before, options).map_err(|reason| format!("{reason}. Nothing was changed"))?;
+    let plan = check(survey, client.url(), &before, options)
+        .map_err(|reason| format!("{reason}. Nothing was changed"))?;
     print_warnings(survey, &plan);
     if options.dry_run {
         return Ok(format!("would load {}{}", survey.summary(), plan.index_summary()));
@@ -100,12 +101,13 @@ pub(super) fn check_file(survey: &Survey, options: &Options) -> Result<(), Strin
     Ok(())
 }
 
-fn check(survey: &Survey, target: &Inventory, options: &Options) -> Result<Plan, String> {
+fn check(survey: &Survey, url: &str, target: &Inventory, options: &Options) -> Result<Plan, String> {
     check_file(survey, options)?;
     let keys: u64 = target.keys.values().sum();
     if keys > 0 && !options.replace {
         return Err(format!(
-            "the target already has {keys} keys; use --merge to add to them, or --replace to delete them"
+            "the target already has {keys} keys; if {url} is the right --url, use --merge to add to them, or \
+             --replace to delete them"
         ));
     }
     if let Some(reason) = &survey.oversized {

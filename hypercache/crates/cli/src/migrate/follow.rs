@@ -67,7 +67,9 @@ impl Migration<'_> {
         let offered = self.source.count_keys()?;
         if is_loss(own, offered, false) && !self.args.replace {
             return refuse(format!(
-                "the source has {offered} keys, but the target has {own}; use --replace to delete them"
+                "the source has {offered} keys, but the target has {own}; if {} is the right --to, use --replace \
+                 to delete them",
+                self.target.server.address
             ));
         }
         Ok(())

@@ -94,8 +94,9 @@ impl Migration<'_> {
         let libraries = Libraries::of(&mut self.target)?.count();
         Ok((keys > 0 || libraries > 0).then(|| {
             format!(
-                "the target has {keys} keys and {libraries} function libraries, which would be deleted; use --replace \
-                 to accept that"
+                "the target has {keys} keys and {libraries} function libraries, which would be deleted; if {} is \
+                 the right --to, use --replace to accept that",
+                self.target.server.address
             )
         }))
     }

@@ -67,7 +67,7 @@ fn a_source_is_followed_compared_and_released_once_it_is_idle() {
     run_all(&mut client, &["SET own 1"]);
     expect(migrate(source.address, node.resp, &[]), 1, "NOAUTH");
     let from = format!(":p%40ss@{}", source.address);
-    expect(migrate(&from, node.resp, &[]), 1, "use --replace");
+    expect(migrate(&from, node.resp, &[]), 1, &format!("if {} is the right --to, use --replace", node.resp));
     assert_eq!(client.text("GET own"), "1");
 
     std::thread::scope(|scope| {
