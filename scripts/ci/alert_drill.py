@@ -233,8 +233,7 @@ def faults(watch, loadgen, binary, folder, nodes):
     Whether each alert was called that should be."""
     # Files have 24 MB at the most; more is refused as by a full disk, instead of ending the process.
     cramped = ["sh", "-c", 'trap "" XFSZ; ulimit -f 49152; exec "$@"', "sh"]
-    # The load's 32 connections are over 80% of the limit, and leave room for those that set up each run.
-    settings = {"max_connections": 39, "tracing_mode": "all", **certificate(folder, "troubled", 1)}
+    settings = {"max_connections": 300, "tracing_mode": "all", **certificate(folder, "troubled", 1)}
     began = time.time()
     with contextlib.ExitStack() as stack:
         # Bound but not listening, so every span export is refused.
@@ -249,6 +248,9 @@ def faults(watch, loadgen, binary, folder, nodes):
         with troubled.connect() as client:
             for name, rules in STORES.items():
                 client.ask("STORE", "CREATE", name, "PERSISTENCE", "disabled", "VALUECOMPRESSION", "no", *rules)
+        # Idle connections take over 80% of the limit. The load's cannot, because they close after a timeout or a WAL failure.
+        for _ in range(241):
+            stack.enter_context(troubled.connect()).ask("PING")
         for options in TROUBLE:
             run(stack, loadgen, troubled, *options)
         fill(full)
