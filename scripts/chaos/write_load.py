@@ -102,15 +102,19 @@ class WriteLoad:
 def read_versions(address: str, keys: Iterable[str]) -> dict[str, int | str]:
     """Reads keys through a node. Each gets its version, 0 if it is missing, or the text of an error."""
     found: dict[str, int | str] = {}
-    remaining = iter(keys)
+    remaining, deadline = list(keys), time.monotonic() + 120
     with Connection(address, timeout=60) as connection:
-        while batch := list(itertools.islice(remaining, 2000)):
+        while remaining:
+            batch, remaining = remaining[:2000], remaining[2000:]
             connection.send(*([b"GET", key.encode()] for key in batch))
             for key in batch:
                 try:
                     value = connection.reply()
                 except Refused as error:
                     found[key] = str(error)
+                    # An overloaded node has not executed the read, so the reply says nothing about the key.
+                    if found[key].startswith("-BUSY") and time.monotonic() < deadline:
+                        remaining.append(key)
                     continue
                 match = VALUE.fullmatch(value or b"")
                 if match and match[1] == key.encode():
