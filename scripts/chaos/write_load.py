@@ -113,7 +113,7 @@ def read_versions(address: str, keys: Iterable[str]) -> dict[str, int | str]:
                 except Refused as error:
                     found[key] = str(error)
                     # An overloaded node has not executed the read, so the reply says nothing about the key.
-                    if found[key].startswith("-BUSY") and time.monotonic() < deadline:
+                    if str(error).startswith("-BUSY") and time.monotonic() < deadline:
                         remaining.append(key)
                     continue
                 match = VALUE.fullmatch(value or b"")
