@@ -339,8 +339,8 @@ impl<'a> Apply<'a> {
         self.registry
     }
 
-    /// Locks shards of the store with this cluster-wide ID. Returns none if it was dropped. A swap can move the store
-    /// to another index until one of its shards is locked.
+    /// Locks shards of the store with this cluster-wide ID. Returns none if it was dropped. The store can be dropped,
+    /// or swapped to another index, until one of its shards is locked.
     pub(super) fn lock_store(
         &self,
         number: u64,
@@ -349,7 +349,7 @@ impl<'a> Apply<'a> {
         loop {
             let store = self.registry.shared(number)?;
             let locks = self.lock(&places(store));
-            if store.shared_as() == number {
+            if store.is_shared_as(number) {
                 return Some((store, locks));
             }
         }

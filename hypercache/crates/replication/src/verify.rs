@@ -108,6 +108,10 @@ fn append_count(store: &Store, mut shards: std::ops::Range<usize>, to: Target<'_
 
 /// Appends a verification entry. The shards that it describes must be locked. No reply waits for it.
 fn append(store: &Store, now: UnixMillis, args: &OwnedArgs, (replication, partition): Target<'_>) {
+    // The store may have been dropped before its shards were locked, while a replica still has its keys.
+    if !store.is_live() || store.group() != partition.group {
+        return;
+    }
     let with = ReplayInputs { store: store.shared_as(), now, ..ReplayInputs::default() };
     let mut record = Vec::new();
     record::push(&mut record, with, args.view().iter());

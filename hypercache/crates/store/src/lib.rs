@@ -214,6 +214,11 @@ impl Store {
         self.assigned_cluster_id().unwrap_or(self.index as u64)
     }
 
+    /// Whether the slot still holds the store with this cluster-wide id. It is stable while any shard is locked.
+    pub fn is_shared_as(&self, number: u64) -> bool {
+        self.is_live() && self.shared_as() == number
+    }
+
     /// The id that the cluster has assigned, if any. Stores from the configuration file are identified by index.
     pub fn assigned_cluster_id(&self) -> Option<u64> {
         Some(self.shared_as.load(Relaxed)).filter(|number| *number != BY_INDEX)

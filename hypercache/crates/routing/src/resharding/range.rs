@@ -245,7 +245,7 @@ impl RangeCopy {
     /// Locks a shard, unless `SWAPDB` has just moved the keys to another store.
     fn lock<'a>(&self, store: &'a Store, shard: usize) -> Result<LockedShard<'a>, Stop> {
         let data = store.keyspace().try_lock_for(shard, LOCK_TIMEOUT);
-        data.filter(|_| store.is_live() && store.shared_as() == self.source).ok_or(Stop::Paused)
+        data.filter(|_| store.is_shared_as(self.source)).ok_or(Stop::Paused)
     }
 }
 

@@ -131,7 +131,7 @@ impl Receiver {
         let shards = shards_of(registry, batch.range);
         let places = shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }).collect();
         let locks = Locks::of_places(registry, places).map_err(|error| error.to_string())?;
-        if locks.is_empty() || !store.is_live() || !store.is_shadow() || store.shared_as() != batch.shadow {
+        if locks.is_empty() || !store.is_shadow() || !store.is_shared_as(batch.shadow) {
             return Err(NO_SHADOW.to_owned());
         }
         let (map, own) = (self.view.map(), registry.section(store, shards.start).partition);

@@ -1,7 +1,11 @@
 //! Reads from replicas, and replicas that have diverged.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
 use hypercache_persistence::record;
 use hypercache_persistence::record::ReplayInputs;
+use hypercache_replication::apply::Apply;
 use hypercache_replication::backlog::Position;
 use hypercache_replication::stream::Stream;
 use hypercache_replication::verify::Verifier;
@@ -142,6 +146,42 @@ async fn verification_does_not_resync_correct_replicas() {
             "{id} needed another full sync on node {node}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_skips_a_store_that_is_dropped_while_it_waits_for_the_locks() {
+    let group = Group::start(3, |_| {}).await;
+    let mut keys = (0..).map(|number| format!("k{number}"));
+    let key = keys.find(|key| group.partition_of(key).number == 0).unwrap();
+    group.cluster.connect(0).await.check(&[("SELECT 1", "+OK"), (&format!("SET {key} 1"), "+OK")]).await;
+    group.until_in_sync(3).await;
+    let (replication, mut comparison) = (group.replication(NodeId(1)), Vec::new());
+    let with = ReplayInputs { store: 1, now: 1, ..ReplayInputs::default() };
+    record::push(&mut comparison, with, [&b"COMPARE-COUNT"[..], b"0", b"1"].into_iter());
+    let (registry, id, is_running) =
+        (replication.registry(), group.partition_of(&key), AtomicBool::new(true));
+    let at = (id, replication.stream(id).unwrap().state().backlog.last());
+    let keyspace = registry.get(1).unwrap().keyspace();
+
+    let compared = std::thread::scope(|scope| {
+        // The drop locks all other shards, and then waits for this one.
+        let last = keyspace.lock(keyspace.shards() - 1);
+        scope.spawn(|| drop(registry.remove(b"1", |_| {}).unwrap()));
+        while keyspace.try_lock_for(0, Duration::ZERO).is_some() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        let replica = scope.spawn(|| {
+            let mut apply = Apply::new(&replication);
+            apply.is_running = Some(&is_running);
+            apply.entry(&comparison, at)
+        });
+        while is_running.load(Relaxed) && !replica.is_finished() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        drop(last);
+        replica.join().unwrap()
+    });
+    assert_eq!(compared, Ok(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
