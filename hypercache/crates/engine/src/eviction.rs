@@ -17,9 +17,12 @@ use hypercache_telemetry::nanoseconds;
 
 use crate::Engine;
 
-/// A command with `Flags::RELOADS` may exceed a limit by this fraction. The same keys take a little more or less memory when
-/// they are written in another order.
-const RELOAD_SLACK_DIVISOR: u64 = 64;
+/// The size of a write, and how its data arrives.
+#[inline(always)]
+pub(super) fn demand_of(call: &Call<'_>) -> (u64, Arrival) {
+    let reloads = call.command.spec.flags.has(Flags::RELOADS);
+    (call.args.bytes() as u64, if reloads { Arrival::Copied } else { Arrival::Write })
+}
 
 impl Engine {
     /// As `evict_for`, and adds the effects to the command's context.
@@ -75,8 +78,7 @@ impl Engine {
         }
         if flags.has(Flags::RELOADS) {
             cold_path();
-            store.note_restore();
-            self.registry.admit(Arrival::Copied);
+            self.registry.admit_restore(store);
         }
         let (effects, reached) = self.evict(store, call, session);
         match reached {
@@ -104,8 +106,7 @@ impl Engine {
         call: &Call<'_>,
         session: &Session,
     ) -> (Option<Effects>, Option<LimitReached>) {
-        let (mut freed, mut reached) =
-            self.evictor.evict_for_write(store, call.args.bytes() as u64, session.now());
+        let (mut freed, mut reached) = self.evictor.evict_for_write(store, demand_of(call), session.now());
         if self.registry.streams().is_some() && reached.is_none() {
             cold_path();
             reached = self.evict_on_replicas((store, call), session.now(), &mut freed);
@@ -128,13 +129,12 @@ impl Engine {
         now: UnixMillis,
         freed: &mut Option<Freed>,
     ) -> Option<LimitReached> {
-        let (reached, wanted) = (reached?, call.args.bytes() as u64);
+        let (reached, (wanted, arrival)) = (reached?, demand_of(call));
         if reached.reason == LimitKind::Process {
             return Some(reached);
         }
-        if call.command.spec.flags.has(Flags::RELOADS)
-            && reached.used_bytes + wanted <= reached.limit_bytes + reached.limit_bytes / RELOAD_SLACK_DIVISOR
-        {
+        let over = (reached.used_bytes + wanted).saturating_sub(reached.limit_bytes);
+        if self.registry.tolerates_write(arrival, over, reached.limit_bytes) {
             return None;
         }
         if self.registry.streams().is_none()
@@ -150,7 +150,7 @@ impl Engine {
         }
         // The node may have become the leader since the first attempt.
         let reached;
-        (*freed, reached) = self.evictor.evict_for_write(store, wanted, now);
+        (*freed, reached) = self.evictor.evict_for_write(store, (wanted, arrival), now);
         reached.or_else(|| self.evict_on_replicas((store, call), now, freed))
     }
 

@@ -10,6 +10,7 @@ use hypercache_store::streams::Partition;
 use smallvec::SmallVec;
 
 use crate::Engine;
+use crate::eviction::demand_of;
 
 impl Engine {
     /// Evicts for the replicas if necessary, and adds that to `freed`. Returns the limit that refuses the write, if any.
@@ -20,7 +21,7 @@ impl Engine {
         now: UnixMillis,
         freed: &mut Option<Freed>,
     ) -> Option<LimitReached> {
-        let wanted = call.args.bytes() as u64;
+        let demand @ (wanted, _) = demand_of(call);
         if !self.evictor.must_check_replicas(wanted) {
             return None;
         }
@@ -32,6 +33,6 @@ impl Engine {
             let numbers = (0..).take(group.partitions(self.registry.partitions()));
             partitions.extend(numbers.map(|number| Partition { group, number }));
         }
-        self.evictor.evict_for_replicas((store, &partitions), wanted, now, freed.get_or_insert_default())
+        self.evictor.evict_for_replicas((store, &partitions), demand, now, freed.get_or_insert_default())
     }
 }

@@ -244,16 +244,32 @@ impl Registry {
         result
     }
 
-    /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
-    /// the limit before can need slightly more with this node's dictionaries, even at the dense level. Their own size
-    /// differs too, which matters under a small limit.
+    /// How much loaded data may exceed a limit. Data that filled the limit before can need slightly more when it is
+    /// written in another order, or with this node's dictionaries. Their own size differs too, which matters under a small
+    /// limit.
+    fn tolerance_bytes(&self, limit: u64) -> u64 {
+        let dictionaries = self.all().map(|it| it.keyspace().compression_figures().dictionary_bytes);
+        limit / TOLERANCE_DIVISOR + dictionaries.sum::<u64>()
+    }
+
+    /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict.
     pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
-        let dictionary_bytes =
-            || self.all().map(|it| it.keyspace().compression_figures().dictionary_bytes).sum::<u64>();
-        if self.is_as_loaded.load(Relaxed) && over > limit / TOLERANCE_DIVISOR + dictionary_bytes() {
+        if self.is_as_loaded.load(Relaxed) && over > self.tolerance_bytes(limit) {
             self.end_tolerance();
         }
         self.is_as_loaded.load(Relaxed)
+    }
+
+    /// Whether a command that takes the data `over` bytes beyond a limit may do so, because it restores a key.
+    pub fn tolerates_write(&self, arrival: Arrival, over: u64, limit: u64) -> bool {
+        arrival == Arrival::Copied && over <= self.tolerance_bytes(limit)
+    }
+
+    /// Admits a client's `RESTORE`, before it takes its locks.
+    pub fn admit_restore(&self, store: &Store) {
+        store.note_restore();
+        self.is_as_loaded.store(true, Relaxed);
+        self.admit(Arrival::Copied);
     }
 
     pub(crate) fn end_tolerance(&self) {

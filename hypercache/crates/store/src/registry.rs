@@ -77,7 +77,7 @@ pub struct Registry {
     capacity: Capacity,
     eviction: eviction::Settings,
     pub(super) is_compression_forced: AtomicBool,
-    /// Compressed data was loaded at startup, and no write has needed memory since.
+    /// Data was restored, or loaded and compressed, and no other write has needed memory since.
     pub(super) is_as_loaded: AtomicBool,
     /// When admission last measured the process for a client's or a leader's writes.
     pub(super) written: crate::clock::Moment,

@@ -390,3 +390,27 @@ fn a_store_that_is_full_to_the_last_key_is_restored_whole() {
         assert!(node.query(&format!("SET more {}", "v".repeat(1000))).starts_with("OOM"));
     }
 }
+
+#[test]
+fn a_restore_that_slightly_exceeds_the_limit_of_a_cache_evicts_nothing() {
+    for builder in [standalone(), unsharded(), Cluster::builder().factor(3)] {
+        let yaml = "cache: {value_compression: no}\nstores: [{name: default, eviction: lru}]";
+        let cluster = builder.yaml(&format!("{yaml}\n{STABLE_LEADERS}")).start();
+        let (node, archive) = (&cluster[0], cluster.directory(0).join("full.hcb"));
+        let keys = || node.client().text_when_served("DBSIZE").parse::<usize>().unwrap();
+        fill(node, 800);
+        node.cli(&["backup", archive.to_str().unwrap()]).success();
+        let sizes = cluster.running().map(|node| info(node, "used_memory_dataset").parse::<u64>().unwrap());
+        let size = sizes.max().unwrap();
+        assert_eq!(node.client().text_when_served("FLUSHALL"), "OK");
+        for node in cluster.running() {
+            assert_eq!(node.query(&format!("CONFIG SET maxmemory {}", size - size / 256)), "OK");
+        }
+
+        node.cli(&["restore", archive.to_str().unwrap()]).success();
+        assert_eq!(keys(), 800);
+
+        fill(node, 200);
+        wait_until("other writes evict the excess", || keys() < 800);
+    }
+}

@@ -5,8 +5,7 @@ use hypercache_test_support::{Cluster, temp_dir};
 use super::*;
 use crate::reservations;
 
-/// Restarts a node whose keys are among `written`. All of them must return. They may exceed the limit by 1/64 and
-/// by the new dictionaries.
+/// Restarts a node whose keys are among `written`. All of them must return.
 #[track_caller]
 fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     wait_until("eviction has ended", || used(&cluster[0]) <= LIMIT + WRITE_BYTES_MAX);
@@ -22,6 +21,12 @@ fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     node.wait_until_ready();
     let found = written.iter().map(|(kind, numbers)| read(&mut node.client(), *kind, numbers.clone()));
     assert_eq!((found.sum::<u64>(), info(node, "evicted_keys")), (before, 0));
+    assert_within_tolerance(node);
+}
+
+/// Loaded keys may exceed the limit by 1/64 and by the new dictionaries.
+#[track_caller]
+fn assert_within_tolerance(node: &TestNode) {
     let dictionaries = info(node, "value_compression_dictionary_bytes");
     assert!(used(node) <= LIMIT + LIMIT / 64 + dictionaries, "{}", node.query("INFO memory"));
 }
@@ -77,7 +82,7 @@ fn restore_when_full(policy: &str) {
     cli(&source, work.path(), "backup all.hcb").success();
     cli(&target, work.path(), "restore all.hcb").success();
     assert_eq!(read(&mut target.client(), order, numbers), keys(&source));
-    assert_fits(&target);
+    assert_within_tolerance(&target);
 }
 
 #[test]

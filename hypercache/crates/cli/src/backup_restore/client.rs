@@ -58,7 +58,7 @@ impl Client {
 
     /// Sends a request and returns the body of a successful response.
     pub fn send(&mut self, method: &str, path: &str, body: Bytes) -> Result<Response<'_>, Failure> {
-        let url = self.http.url().to_owned();
+        let url = self.url().to_owned();
         let response = self.http.send(method, path, body).map_err(|error| {
             let message = format!("{url}: {error}");
             if self.has_responded { Failure::Transient(message) } else { Failure::Permanent(message) }

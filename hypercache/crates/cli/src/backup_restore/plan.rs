@@ -48,9 +48,8 @@ impl Plan {
     /// Makes the plan, or explains why the target cannot take the data.
     pub fn new(survey: &Survey, target: &Inventory) -> Result<Self, String> {
         let mut plan = Self::without_memory_check(survey, target)?;
-        // The last write can take a store that does not evict over its limit, and `RESTORE` may do the same.
-        let evicts = plan.stores.values().any(|store| store.eviction != Eviction::None);
-        let slack = |limit: u64| if evicts { 0 } else { limit / OVERSHOOT_DIVISOR };
+        // The last write can take a store over its limit, and `RESTORE` may do the same.
+        let slack = |limit: u64| limit / OVERSHOOT_DIVISOR;
         let check =
             |usage: &BTreeMap<usize, Usage>| plan.check_memory(usage, target, |_, _| 0, slack, |data| data);
         if check(&survey.usage).is_err() {

@@ -80,7 +80,7 @@ struct Progress<'a> {
 
 impl Store {
     /// Notes that a client is restoring keys. Its writes may then take every step.
-    pub fn note_restore(&self) {
+    pub(crate) fn note_restore(&self) {
         self.compression.shortage.restored.note();
     }
 

@@ -105,7 +105,8 @@ impl Fixture {
     /// Writes as a client does. Returns how many writes were refused.
     fn write(&self, numbers: std::ops::Range<u64>) -> usize {
         let is_refused = |number: &u64| {
-            let is_refused = self.evictor.evict_for_write(self.store(), 1100, self.now).1.is_some();
+            let is_refused =
+                self.evictor.evict_for_write(self.store(), (1100, Arrival::Write), self.now).1.is_some();
             if !is_refused {
                 self.set(*number);
             }

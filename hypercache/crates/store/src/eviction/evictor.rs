@@ -11,6 +11,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::Value;
 use hypercache_telemetry::nanoseconds;
 
+use crate::admission::Arrival;
 use crate::compression::Relief;
 use crate::events::Listener;
 use crate::eviction::overtime;
@@ -104,16 +105,17 @@ impl Evictor {
 
     /// Frees memory for a write of `wanted` bytes, under the store's limit and the node's. The work is proportional to
     /// `wanted`, so heavy writers pay for it. Returns the limit that refuses the write, if eviction cannot satisfy it.
+    /// A restored key arrives as `Arrival::Copied`, and may slightly exceed the limits.
     #[inline(always)]
     pub fn evict_for_write(
         &self,
         store: &Store,
-        wanted: u64,
+        (wanted, arrival): (u64, Arrival),
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         match self.exceeded_limits(store, wanted) {
             (false, false) if self.is_process_normal() => (None, None),
-            exceeded => self.evict_over_limit(store, exceeded, wanted, now),
+            exceeded => self.evict_over_limit(store, exceeded, (wanted, arrival), now),
         }
     }
 
@@ -149,10 +151,10 @@ impl Evictor {
         &self,
         store: &Store,
         (own_over, all_over): (bool, bool),
-        wanted: u64,
+        write @ (wanted, arrival): (u64, Arrival),
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
-        if own_over || all_over {
+        if (own_over || all_over) && arrival == Arrival::Write {
             self.registry.end_tolerance();
         }
         let mut freed = Freed::default();
@@ -160,11 +162,11 @@ impl Evictor {
         let mut reached = None;
         if own_over {
             let limit = store.limit_bytes();
-            reached = self.clear(Scope::One(store), (LimitKind::Store, limit), wanted, now, &mut freed);
+            reached = self.clear(Scope::One(store), (LimitKind::Store, limit), write, now, &mut freed);
         }
         if all_over && reached.is_none() {
             let target = self.registry.eviction_target_bytes();
-            let blocking = self.clear(Scope::All, (LimitKind::Node, target), wanted, now, &mut freed);
+            let blocking = self.clear(Scope::All, (LimitKind::Node, target), write, now, &mut freed);
             // Missing a target that comes from memory pressure does not refuse the write; only the configured limit
             // does.
             let own = self.registry.limit_bytes();
@@ -280,7 +282,7 @@ impl Evictor {
         &self,
         scope: Scope<'_>,
         (reason, limit_bytes): (LimitKind, u64),
-        wanted: u64,
+        (wanted, arrival): (u64, Arrival),
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
@@ -316,6 +318,9 @@ impl Evictor {
             return Some(reached);
         }
         let over = excess(used_bytes);
+        if self.registry.tolerates_write(arrival, over, limit_bytes) {
+            return None;
+        }
         let quota = over.min(quota);
         let before = freed.bytes;
         let mut end = self.free(scope, quota, u32::MAX, now, freed);

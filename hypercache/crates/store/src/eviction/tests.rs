@@ -10,6 +10,7 @@ use hypercache_data::value::string::Str;
 use parking_lot::Mutex;
 use proptest::prelude::*;
 
+use crate::admission::Arrival;
 use crate::capacity::{Holder, Layout, Placed, Role, Size};
 use crate::events::{Listener, Notices, Selection};
 use crate::eviction::{Evictor, Freed};
@@ -134,7 +135,7 @@ fn lru_evicts_the_least_recently_used_keys_until_the_write_fits() {
     (0..10u64).for_each(|key| assert!(read(store, &key.to_le_bytes(), 200_000)));
     registry.eviction().set_samples(64);
     let wanted = 200_000 - used(store) + 5000;
-    let (freed, reached) = evictor.evict_for_write(store, wanted, 300_000);
+    let (freed, reached) = evictor.evict_for_write(store, (wanted, Arrival::Write), 300_000);
     let freed = freed.unwrap();
     assert!(reached.is_none() && freed.keys >= 4 && freed.bytes >= 5000, "{freed:?}");
     assert!((0..10u64).all(|key| holds(store, &key.to_le_bytes())));
@@ -155,21 +156,21 @@ fn writes_that_eviction_cannot_fit_are_refused_without_emptying_the_store() {
     let (registry, evictor, _) = registry(&[(Rule::None, 10_000), (Rule::VolatileLru, 50_000)], 0, 2);
     let (none, volatile) = (registry.get(0).unwrap(), registry.get(1).unwrap());
     set(none, b"a", 10_000, None, 0);
-    let (_, reached) = evictor.evict_for_write(none, 10, 0);
+    let (_, reached) = evictor.evict_for_write(none, (10, Arrival::Write), 0);
     assert_eq!(reached.unwrap().reason, LimitKind::Store);
     for key in 0..50u64 {
         set(volatile, &key.to_le_bytes(), 1000, (key % 10 == 0).then_some(1_000_000), key);
     }
-    let (freed, reached) = evictor.evict_for_write(volatile, 20_000, 100);
+    let (freed, reached) = evictor.evict_for_write(volatile, (20_000, Arrival::Write), 100);
     assert_eq!((freed.unwrap().keys, reached.is_some()), (5, false), "only keys with a TTL");
     assert!((0..50u64).all(|key| (key % 10 == 0) != holds(volatile, &key.to_le_bytes())));
     set(volatile, b"more", 20_000, None, 0);
-    let (_, reached) = evictor.evict_for_write(volatile, 10, 100);
+    let (_, reached) = evictor.evict_for_write(volatile, (10, Arrival::Write), 100);
     assert!(reached.is_some() && !volatile.may_evict());
     let (registry, evictor, _) = self::registry(&[(Rule::Lru, 50_000)], 0, 2);
     let store = registry.get(0).unwrap();
     (0..30u64).for_each(|key| set(store, &key.to_le_bytes(), 1000, None, key));
-    let (_, reached) = evictor.evict_for_write(store, 60_000, 100);
+    let (_, reached) = evictor.evict_for_write(store, (60_000, Arrival::Write), 100);
     assert!(reached.is_some());
     assert_eq!(store.census().keys, 30, "a write that can never fit evicts nothing");
 }
@@ -189,7 +190,7 @@ fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
         let (own, replicated): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| is_own(key));
         replicated[..300].iter().for_each(|key| set(store, key, 1000, None, 0));
         for key in &own {
-            let (_, reached) = evictor.evict_for_write(store, 1000, 1);
+            let (_, reached) = evictor.evict_for_write(store, (1000, Arrival::Write), 1);
             assert_eq!(reached, None, "replica data must not refuse a write");
             set(store, key, 1000, None, 1);
         }
@@ -229,7 +230,8 @@ fn a_leader_without_keys_accepts_small_evictable_writes_while_another_leader_evi
             registry.leads(store, store.keyspace().shard_of(store.keyspace().hashed(key).hash))
         };
         for key in (0_u64..).map(u64::to_le_bytes).filter(is_own).take(100) {
-            let reached = evictor.evict_for_replicas((store, &own), wanted, 1, &mut Freed::default());
+            let reached =
+                evictor.evict_for_replicas((store, &own), (wanted, Arrival::Write), 1, &mut Freed::default());
             assert_eq!(reached.is_none(), is_accepted, "{rule:?}, {wanted} bytes");
             if is_accepted {
                 set(store, &key, wanted as usize, None, 1);
@@ -271,7 +273,7 @@ fn lfu_keeps_frequently_read_keys() {
     let mut more = 0u64;
     while more < 800 {
         let now = 100_000 + more * 1000;
-        let (_, reached) = evictor.evict_for_write(store, 5_000, now);
+        let (_, reached) = evictor.evict_for_write(store, (5_000, Arrival::Write), now);
         assert!(reached.is_none());
         assert!(!read(store, &(1000 + more).to_le_bytes(), now), "the miss counts as an access");
         set(store, &(1000 + more).to_le_bytes(), 5000, None, now);
@@ -296,7 +298,7 @@ proptest! {
         for (now, (key, bytes, deadline)) in keys.into_iter().enumerate() {
             let key = key.to_le_bytes();
             let now = now as u64 * 50;
-            let (_, reached) = evictor.evict_for_write(store, bytes as u64, now);
+            let (_, reached) = evictor.evict_for_write(store, (bytes as u64, Arrival::Write), now);
             if reached.is_some() {
                 continue;
             }
@@ -333,7 +335,8 @@ fn many_writers_stay_under_the_limit_and_leave_the_store_full() {
                 scope.spawn(move || {
                     for number in 0..20_000u64 {
                         let bytes = (number * 7919 % 1500) as usize;
-                        let (_, reached) = evictor.evict_for_write(store, bytes as u64 + 16, number);
+                        let (_, reached) =
+                            evictor.evict_for_write(store, (bytes as u64 + 16, Arrival::Write), number);
                         assert!(reached.is_none());
                         set(store, &(writer << 32 | number).to_le_bytes(), bytes, None, number);
                     }
@@ -381,11 +384,11 @@ fn a_missed_memory_pressure_target_does_not_refuse_writes() {
         let reading = Reading { resident_bytes: 86 * MB, allocated_bytes: 81 * MB };
         registry.pressure().note(reading, data, Level::High, None, 100);
         assert!(registry.eviction_target_bytes() < data, "{rule:?}");
-        let (freed, reached) = evictor.evict_for_write(store, 100, 1);
+        let (freed, reached) = evictor.evict_for_write(store, (100, Arrival::Write), 1);
         assert_eq!(reached, None, "{rule:?}");
         assert_eq!(freed.is_some_and(|freed| freed.keys > 0), evicts, "{rule:?}");
         registry.set_limit_bytes(data - 1);
-        let (_, reached) = evictor.evict_for_write(store, 100, 1);
+        let (_, reached) = evictor.evict_for_write(store, (100, Arrival::Write), 1);
         let refused = reached.map(|reached| (reached.reason, reached.limit_bytes));
         assert_eq!(refused, (!evicts).then_some((LimitKind::Node, data - 1)), "{rule:?}");
     }

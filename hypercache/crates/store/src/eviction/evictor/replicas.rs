@@ -8,6 +8,7 @@ use hypercache_telemetry::nanoseconds;
 use super::{
     BATCH_BYTES, COMPRESSION_STEP_BYTES, End, Evictor, Freed, QUOTA_BYTES_MIN, STEPS_PER_CLOCK_CHECK, Scope,
 };
+use crate::admission::Arrival;
 use crate::capacity::{Holder, Layout};
 use crate::compression::Relief;
 use crate::registry::{LimitKind, LimitReached};
@@ -26,14 +27,16 @@ impl Evictor {
     pub fn evict_for_replicas(
         &self,
         (store, partitions): (&Store, &[Partition]),
-        wanted: u64,
+        (wanted, arrival): (u64, Arrival),
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
         let (registry, capacity) = (&*self.registry, self.registry.capacity());
         let layout = capacity.layout()?;
         let (mut sizes, mut credit) = (layout.sizes(registry), u64::MAX);
-        registry.end_tolerance();
+        if arrival == Arrival::Write {
+            registry.end_tolerance();
+        }
         if layout.unreported_bytes(&sizes) > capacity.report_step() {
             registry.note_memory_change();
         }
@@ -68,7 +71,12 @@ impl Evictor {
                     return Some(reached);
                 }
                 let quota = holder.eviction_for(&load, wanted).min(2 * wanted + QUOTA_BYTES_MIN);
-                if quota > 0 {
+                let is_tolerated = || {
+                    let over = (load.bytes + wanted).saturating_sub(holder.capacity);
+                    load.bytes + wanted <= holder.ceiling
+                        && registry.tolerates_write(arrival, over, holder.capacity)
+                };
+                if quota > 0 && !is_tolerated() {
                     let end = self.free_on((&layout, holder, store), quota, u32::MAX, now, freed);
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
