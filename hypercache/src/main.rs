@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::path::Path;
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -243,10 +244,12 @@ async fn serve(
     // was moved away is recreated within a second, without a signal.
     let mut hangup = handle(SignalKind::hangup())?;
     // Nothing changes until the data is loaded, so a signal during startup exits immediately.
-    let start = async move {
+    // `select!` drops the futures that it owns before it runs a branch, and dropping a half-started or half-stopped node
+    // can panic. It therefore only borrows them.
+    let start = pin!(async move {
         first_import::run(&config, redis_files.as_ref()).await.map_err(|error| error.to_string())?;
         Node::start(config, config_file, telemetry).await.map_err(|error| error.to_string())
-    };
+    });
     let started = tokio::select! {
         started = start => started,
         _ = interrupt.recv() => std::process::exit(130),
@@ -272,8 +275,9 @@ async fn serve(
     let again = if service.is_some() { "send SIGINT" } else { "signal again" };
     // The terminal may be gone, and `eprintln` would then panic before the data is saved.
     writeln!(stderr(), "stopping: {reason}; {again} to stop immediately").ok();
+    let stop = pin!(node.stop(reason));
     tokio::select! {
-        () = node.stop(reason) => failure.map_or(Ok(()), Err),
+        () = stop => failure.map_or(Ok(()), Err),
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv(), if service.is_none() => std::process::exit(143),
     }

@@ -1,10 +1,10 @@
 //! Startup, shutdown and startup errors.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use hypercache_test_support::{
-    Outcome, TestNode, hypercache, node_command, text, wait_for, wait_until, wire,
+    Cluster, Outcome, TestNode, hypercache, node_command, text, wait_for, wait_until, wire,
 };
 use rustix::process::Signal;
 
@@ -107,6 +107,20 @@ fn a_second_signal_exits_immediately() {
     });
     node.signal(Signal::INT);
     assert_eq!(node.wait_for_exit().code(), Some(130));
+}
+
+#[test]
+fn a_second_signal_causes_no_panic_while_a_node_leaves_its_cluster() {
+    let mut cluster = Cluster::builder().factor(1).start();
+    // The node waits for these two after it has closed its ports.
+    (1..3).for_each(|index| cluster[index].freeze());
+    let node = &mut cluster[0];
+    node.signal(Signal::TERM);
+    wait_until("the HTTP port is closed", || TcpStream::connect(node.http).is_err());
+    // On a busy machine, the node may have exited by now.
+    rustix::process::kill_process(node.pid(), Signal::TERM).unwrap();
+    assert!(matches!(node.wait_for_exit().code(), Some(143 | 0)), "{}", node.stderr());
+    assert!(!node.events().contains(&"panic-caught".to_owned()));
 }
 
 #[test]
