@@ -45,11 +45,13 @@ class CheckFailed(RuntimeError):
     """The cluster has broken a guarantee."""
 
 
-def add_users_file(node: Node) -> None:
+def configure(node: Node) -> None:
     users, file = node.folder / "users.acl", node.folder / "node.yaml"
     users.write_text(USERS)
     config = json.loads(file.read_text())
     config["security"]["users_file"] = str(users)
+    # The release is a debug build. On a busy machine, it would shed the commands of the checks.
+    config["network"]["max_queue_delay"] = "0s"
     file.write_text(json.dumps(config))
 
 
@@ -273,7 +275,7 @@ def main() -> int:
     directory = pathlib.Path(tempfile.mkdtemp(prefix="hypercache-upgrade."))
     cluster = Cluster(chosen.old, directory, Loopback(3), {"mode": "aof+snapshot"}, {"replication_factor": 2})
     for node in cluster.nodes:
-        add_users_file(node)
+        configure(node)
     try:
         with cluster:
             upgrade(cluster, chosen.old, chosen.new)
