@@ -84,4 +84,4 @@ pub use crate::program::{FORCE_COMPRESSION, REPLICA_READ_FAULT, hypercache, prog
 pub use crate::redis::{REDIS_7, REDIS_8, Redis, RedisKind, VALKEY};
 pub use crate::resp::{Client, text, wire};
 pub use crate::sentinel::Sentinel;
-pub use crate::wait::{StopOnDrop, TIMEOUT, assert_returns, wait_for, wait_until};
+pub use crate::wait::{StopOnDrop, TIMEOUT, assert_returns, poll, wait_for, wait_until};

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hypercache::resp::frame::Frame;
-use hypercache_test_support::{Client, ClusterBuilder, Port, Process};
+use hypercache_test_support::{Client, ClusterBuilder, Port, Process, StopOnDrop, TIMEOUT, poll};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use rustix::process::Signal;
@@ -64,9 +64,9 @@ fn count(cluster: &Cluster, event: &str) -> usize {
 
 fn wait_for_new_backup(client: &mut Client) {
     let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
-    wait_until("a new backup is verified", || {
-        info(client, "last_success_time").parse::<u64>().unwrap() > now
-    });
+    let is_verified = || (info(client, "last_success_time").parse::<u64>().unwrap() > now).then_some(());
+    // The running backup has to end first, and on a busy machine each can take more than a minute.
+    poll(5 * TIMEOUT, is_verified).expect("no new backup was verified");
 }
 
 fn lose_all_nodes(is_sharded: bool) {
@@ -296,15 +296,14 @@ fn a_full_cache_under_writes_is_backed_up_within_its_memory_limit() {
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut client = node.client();
-            // The bound ends the thread if the test fails.
-            for number in (0..2000).take_while(|_| !is_done.load(SeqCst)) {
+            for number in (0..).take_while(|_| !is_done.load(SeqCst)) {
                 let reply = client.command(&[b"SET", format!("new:{number}").as_bytes(), &noise(number)]);
                 assert_eq!(text(&reply), "OK");
                 std::thread::sleep(Duration::from_millis(50));
             }
         });
+        let _stop = StopOnDrop(&is_done);
         wait_for_new_backup(&mut node.client());
-        is_done.store(true, SeqCst);
     });
     let saved: u64 = info(&mut node.client(), "last_keys").parse().unwrap();
     assert!(saved >= keys * 3 / 4, "{saved} of {keys} keys");
