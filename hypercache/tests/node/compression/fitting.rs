@@ -82,6 +82,7 @@ fn restore_when_full(policy: &str) {
     cli(&source, work.path(), "backup all.hcb").success();
     cli(&target, work.path(), "restore all.hcb").success();
     assert_eq!(read(&mut target.client(), order, numbers), keys(&source));
+    assert_eq!(info(&target, "evicted_keys"), 0);
     assert_within_tolerance(&target);
 }
 
