@@ -41,7 +41,7 @@ lint_with() { # file, content
   return "$code"
 }
 # shellcheck disable=SC2317 # expect calls it
-checks() { bash -euc "source scripts/ci/checks.sh; list_skips_at_exit; $1"; }
+checks() { env --default-signal bash -euc "source scripts/ci/checks.sh; list_skips_at_exit; $1"; }
 
 untyped='def double(number):\n    return 2 * number'
 expect "clean Python passes" 0 '*1 Python*' lint_with new.py 'def double(number: int) -> int:\n    return 2 * number'
@@ -66,6 +66,9 @@ expect "a background check that hangs fails" 124 '*did not finish*FAILED*' check
 expect "a failed step fails the run" 3 '*FAILED*' \
   checks 'in_background a 10m flock held sh -c "touch started; sleep 600"; until [ -e started ]; do sleep 0.05; done; exit 3'
 expect "a failed step stops the background checks" 0 '' flock --wait 60 held true
+for signal in HUP INT TERM; do
+  expect "SIG$signal fails the run" $((128 + $(kill -l "$signal"))) '*FAILED*' checks "kill -$signal \$\$; true"
+done
 expect "a missing program fails CI" 1 '*is not installed*FAILED*' checks 'CI=true; have no-such-program a || true'
 expect "a skipped check fails CI" 1 '*- a: b*FAILED*' checks 'CI=true; skip a b'
 

@@ -113,6 +113,10 @@ list_skips_at_exit() {
   export CHECKS_LOG
   exec > >(trap '' INT; exec tee "$CHECKS_LOG") 2>&1
   trap list_skips EXIT
+  # Without these, the EXIT trap would see the status of the last command, and report a pass.
+  trap 'exit 129' HUP
+  trap 'exit 130' INT
+  trap 'exit 143' TERM
 }
 
 # Prints a line and waits until tee has copied it. Waiting for tee to exit could hang: a daemon may have inherited the pipe.
