@@ -81,7 +81,7 @@ each_suite() {
   $1 examples 3 shared 20m "release $runtimes curl" \
     'The example programs' \
     'scripts/test.sh examples'
-  $1 diagnose 3 shared 15m 'release python3' \
+  $1 diagnose 3 alone 15m 'release python3' \
     'DIAGNOSE against planted incidents' \
     'scripts/test.sh diagnose-drill'
   # shellcheck disable=SC2016 # the suite's shell expands it
