@@ -70,7 +70,8 @@ pub fn phases() -> Vec<Draft> {
         steady().misses(USUAL_MISSES).phase("warm-up", 10, 0.5),
         reads.on_shared_keys().phase("reads", 15, 1.0),
         sessions.in_store("tour-sessions", SESSIONS).phase("sessions", 15, 0.5),
-        sharded.in_store("tour-sharded", SHARDED).phase("sharded", 15, 1.0),
+        // Its keys are idle between rounds, so at the full rate a slow machine would report a traffic surge.
+        sharded.in_store("tour-sharded", SHARDED).phase("sharded", 15, 0.5),
         rate_limit().phase("counters", 10, 1.0),
         messages().phase("messages", 10, 0.1),
         errors().on_shared_keys().phase("errors", 10, 0.5).incident("A client sends invalid commands"),
