@@ -2,8 +2,9 @@
 
 use std::cell::RefCell;
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
+use parking_lot::Mutex;
 use zstd::zstd_safe;
 use zstd::zstd_safe::{CCtx, CDict, DCtx, DDict};
 
@@ -25,6 +26,8 @@ pub type Stopwatch = fn() -> u64;
 
 thread_local! {
     static COMPRESSOR: RefCell<Option<CCtx<'static>>> = const { RefCell::new(None) };
+    /// The dense tables that this thread used last.
+    static DENSE_TABLES: RefCell<Option<Arc<CDict<'static>>>> = const { RefCell::new(None) };
     static DECOMPRESSOR: RefCell<(Option<DCtx<'static>>, Vec<u8>)> = const { RefCell::new((None, Vec::new())) };
 }
 
@@ -74,8 +77,10 @@ pub struct Encoder {
     /// The keyspace's generation when the samples were taken.
     pub(in crate::keyspace) generation: u64,
     content: Vec<u8>,
-    /// For the usual and the dense level.
-    tables: [OnceLock<Option<CDict<'static>>>; 2],
+    tables: OnceLock<Option<CDict<'static>>>,
+    /// These take about 1 MB, which is more than they save in a small store. The threads that use them own them, so that
+    /// they do not add up over the stores.
+    pub(super) dense_tables: Mutex<Weak<CDict<'static>>>,
 }
 
 impl Encoder {
@@ -89,7 +94,8 @@ impl Encoder {
             dictionary: Arc::new(Dictionary { tables, stopwatch }),
             generation,
             content,
-            tables: Default::default(),
+            tables: OnceLock::new(),
+            dense_tables: Mutex::default(),
         }
     }
 
@@ -105,9 +111,10 @@ impl Encoder {
         let mut context = COMPRESSOR.take().or_else(CCtx::try_create)?;
         if self.content.is_empty() {
             context.compress(&mut frame, plain, level).ok()?;
+        } else if is_dense {
+            context.compress_using_cdict(&mut frame, plain, &*self.dense_tables()?).ok()?;
         } else {
-            let tables =
-                self.tables[usize::from(is_dense)].get_or_init(|| CDict::try_create(&self.content, level));
+            let tables = self.tables.get_or_init(|| CDict::try_create(&self.content, LEVEL));
             context.compress_using_cdict(&mut frame, plain, tables.as_ref()?).ok()?;
         }
         COMPRESSOR.set(Some(context).filter(|context| context.sizeof() <= RETAINED_BYTES_MAX));
@@ -116,6 +123,19 @@ impl Encoder {
         let is_one_block = *header == block_header(first.len())[..BLOCK_HEADER_BYTES];
         out.extend_from_slice(if is_one_block { first } else { blocks });
         Some(is_one_block)
+    }
+
+    /// Releases the thread's previous tables before it builds new ones.
+    fn dense_tables(&self) -> Option<Arc<CDict<'static>>> {
+        let mut shared = self.dense_tables.lock();
+        DENSE_TABLES.with_borrow_mut(|own| {
+            *own = shared.upgrade();
+            if own.is_none() {
+                *shared =
+                    Arc::downgrade(own.insert(Arc::new(CDict::try_create(&self.content, DENSE_LEVEL)?)));
+            }
+            own.clone()
+        })
     }
 }
 

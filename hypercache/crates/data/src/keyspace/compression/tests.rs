@@ -320,3 +320,20 @@ fn the_queue_stays_bounded_while_no_worker_runs() {
     bench.pass_seconds(2);
     assert!(bench.is_compressed(50));
 }
+
+#[test]
+fn a_thread_keeps_the_dense_tables_of_one_dictionary() {
+    let encoders = [0, 1, 2].map(|seed| Encoder::new(text(seed, 100).into_bytes(), 0, || 0));
+    let plain = text(3, 10).into_bytes();
+    let owners = || encoders.each_ref().map(|encoder| encoder.dense_tables.lock().strong_count());
+    let compress = |index: usize| {
+        let (encoder, mut blocks) = (&encoders[index], Vec::new());
+        let is_one_block = encoder.compress(&plain, true, &mut blocks).unwrap();
+        assert_eq!(encoder.dictionary.decompress(&blocks, is_one_block, plain.len()).as_ref(), Some(&plain));
+        owners()
+    };
+    assert_eq!([0, 1, 2, 0].map(compress), [[1, 0, 0], [0, 1, 0], [0, 0, 1], [1, 0, 0]]);
+    std::thread::scope(|scope| {
+        assert_eq!(scope.spawn(|| [0, 1].map(compress)).join().unwrap(), [[2, 0, 0], [1, 1, 0]]);
+    });
+}

@@ -230,6 +230,11 @@ pub const LARGE_CASES: &[Case] = &[
         "cold-expand:leader@0+0",
     ),
     case(
+        "many-dictionaries",
+        "standalone,limit=128,persistence=aof+snapshot,fsync=always,snapshots=300,eviction=volatile-lfu,fill=100,value=400,ratio=5,databases=16,burst=0",
+        "cold-expand:leader@0+0",
+    ),
+    case(
         "large-records",
         "standalone,limit=512,persistence=aof_only,fsync=periodic,eviction=none,fill=60,value=28000,values=random,burst=0",
         "large-values:leader@0+0",
