@@ -114,7 +114,11 @@ fn read(client: &mut Client, kind: Kind, numbers: Range<u64>) -> u64 {
 
 #[track_caller]
 fn info(node: &TestNode, field: &str) -> u64 {
-    let page = node.query("INFO memory stats");
+    field_of(&node.query("INFO memory stats"), field)
+}
+
+#[track_caller]
+fn field_of(page: &str, field: &str) -> u64 {
     let value = page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     value.unwrap_or_else(|| panic!("INFO has no {field}")).parse().unwrap()
 }
@@ -140,9 +144,13 @@ fn keys(node: &TestNode) -> u64 {
     node.query("DBSIZE").parse().unwrap()
 }
 
+/// A background training may just have added a dictionary, for which the node has yet to compress values.
 #[track_caller]
 fn assert_fits(node: &TestNode) {
-    assert!(used(node) <= LIMIT + WRITE_BYTES_MAX, "{}", node.query("INFO memory"));
+    let (page, most) = (node.query("INFO memory"), LIMIT + WRITE_BYTES_MAX);
+    let dictionaries = field_of(&page, "value_compression_dictionary_bytes");
+    assert!(field_of(&page, "used_memory_dataset") <= most + dictionaries, "{page}");
+    wait_until("the data fits", || used(node) <= most);
     assert_eq!(info(node, "evicted_keys"), 0, "{}", node.query("INFO memory"));
 }
 
