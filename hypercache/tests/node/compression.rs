@@ -146,10 +146,16 @@ fn keys(node: &TestNode) -> u64 {
 
 /// A background training may just have added a dictionary, for which the node has yet to compress values.
 #[track_caller]
-fn assert_fits(node: &TestNode) {
-    let (page, most) = (node.query("INFO memory"), LIMIT + WRITE_BYTES_MAX);
+fn assert_within(node: &TestNode, most: u64) {
+    let page = node.query("INFO memory");
     let dictionaries = field_of(&page, "value_compression_dictionary_bytes");
     assert!(field_of(&page, "used_memory_dataset") <= most + dictionaries, "{page}");
+}
+
+#[track_caller]
+fn assert_fits(node: &TestNode) {
+    let most = LIMIT + WRITE_BYTES_MAX;
+    assert_within(node, most);
     wait_until("the data fits", || used(node) <= most);
     assert_eq!(info(node, "evicted_keys"), 0, "{}", node.query("INFO memory"));
 }

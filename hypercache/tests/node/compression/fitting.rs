@@ -27,8 +27,7 @@ fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
 /// Loaded keys may exceed the limit by 1/64 and by the new dictionaries.
 #[track_caller]
 fn assert_within_tolerance(node: &TestNode) {
-    let dictionaries = info(node, "value_compression_dictionary_bytes");
-    assert!(used(node) <= LIMIT + LIMIT / 64 + dictionaries, "{}", node.query("INFO memory"));
+    assert_within(node, LIMIT + LIMIT / 64);
 }
 
 fn restart_when_full(mode: &str, policy: &str) {
