@@ -13,7 +13,7 @@ use hypercache::engine::version::VERSION;
 use hypercache::import_export::{GoneBack, ImportOptions, Transfer, TransferError};
 use hypercache::node::terminal::Terminal;
 use hypercache::node::{
-    Node, advice, fall_back_to_stdout, first_import, start_telemetry, start_telemetry_with,
+    Abandoned, Node, advice, fall_back_to_stdout, first_import, start_telemetry, start_telemetry_with,
 };
 use hypercache::security::acl;
 use hypercache::telemetry::events::config::ConfigWarned;
@@ -195,7 +195,13 @@ fn run(loaded: Loaded) -> ExitCode {
     let served = runtime.block_on(serve(config, file, redis_files, telemetry, greeting));
     // The error comes after the log lines, where a person looks first.
     guard.shutdown(FLUSH_TIME);
-    served.map_or_else(|message| failed(&message), |()| ExitCode::SUCCESS)
+    let ended = served.and_then(|abandoned| {
+        let Some(node) = abandoned else { return Ok(()) };
+        // Dropping the runtime would wait for tasks that the script blocks.
+        std::mem::forget(runtime);
+        node.close_wal()
+    });
+    ended.map_or_else(|message| failed(&message), |()| ExitCode::SUCCESS)
 }
 
 /// How a node reports that it has started.
@@ -233,7 +239,7 @@ async fn serve(
     redis_files: Option<DataFiles>,
     telemetry: Telemetry,
     greeting: Greeting,
-) -> Result<(), String> {
+) -> Result<Option<Abandoned>, String> {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
     let service = redis_files.clone().map(|files| (config.node.data_dir.clone(), files));
     let handle = |kind| {
@@ -277,7 +283,10 @@ async fn serve(
     writeln!(stderr(), "stopping: {reason}; {again} to stop immediately").ok();
     let stop = pin!(node.stop(reason));
     tokio::select! {
-        () = stop => failure.map_or(Ok(()), Err),
+        abandoned = stop => match (abandoned, failure) {
+            (None, Some(failure)) => Err(failure),
+            (abandoned, _) => Ok(abandoned),
+        },
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv(), if service.is_none() => std::process::exit(143),
     }

@@ -1,6 +1,7 @@
 //! Scripts and functions, over real connections.
 
 mod lua_bugs;
+mod shutdown;
 
 use std::sync::Arc;
 use std::thread;

@@ -126,6 +126,11 @@ impl Storage {
     pub fn close(&self) -> Result<(), String> {
         self.snapshots.cancel();
         self.checkpoint(&[]);
+        self.close_wal()
+    }
+
+    /// Flushes and closes the WAL. It takes no shard lock.
+    pub fn close_wal(&self) -> Result<(), String> {
         self.log.shutdown().map_err(|failure| failure.to_string())
     }
 

@@ -33,6 +33,7 @@ mod probe;
 pub mod repair;
 mod replication;
 mod sentinel;
+mod shutdown;
 mod stoppable;
 mod surveys;
 mod sweep;
@@ -42,7 +43,7 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use hypercache_admin::{NodeState, certificates};
 use hypercache_client::session::Port;
@@ -59,9 +60,7 @@ use hypercache_server::Listener;
 use hypercache_server::worker::Worker;
 use hypercache_store::clock::unix_millis;
 use hypercache_system::os;
-use hypercache_telemetry::events::lifecycle::{
-    NodeReady, NodeStartFailed, NodeStarted, NodeStopped, NodeStopping,
-};
+use hypercache_telemetry::events::lifecycle::{NodeReady, NodeStartFailed, NodeStarted};
 use hypercache_telemetry::{
     Event, NodeIdentity, Telemetry, TelemetryError, TelemetryGuard, nanoseconds, operation,
 };
@@ -80,10 +79,8 @@ use crate::housekeeping::run_housekeeping;
 pub use crate::membership::Membership;
 use crate::parts::Parts;
 use crate::persistence::SnapshotThread;
-use crate::stoppable::{StoppableThread, run_blocking};
-
-/// How long a stopping node waits for the commands that other nodes have forwarded to it.
-const FORWARDED_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+pub use crate::shutdown::Abandoned;
+use crate::stoppable::StoppableThread;
 
 /// Starts telemetry for a node. Call it first, so that no event is missed.
 pub fn start_telemetry(config: &Config) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
@@ -350,54 +347,5 @@ impl Node {
     /// The error to exit with, if the node itself has asked to stop.
     pub fn failure(&self) -> Option<String> {
         self.state.cluster.as_ref()?.founder().refusal()
-    }
-
-    /// Shuts down gracefully: accepts no new clients, and lets in-flight requests finish.
-    pub async fn stop(self, reason: &str) {
-        let began = Instant::now();
-        NodeStopping { reason, connections: self.state.clients.len() }.emit();
-        let running = operation::NODE_STOP.start();
-        // A stopping node would take its own shutdown for a fault.
-        let history = self.history.stop();
-        let backups = self.backups.stop();
-        let bulk_jobs = Arc::clone(&self.state.bulk_jobs);
-        run_blocking(move || bulk_jobs.stop()).await;
-        run_blocking(move || self.follower.stop()).await;
-        if let Some(replication) = self.replication.as_ref().filter(|_| self.state.cluster.is_some()) {
-            // Hand over the partitions while clients are still served.
-            replication.hand_over_all().await;
-        }
-        self.stopping.send_replace(true);
-        // Abort a running script, whose client no longer waits for it.
-        self.state.scripting.running().end();
-        let workers = self.resp.await.unwrap_or_default();
-        run_blocking(move || workers.into_iter().for_each(Worker::join)).await;
-        if let Some(http) = self.http {
-            drop(http.await);
-        }
-        // In-flight commands, local or forwarded, may need the cluster to finish.
-        if let Some(handler) = &self.handler {
-            handler.close(FORWARDED_DRAIN_TIMEOUT).await;
-        }
-        if let Some(cluster) = &self.state.cluster {
-            cluster.stop().await;
-        }
-        if let Some(handler) = self.handler {
-            run_blocking(move || handler.stop(FORWARDED_DRAIN_TIMEOUT)).await;
-        }
-        self.housekeeping.abort();
-        self.maintenance.into_iter().for_each(StoppableThread::stop);
-        self.evictor.stop();
-        let positions = self.replication.map(|replication| {
-            replication.stop();
-            replication.seal()
-        });
-        // Storage stops last, when nothing writes any more.
-        self.storage.stop(positions.unwrap_or_default());
-        history.await;
-        backups.await;
-        running.succeed();
-        NodeStopped { duration_ns: nanoseconds(began.elapsed()), connections_cut: self.state.clients.len() }
-            .emit();
     }
 }

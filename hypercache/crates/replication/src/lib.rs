@@ -258,9 +258,10 @@ impl Replication {
     }
 
     /// Hands over every partition that another node can lead, while requests are still served. Waits up to `HANDOVER_TIMEOUT`.
-    pub async fn hand_over_all(&self) {
+    /// The timeout starts again whenever `is_blocked` returns true.
+    pub async fn hand_over_all(&self, is_blocked: impl Fn() -> bool) {
         self.retires.cancel();
-        let until = Instant::now() + HANDOVER_TIMEOUT;
+        let mut until = Instant::now() + HANDOVER_TIMEOUT;
         // A stream stops leading when its hand-over begins, and closes when that has ended.
         let has_successor =
             |stream: &Stream| stream.state().followers.values().any(|follower| follower.required);
@@ -268,6 +269,9 @@ impl Replication {
             && self.view().may_serve_at(Instant::now())
             && self.open_streams().any(has_successor)
         {
+            if is_blocked() {
+                until = Instant::now() + HANDOVER_TIMEOUT;
+            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

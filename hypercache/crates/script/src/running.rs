@@ -48,6 +48,8 @@ struct Now {
     activity: Activity,
     /// The current or the last run. The next run reuses its buffers.
     run: Run,
+    /// The node has closed its connections, so a script that starts now is killed before it writes.
+    is_closed: bool,
 }
 
 /// Tracks the script that the node is running, if any.
@@ -77,7 +79,7 @@ impl Running {
         Self {
             version,
             registry,
-            now: Mutex::new(Now { activity: Activity::Idle, run }),
+            now: Mutex::new(Now { activity: Activity::Idle, run, is_closed: false }),
             killed: AtomicBool::new(false),
             written: AtomicBool::new(false),
             acted: AtomicBool::new(false),
@@ -109,7 +111,7 @@ impl Running {
     }
 
     fn enter(&self, mut now: MutexGuard<'_, Now>, activity: Activity) -> Ending<'_> {
-        self.killed.store(false, Relaxed);
+        self.killed.store(now.is_closed, Relaxed);
         self.written.store(false, Relaxed);
         self.acted.store(false, Relaxed);
         self.defer.store(false, Relaxed);
@@ -124,12 +126,21 @@ impl Running {
     }
 
     /// Records that the script is about to run a command with these flags. Once it may have written, `kill`
-    /// refuses to stop it.
-    pub fn note_command(&self, flags: Flags) {
-        if !flags.has(Flags::READONLY) {
-            self.acted.store(true, Relaxed);
-            self.written.fetch_or(flags.has(Flags::WRITE), Relaxed);
+    /// refuses to stop it. Fails if it has been killed since its last `poll`.
+    pub fn note_command(&self, flags: Flags) -> Result<(), Fault> {
+        if flags.has(Flags::READONLY) {
+            return Ok(());
         }
+        self.acted.store(true, Relaxed);
+        if flags.has(Flags::WRITE) && !self.has_written() {
+            // The lock orders the first write and a kill, so that only one of them happens.
+            let _now = self.now.lock();
+            if self.killed.load(Relaxed) {
+                return Err(Fault::Killed);
+            }
+            self.written.store(true, Relaxed);
+        }
+        Ok(())
     }
 
     /// Whether the script may have changed data.
@@ -190,9 +201,28 @@ impl Running {
         Ok(())
     }
 
-    /// Aborts any running script, for shutdown.
-    pub fn end(&self) {
+    /// How long the current script has run, if there is one.
+    pub fn elapsed(&self) -> Option<Duration> {
+        let now = self.now.lock();
+        matches!(now.activity, Activity::Running).then(|| now.run.began.elapsed())
+    }
+
+    /// Kills a script that has run for longer than `limit`. Returns it instead if it has written.
+    pub fn kill_after(&self, limit: Duration) -> Option<Run> {
+        let now = self.now.lock();
+        if !matches!(now.activity, Activity::Running) || now.run.began.elapsed() <= limit {
+            return None;
+        }
+        if self.has_written() {
+            return Some(now.run.clone());
+        }
         self.killed.store(true, Relaxed);
+        None
+    }
+
+    /// Kills every script that starts from now on.
+    pub fn close(&self) {
+        self.now.lock().is_closed = true;
     }
 }
 
@@ -226,3 +256,41 @@ const UNKILLABLE: ReplyError = ReplyError::new(
     "Sorry the script already executed write commands against the dataset. You can either wait the script termination \
      or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
 );
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_bench::scripting;
+
+    fn begin(running: &Running) -> Ending<'_> {
+        running.begin((Overdue::Script, "script"), OwnedArgs::default().view(), (Instant::now(), None))
+    }
+
+    #[test]
+    fn a_script_is_either_killed_or_writes() {
+        let scripting = scripting();
+        let running = scripting.running();
+        let run = begin(running);
+        assert!(running.kill(Overdue::Script).is_ok());
+        assert_eq!(running.note_command(Flags::WRITE), Err(Fault::Killed));
+        drop(run);
+
+        let _run = begin(running);
+        assert_eq!(running.note_command(Flags::WRITE), Ok(()));
+        assert_eq!(running.kill(Overdue::Script).err(), Some(UNKILLABLE));
+        assert_eq!(running.poll(), Ok(()));
+    }
+
+    #[test]
+    fn closing_kills_only_later_scripts() {
+        let scripting = scripting();
+        let running = scripting.running();
+        let run = begin(running);
+        running.close();
+        assert_eq!(running.note_command(Flags::WRITE), Ok(()));
+        drop(run);
+
+        let _run = begin(running);
+        assert_eq!(running.note_command(Flags::WRITE), Err(Fault::Killed));
+    }
+}

@@ -179,6 +179,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // While its script runs on another thread, push messages wait until after the script's reply.
             let reads = matches!(progress, Progress::Read | Progress::Waiting);
             let listens = reads && self.session.can_receive_pushes() && self.session.receives();
+            let ends = stopping.get() && progress != Progress::Gathering && !self.awaits_script();
             let mut step = tokio::select! {
                 biased;
                 step = self.step(progress) => step,
@@ -198,8 +199,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     next_signal.set(client.until(&poll_signal));
                     continue;
                 }
-                // Forwarded commands still get their replies, and so do those whose commit was postponed.
-                () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => match self.awaited {
+                // Scripts and forwarded commands still get their replies, and so do those whose commit was postponed.
+                () = std::future::ready(()), if ends => match self.awaited {
                     Some(_) => Ok(Progress::End(EndReason::Shutdown)),
                     None => return Some(EndReason::Shutdown),
                 },

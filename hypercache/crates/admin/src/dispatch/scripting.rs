@@ -357,7 +357,7 @@ impl Host for ScriptHost<'_, '_, '_> {
             running.defer();
             return Err(Fault::PutOff);
         }
-        running.note_command(command.spec.flags);
+        running.note_command(command.spec.flags)?;
         let (mark, store) = (reply.len(), self.session.store);
         let outcome = self.create_databases(&inner).and_then(|()| match command.spec.run {
             Run::Data(_) => self.run_data(&inner, reply),

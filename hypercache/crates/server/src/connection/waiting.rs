@@ -22,15 +22,20 @@ const POSTPONED_COMMANDS_MAX: usize = 128;
 const POSTPONED_BYTES_MAX: usize = 64 << 10;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Whether the pipeline goes on before the replicas have its writes so far. Each script that runs on the script thread
-    /// ends a batch, and would otherwise cost a round trip to them.
-    pub(super) fn postpones_commit(&mut self, last: Progress, next: Progress) -> bool {
+    /// Whether the parked command is a script call that has not failed.
+    pub(super) fn awaits_script(&self) -> bool {
         let runs_script = |parked: &Parked| {
             matches!(parked.call().command.spec.run, Run::Script(command) if command.is_call())
                 && parked.error().is_none()
         };
+        self.session.waiting().is_some_and(|waiting| runs_script(&waiting.parked))
+    }
+
+    /// Whether the pipeline goes on before the replicas have its writes so far. Each script that runs on the script thread
+    /// ends a batch, and would otherwise cost a round trip to them.
+    pub(super) fn postpones_commit(&mut self, last: Progress, next: Progress) -> bool {
         let goes_on = match next {
-            Progress::Waiting => self.session.waiting().is_some_and(|waiting| runs_script(&waiting.parked)),
+            Progress::Waiting => self.awaits_script(),
             Progress::Run => last == Progress::Waiting,
             _ => false,
         };

@@ -24,4 +24,18 @@ events! {
         script: &'a str as "hypercache.script.name",
         duration_ns: u64 as "event.duration",
     };
+
+    WARN Node ["process"] ["info"] unknown "script.awaited" "the shutdown waits for a script that has written; SHUTDOWN NOSAVE discards it"
+    ScriptAwaited<'a> {
+        /// The script's digest, or the function's name.
+        script: &'a str as "hypercache.script.name",
+        duration_ns: u64 as "event.duration",
+    };
+
+    WARN Node ["process"] ["end"] failure "script.abandoned" "SHUTDOWN NOSAVE ends the node during a script; its writes are discarded"
+    ScriptAbandoned<'a> {
+        /// The script's digest, or the function's name.
+        script: &'a str as "hypercache.script.name",
+        duration_ns: u64 as "event.duration",
+    };
 }

@@ -220,6 +220,11 @@ pub const LARGE_CASES: &[Case] = &[
         "cold-script:leader@0+0",
     ),
     case(
+        "stop-during-script",
+        "standalone,limit=256,persistence=aof_only,fsync=periodic,eviction=lru,fill=90,value=28000,ratio=5,burst=0",
+        "cold-script:leader@0+0,restart:leader@50+0",
+    ),
+    case(
         "compressed-restore",
         "standalone,limit=128,persistence=aof+snapshot,fsync=periodic,snapshots=300,eviction=lru,fill=90,value=800,burst=0",
         "restore:leader@0+0",
