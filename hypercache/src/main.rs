@@ -278,17 +278,29 @@ async fn serve(
     let failure = node.failure();
     service.iter().for_each(|(directory, _)| first_import::receipt::note_stop(directory));
     // Redis ignores a repeated SIGTERM, which a start script and the container's supervisor may both send.
-    let again = if service.is_some() { "send SIGINT" } else { "signal again" };
+    // A supervisor also sends one after its stop command has run `SHUTDOWN`.
+    let (again, mut exits_on_signal) = match reason {
+        _ if service.is_some() => ("send SIGINT", true),
+        "SIGINT" | "SIGTERM" => ("signal again", true),
+        _ => ("signal twice", false),
+    };
     // The terminal may be gone, and `eprintln` would then panic before the data is saved.
     writeln!(stderr(), "stopping: {reason}; {again} to stop immediately").ok();
-    let stop = pin!(node.stop(reason));
-    tokio::select! {
-        abandoned = stop => match (abandoned, failure) {
-            (None, Some(failure)) => Err(failure),
-            (abandoned, _) => Ok(abandoned),
-        },
-        _ = interrupt.recv() => std::process::exit(130),
-        _ = terminate.recv(), if service.is_none() => std::process::exit(143),
+    let mut stop = pin!(node.stop(reason));
+    let abandoned = loop {
+        let status = tokio::select! {
+            abandoned = &mut stop => break abandoned,
+            _ = interrupt.recv() => 130,
+            _ = terminate.recv(), if service.is_none() => 143,
+        };
+        if exits_on_signal {
+            std::process::exit(status);
+        }
+        exits_on_signal = true;
+    };
+    match (abandoned, failure) {
+        (None, Some(failure)) => Err(failure),
+        (abandoned, _) => Ok(abandoned),
     }
 }
 

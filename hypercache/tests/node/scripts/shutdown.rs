@@ -101,6 +101,21 @@ fn a_second_signal_discards_the_writes_of_the_script() {
     assert_eq!(query_when_ready(&cluster[0], "EXISTS first last"), "0");
 }
 
+/// A supervisor sends its signal right after the stop command.
+#[test]
+fn one_signal_after_the_shutdown_command_loses_nothing() {
+    let mut cluster = standalone("snapshot_only");
+    let mut other = cluster[0].client();
+    let _client = start_slow(&cluster[0], &cluster[0], "2");
+    other.send(wire(&["SHUTDOWN", "SAVE"]));
+    wait_for_event(&cluster[0], "node-stopping");
+    // On a busy machine, the node may have exited by now.
+    rustix::process::kill_process(cluster[0].pid(), Signal::TERM).unwrap();
+    assert_eq!(cluster[0].wait_for_exit().code(), Some(0));
+    cluster.start(0);
+    assert_eq!(query_when_ready(&cluster[0], KEYS), "3");
+}
+
 #[test]
 fn shutdown_nosave_replicates_no_write_of_the_script() {
     let mut cluster = replicated();
