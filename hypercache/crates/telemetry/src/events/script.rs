@@ -32,7 +32,7 @@ events! {
         duration_ns: u64 as "event.duration",
     };
 
-    WARN Node ["process"] ["end"] failure "script.abandoned" "SHUTDOWN NOSAVE ends the node during a script; its writes are discarded"
+    WARN Node ["process"] ["end"] failure "script.abandoned" "the node exits during a script after SHUTDOWN NOSAVE; its writes are discarded"
     ScriptAbandoned<'a> {
         /// The script's digest, or the function's name.
         script: &'a str as "hypercache.script.name",
