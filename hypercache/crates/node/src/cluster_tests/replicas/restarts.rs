@@ -14,7 +14,7 @@ fn logged(config: &mut Config) {
 
 impl Group {
     /// Stops a node gracefully, runs `meanwhile`, and restarts the node from its data directory. Returns its
-    /// replication positions before the stop.
+    /// replication positions at the stop.
     async fn restart(
         &mut self,
         number: u32,
@@ -22,9 +22,9 @@ impl Group {
     ) -> Vec<(PartitionId, Position)> {
         let (at, id) = (number as usize, NodeId(number));
         self.isolate(number).await;
-        let positions = self.positions_of(id);
         let node = self.cluster.nodes.remove(at);
         node.stop("test").await;
+        let positions = self.positions_of(id);
         meanwhile(self).await;
         let mut config = config(&self.cluster._directories[at]);
         logged(&mut config);
@@ -53,6 +53,17 @@ impl Group {
         let (map, replication) = (self.map(), self.replication(node));
         let has = map.partitions().filter(|(_, partition)| partition.replicas.contains(&node));
         has.map(|(id, _)| (id, replication.stream(id).unwrap().state().backlog.last())).collect()
+    }
+
+    /// The number of these positions that are in the history of another replica. A leader that is cut off may keep a
+    /// verification entry that no replica has received, and then needs a full sync.
+    fn count_shared(&self, node: NodeId, positions: &[(PartitionId, Position)]) -> usize {
+        let map = self.map();
+        let is_shared = |(id, position): &&(PartitionId, Position)| {
+            let other = map.get(*id).unwrap().replicas.iter().find(|replica| **replica != node).unwrap();
+            self.replication(*other).stream(*id).unwrap().state().backlog.knows(*position)
+        };
+        positions.iter().filter(is_shared).count()
     }
 
     /// The number of partitions that a node resumed from these positions, without a full sync.
@@ -87,7 +98,9 @@ async fn a_node_resumes_replication_after_a_clean_restart() {
         };
         let positions = group.restart(node, meanwhile).await;
         assert!(positions.len() > PARTITIONS / 2, "{positions:?}");
-        assert_eq!(group.count_resumed(NodeId(node), &positions), if is_noted { positions.len() } else { 0 });
+        let shared = group.count_shared(NodeId(node), &positions);
+        assert!(shared > 0, "{positions:?}");
+        assert_eq!(group.count_resumed(NodeId(node), &positions), if is_noted { shared } else { 0 });
         assert_eq!(group.check_replicas(), 400);
     }
 }
