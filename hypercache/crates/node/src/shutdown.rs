@@ -113,13 +113,13 @@ async fn watch_scripts(state: &NodeState) {
     let mut reported = None;
     loop {
         let grace = state.registry.script_gate().overdue().map_or(SCRIPT_GRACE, |_| Duration::ZERO);
-        if let Some(run) = state.scripting.running().kill_after(grace) {
-            let (script, duration_ns) = (run.name.as_str(), nanoseconds(run.began.elapsed()));
+        if let Some((name, began)) = state.scripting.running().kill_after(grace) {
+            let (script, duration_ns) = (name.as_str(), nanoseconds(began.elapsed()));
             if state.durability.ending() == ShutdownSnapshots::Nothing {
                 ScriptAbandoned { script, duration_ns }.emit();
                 return;
             }
-            if reported.replace(run.began) != Some(run.began) {
+            if reported.replace(began) != Some(began) {
                 ScriptAwaited { script, duration_ns }.emit();
             }
         }

@@ -102,16 +102,18 @@ impl Running {
         run.name.push_str(name);
         run.command.clear();
         run.command.extend(command);
+        self.killed.store(now.is_closed, Relaxed);
         self.enter(now, Activity::Running)
     }
 
     /// Records the start of a library load.
     pub fn begin_load(&self) -> Ending<'_> {
-        self.enter(self.now.lock(), Activity::Loading(Instant::now()))
+        let now = self.now.lock();
+        self.killed.store(false, Relaxed);
+        self.enter(now, Activity::Loading(Instant::now()))
     }
 
     fn enter(&self, mut now: MutexGuard<'_, Now>, activity: Activity) -> Ending<'_> {
-        self.killed.store(now.is_closed, Relaxed);
         self.written.store(false, Relaxed);
         self.acted.store(false, Relaxed);
         self.defer.store(false, Relaxed);
@@ -207,14 +209,15 @@ impl Running {
         matches!(now.activity, Activity::Running).then(|| now.run.began.elapsed())
     }
 
-    /// Kills a script that has run for longer than `limit`. Returns it instead if it has written.
-    pub fn kill_after(&self, limit: Duration) -> Option<Run> {
+    /// Kills a script that has run for longer than `limit`. If it has written, returns its name and start time
+    /// instead.
+    pub fn kill_after(&self, limit: Duration) -> Option<(String, Instant)> {
         let now = self.now.lock();
         if !matches!(now.activity, Activity::Running) || now.run.began.elapsed() <= limit {
             return None;
         }
         if self.has_written() {
-            return Some(now.run.clone());
+            return Some((now.run.name.clone(), now.run.began));
         }
         self.killed.store(true, Relaxed);
         None
@@ -290,7 +293,11 @@ mod tests {
         assert_eq!(running.note_command(Flags::WRITE), Ok(()));
         drop(run);
 
-        let _run = begin(running);
+        let run = begin(running);
         assert_eq!(running.note_command(Flags::WRITE), Err(Fault::Killed));
+        drop(run);
+
+        let _load = running.begin_load();
+        assert_ne!(running.poll(), Err(Fault::Killed));
     }
 }
