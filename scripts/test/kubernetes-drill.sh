@@ -233,7 +233,7 @@ under_load() { # pods that stop, or "any" where requests may fail; what, command
   k exec client -- sh -c 'kill -INT "$(cat /tmp/load)"'
   wait "$load" || code=$?
   load=''
-  succeeds "no acknowledged write was lost" [ "$code" -eq 0 ]
+  succeeds "loadgen finished and found no lost write" [ "$code" -eq 0 ]
   [ "$code" -eq 0 ] || { echo "      loadgen exited with status $code:"; tail -n 8 "$folder/report"; }
   [ "$stops" = any ] || succeeds "no client request failed" only_reconnected "$stops"
   sed -n '/^total \|^errors\|reads verified/s/^/      /p' "$folder/report"
