@@ -6,10 +6,7 @@ use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, temp_di
 
 fn wait_for_events(node: &TestNode, actions: &[&str]) {
     for action in actions {
-        wait_for(&format!("{action} is logged"), || {
-            let mut lines = ["node", "audit"].into_iter().flat_map(|stream| node.lines(stream));
-            lines.find(|line| line["event.action"] == *action)
-        });
+        node.wait_for_event(action);
     }
 }
 

@@ -215,6 +215,15 @@ impl TestNode {
         lines.filter_map(|line| line["event.action"].as_str().map(str::to_owned)).collect()
     }
 
+    /// Waits for an event in the node or audit log, and returns its first line.
+    #[track_caller]
+    pub fn wait_for_event(&self, action: &str) -> Value {
+        wait_for(&format!("{action} is logged"), || {
+            let mut lines = ["node", "audit"].into_iter().flat_map(|stream| self.lines(stream));
+            lines.find(|line| line["event.action"] == action)
+        })
+    }
+
     /// Resident memory in bytes. Linux only.
     pub fn resident_bytes(&self) -> u64 {
         self.memory_bytes("VmRSS:")

@@ -30,10 +30,6 @@ fn assert_intact(cluster: &Cluster, value: &str) {
     }
 }
 
-fn wait_for_event(node: &TestNode, action: &str) {
-    wait_until(action, || node.events().iter().any(|it| it == action));
-}
-
 fn assert_exits_as_a_copy(node: &mut TestNode) {
     assert_eq!(node.wait_for_exit().code(), Some(1));
     let errors = node.stderr();
@@ -77,7 +73,7 @@ fn a_restore_drill_becomes_a_separate_cluster() {
     production.stop(0);
     drill.configure(|options| options.seeds(&production.seeds()));
     drill.start(0);
-    wait_for_event(&production[1], "cluster-node-not-admitted");
+    production[1].wait_for_event("cluster-node-not-admitted");
     assert_intact(&production, "production");
     production.start(0);
     assert_intact(&production, "production");
@@ -94,7 +90,7 @@ fn copies_that_start_first_do_not_capture_the_original() {
         copy.running().all(|node| addresses.contains(&node.http.to_string()))
     });
     production.start(2);
-    wait_for_event(&production[2], "cluster-node-not-admitted");
+    production[2].wait_for_event("cluster-node-not-admitted");
     production.start_all();
     assert_intact(&production, "before");
 }
@@ -127,7 +123,7 @@ fn a_forced_quorum_on_a_copy_does_not_reach_the_original() {
     copy.cli(0, &["cluster", "force-quorum", "--data-dir", "data"]).success();
     copy.configure(|options| options.seeds(&production.seeds()));
     copy.start(0);
-    wait_for_event(&copy[0], "cluster-node-not-admitted");
+    copy[0].wait_for_event("cluster-node-not-admitted");
     assert_intact(&production, "production");
     assert!(!production.running().flat_map(TestNode::events).any(|it| it == "cluster-raft-state-discarded"));
 }
@@ -174,7 +170,7 @@ fn a_node_waits_for_a_slow_seed_instead_of_founding_a_cluster() {
     cluster[0].freeze();
     cluster.configure(|options| options.seeds(&seeds[..1]));
     cluster.start(third);
-    wait_for_event(&cluster[third], "cluster-seeds-awaited");
+    cluster[third].wait_for_event("cluster-seeds-awaited");
     // This node would be the founder, and its own seed answers.
     cluster.configure(|options| options.seeds(&seeds[third..]));
     cluster.start(second);
@@ -233,7 +229,9 @@ fn the_seeds_of_the_original_on_one_copy_harm_no_other_copy() {
     // Afterwards.
     drill.stop(2);
     start_with_wrong_seeds(&mut drill);
-    (0..2).for_each(|index| wait_for_event(&drill[index], "cluster-node-not-admitted"));
+    for index in 0..2 {
+        drill[index].wait_for_event("cluster-node-not-admitted");
+    }
     drill.restart(2);
     assert_intact(&drill, "before");
 
@@ -276,7 +274,7 @@ fn a_stale_copy_that_replaces_the_only_replica_destroys_nothing() {
     production.stop(leader);
     copy.configure(|options| options.seeds(&production.seeds()));
     copy.start(leader);
-    wait_for_event(&copy[leader], "replication-possible-data-loss");
+    copy[leader].wait_for_event("replication-possible-data-loss");
     assert_eq!(production[other].client().text_when_served("GET key"), "before");
     copy.stop(leader);
     production.start(leader);

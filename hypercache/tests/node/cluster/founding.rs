@@ -5,16 +5,15 @@ mod quorum;
 
 use std::fs;
 
-use hypercache_test_support::{TestNode, wait_for, wait_until};
+use hypercache_test_support::{TestNode, wait_until};
 
 use self::contents::{assert_contents, contents, durable, fill, wait_until_replicated};
 
 const LIBRARY: &str = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
 /// The message of the first event with this action.
-fn wait_for_event(node: &TestNode, action: &str) -> String {
-    let find = || node.lines("node").into_iter().find(|line| line["event.action"] == action);
-    wait_for(action, find)["error.message"].as_str().unwrap_or_default().to_owned()
+fn message_of(node: &TestNode, action: &str) -> String {
+    node.wait_for_event(action)["error.message"].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
@@ -136,7 +135,7 @@ fn conflicting_founders_do_not_form_until_the_operator_chooses() {
     });
     cluster.start_nodes(&[0, 1, 2]);
     for node in cluster.running() {
-        let message = wait_for_event(node, "cluster-data-conflict");
+        let message = message_of(node, "cluster-data-conflict");
         assert!(message.contains("2/15 (node-2 has 1 keys, node-3 has 2 keys)"), "{message}");
         assert!(node.status()["reason"].as_str().unwrap().contains("conflicting data"));
     }
@@ -149,7 +148,7 @@ fn conflicting_founders_do_not_form_until_the_operator_chooses() {
     cluster.start_nodes(&[0, 1, 2]);
     wait_until_replicated(&cluster, 2);
     assert_contents(&cluster, &before[1]);
-    wait_for_event(&cluster[1], "replication-replica-set-aside");
+    cluster[1].wait_for_event("replication-replica-set-aside");
     let copy = fs::read_dir(cluster.data_dir(1).join("set-aside")).unwrap().next().unwrap().unwrap();
     let other = durable(1, 1).build();
     fs::rename(copy.path(), other.data_dir(0)).unwrap();

@@ -5,7 +5,7 @@ use std::fs;
 use hypercache_test_support::{Cluster, wait_for, wait_until};
 
 use super::contents::{Contents, assert_contents, contents, durable, fill, wait_until_replicated};
-use super::wait_for_event;
+use super::message_of;
 
 const FORCE: [&str; 4] = ["cluster", "force-quorum", "--data-dir", "data"];
 
@@ -66,7 +66,7 @@ fn lost_voters_that_return_with_a_quorum_of_their_own_follow_the_survivor() {
 
     cluster.start_nodes(&[1, 2]);
     for index in 1..3 {
-        assert!(wait_for_event(&cluster[index], "cluster-raft-state-discarded").contains("force-quorum"));
+        assert!(message_of(&cluster[index], "cluster-raft-state-discarded").contains("force-quorum"));
     }
     // A third of the partitions exist only on the nodes that returned.
     wait_until_replicated(&cluster, 2);
@@ -84,7 +84,7 @@ fn a_running_non_voter_keeps_its_partitions_and_follows_the_survivor() {
     cluster.kill(voter);
     cluster.cli(voter, &FORCE).success();
     cluster.start(voter);
-    wait_for_event(&cluster[1 - voter], "cluster-raft-state-discarded");
+    cluster[1 - voter].wait_for_event("cluster-raft-state-discarded");
     wait_until_replicated(&cluster, 1);
     assert_contents(&cluster, &expected);
 }
@@ -97,7 +97,7 @@ fn a_node_that_lost_part_of_its_raft_state_rejoins_with_a_new_id() {
         cluster.kill(index);
         fs::remove_file(cluster.data_dir(index).join("cluster").join(file)).unwrap();
         cluster.start(index);
-        assert!(wait_for_event(&cluster[index], "cluster-raft-state-discarded").contains("is missing"));
+        assert!(message_of(&cluster[index], "cluster-raft-state-discarded").contains("is missing"));
         assert_ne!(cluster[index].status()["id"], id);
         wait_until_replicated(&cluster, 2);
         wait_for_voters(&cluster, 3);
