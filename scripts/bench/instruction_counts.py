@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Counts instructions, allocations and system calls per command with Valgrind's callgrind. The counts do not depend on machine load.
+"""Counts instructions, allocations and system calls per command with Valgrind's callgrind.
 
 Only the I/O thread is counted, between two points at which no request is pending. The node runs
-about 50 times slower than usual. Requires valgrind and redis-benchmark.
+about 50 times slower than usual. It needs an idle machine: a preempted command is logged as slow,
+and a preempted script restarts on the script thread. Requires valgrind and redis-benchmark.
 """
 
 import collections
