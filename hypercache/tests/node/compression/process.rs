@@ -205,6 +205,29 @@ fn a_store_that_cannot_evict_exits_with_the_size_that_it_needs() {
     }
 }
 
+/// The node evicts from the snapshot's keys before it reads that some of them have lost their TTL.
+#[test]
+fn a_lower_limit_evicts_no_key_whose_ttl_was_removed() {
+    let (policy, count) = ("volatile-random", 2 * ROOM / 10_000);
+    let rules = "persistence: {rewrite_percentage: 0, snapshot_interval: 30d}";
+    let mut cluster =
+        standalone(&format!("{}\n{rules}", yaml(policy, 8 * ROOM))).persistence("aof+snapshot").start();
+    let node = &cluster[0];
+    let set = |it: u64| wire(&[&b"SET"[..], it.to_string().as_bytes(), &noise(it), b"EX", b"86400"]);
+    all_succeed(node, (0..count).map(set));
+    assert_eq!(node.query("SAVE"), "OK");
+    let persistent: Vec<_> = (0..count).step_by(20).map(|it| it.to_string()).collect();
+    all_succeed(node, persistent.iter().map(|key| wire(&["PERSIST", key])));
+    cluster.kill(0);
+
+    cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, ROOM))));
+    let needed = refused_start(&mut cluster);
+    cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, needed - *IDLE_BYTES))));
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(cluster[0].query(&format!("EXISTS {}", persistent.join(" "))), persistent.len().to_string());
+}
+
 #[test]
 fn keys_that_have_expired_need_no_memory_in_a_replay() {
     let rules = "persistence: {rewrite_percentage: 0}";
