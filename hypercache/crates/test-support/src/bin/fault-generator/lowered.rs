@@ -36,9 +36,13 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         run.connect(NODE).all_succeed(&reads)
     };
     let (bytes_before, before) = (data_bytes()?, digests()?);
-    stop(run)?;
-    let _node =
-        start(run, shape.lowered_mb)?.map_err(|errors| format!("an evicting store exits: {errors}"))?;
+    // A document's TTL can expire or be removed. If the node has evicted it before it reads that, it must exit.
+    let _node = if shape.needs_ttls() && run.scenario.has(Trait::Searches) {
+        restart_or_raise(run)?
+    } else {
+        stop(run)?;
+        start(run, shape.lowered_mb)?.map_err(|errors| format!("an evicting store exits: {errors}"))?
+    };
 
     let missing = Frame::Array(vec![Frame::Simple("0".repeat(40).into())]);
     for ((key, before), after) in keys.iter().zip(before).zip(digests()?) {
@@ -62,25 +66,26 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
     connection.run("SET lowered 1").map(drop).map_err(|error| format!("an evicting store replies: {error}"))
 }
 
-/// The node starts with all keys. Or it exits without changing its files, and names a limit with which it does.
 fn keeps_all_data(run: &Run<'_>) -> Result<(), String> {
     let before = restart::contents(run)?;
-    let files = stop(run)?;
-    let sums = checksums(&files);
-    let _node = match start(run, run.scenario.shape.lowered_mb)? {
-        Ok(node) => node,
-        Err(errors) => {
-            let needed =
-                errors.split_once("needs about ").and_then(|(_, rest)| rest.split_once("MB")?.0.parse().ok());
-            let needed = needed.ok_or(format!("the node exits without the size that it needs: {errors}"))?;
-            let after = checksums(&data_files(run)?);
-            ensure(after == sums, || format!("the node has changed its files from {sums} to {after}"))?;
-            start(run, needed)?
-                .map_err(|errors| format!("with the {needed} MB that it asked for: {errors}"))?
-        }
-    };
+    let _node = restart_or_raise(run)?;
     let after = restart::contents(run)?;
     ensure(after == before, || format!("the data has changed; {} of {} keys remain", after.keys, before.keys))
+}
+
+/// The node starts with the lowered limit. Or it exits without changing its files, and names a limit with which it starts.
+fn restart_or_raise(run: &Run<'_>) -> Result<Process, String> {
+    let sums = checksums(&stop(run)?);
+    let errors = match start(run, run.scenario.shape.lowered_mb)? {
+        Ok(node) => return Ok(node),
+        Err(errors) => errors,
+    };
+    let needed =
+        errors.split_once("needs about ").and_then(|(_, rest)| rest.split_once("MB")?.0.parse().ok());
+    let needed = needed.ok_or(format!("the node exits without the size that it needs: {errors}"))?;
+    let after = checksums(&data_files(run)?);
+    ensure(after == sums, || format!("the node has changed its files from {sums} to {after}"))?;
+    start(run, needed)?.map_err(|errors| format!("with the {needed} MB that it asked for: {errors}"))
 }
 
 /// Returns the data files. They are synced, because a limit cannot be lowered below a cgroup's dirty pages.
