@@ -177,6 +177,12 @@ impl RoleManager {
                 replication.log_election(stream, wanted, me);
             }
         }
+        // The map may be outdated. A later leader may have reached this node meanwhile, and its entries must not mix with
+        // this node's own.
+        let _turn = stream.turn.lock();
+        if stream.state().generation > generation {
+            return;
+        }
         self.pending.clear();
         self.restarts.clear();
         if is_alone {

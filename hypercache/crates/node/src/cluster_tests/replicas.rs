@@ -244,6 +244,24 @@ fn change(random: &mut StdRng) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_does_not_lead_by_a_map_that_is_older_than_its_last_leader() {
+    let group = Group::start(2, |_| {}).await;
+    let map = group.map();
+    let (id, partition) = map.partitions().next().unwrap();
+    let leader = partition.leader.unwrap();
+    let successor = *partition.replicas.iter().find(|node| **node != leader).unwrap();
+    let replication = group.replication(successor);
+    // To the successor, the generation that the failover gives it is already over.
+    let later = partition.generation + 100;
+    replication.stream(id).unwrap().state().generation = later;
+    group.isolate(leader.0).await;
+    group.until(|map| map.get(id).unwrap().leader == Some(successor)).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let stream = replication.stream(id).unwrap();
+    assert_eq!((stream.leads(), stream.is_open(), stream.state().generation), (false, false, later));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_acknowledged_write_is_on_every_in_sync_replica() {
     for factor in [2, 3] {
         // One store also writes to the WAL, on the leader and on the replicas.
