@@ -4,6 +4,7 @@
 //! writes that it reveals. Leadership starts and ends in steps, so that no command runs while the stream would reject
 //! its entry.
 
+mod limits;
 mod readers;
 mod retention;
 
@@ -17,6 +18,8 @@ use bytes::{Bytes, BytesMut};
 use hypercache_cluster::NodeId;
 use hypercache_store::streams::{Awaited, Partition};
 use hypercache_telemetry::TraceContext;
+use limits::BACKLOG_BYTES_MAX;
+pub use limits::BacklogLimits;
 use parking_lot::{Mutex, MutexGuard};
 pub use readers::ReadLease;
 pub use retention::Retention;
@@ -29,14 +32,6 @@ use crate::signal::SenderSignal;
 use crate::spool::Spool;
 use crate::staged_image::StagedImage;
 
-/// The usual backlog size, which covers a replica's brief absence.
-const BACKLOG_BYTES: usize = 4 << 20;
-/// The hard limit of a backlog. A replica that is further behind needs a full sync, and soon leaves the in-sync set.
-const BACKLOG_BYTES_MAX: usize = 256 << 20;
-/// All backlogs together keep this fraction of the process's memory limit.
-const BACKLOG_DIVISOR: u64 = 16;
-/// Entries that wait for the spool may add a quarter of that. More could bring a full cache under memory pressure.
-const SPOOLING_DIVISOR: usize = 4;
 /// The number of ended terms whose outcome is remembered for replies that are still waiting.
 const TERMS_REMEMBERED: usize = 8;
 /// The generation of a sealed stream, which is higher than any leader's.
@@ -49,35 +44,6 @@ const CHUNK_BYTES: usize = 8 << 10;
 const SHARING_BYTES_MAX: usize = CHUNK_BYTES / 8;
 /// A stream flushes itself after this many entries, so that replicas work in parallel with a long batch.
 pub(super) const FLUSH_ENTRIES: u64 = 256;
-
-/// How many bytes of acknowledged entries a backlog keeps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BacklogLimits {
-    /// Normally.
-    pub normal: usize,
-    /// For a replica that is out of sync.
-    pub syncing: usize,
-}
-
-impl Default for BacklogLimits {
-    fn default() -> Self {
-        Self { normal: BACKLOG_BYTES, syncing: BACKLOG_BYTES_MAX / 2 }
-    }
-}
-
-impl BacklogLimits {
-    /// The limits for each of so many partitions, in a process with this memory limit; 0 is no limit.
-    pub fn under(process_bytes: u64, partitions: usize) -> Self {
-        match usize::try_from(process_bytes / BACKLOG_DIVISOR) {
-            Ok(0) | Err(_) => Self::default(),
-            Ok(all) => {
-                let share = all / partitions.max(1);
-                let normal = BACKLOG_BYTES.min(share);
-                Self { normal, syncing: (normal + share / SPOOLING_DIVISOR).min(BACKLOG_BYTES_MAX / 2) }
-            }
-        }
-    }
-}
 
 /// The node is no longer the leader, and the entry's outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
