@@ -1,5 +1,6 @@
 //! The loop of one RESP connection: it reads requests, runs the batch in place and writes the replies.
 
+mod batch;
 mod end_reason;
 mod gathering;
 mod invalidations;
@@ -14,7 +15,6 @@ mod waiting;
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
-use std::hint::cold_path;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,19 +22,11 @@ use std::task::Poll;
 use std::time::Instant;
 
 use hypercache_client::pending_commit::PendingCommit;
-use hypercache_client::session::ReplyMode;
-use hypercache_client::{Activity, Client, CloseReason, Session, pause};
-use hypercache_command::context::ahead;
-use hypercache_command::spec::{Flags, NodeCommand, Run, SessionCommand};
+use hypercache_client::{Client, CloseReason, Session};
 use hypercache_command::table::Recent;
-use hypercache_command::{Call, Command, Execution, Flow, ReplyError};
-use hypercache_engine::{Executor, transaction};
-use hypercache_protocol::resp::ReplyWriter;
-use hypercache_protocol::resp::request::{Parser, ProtocolError, is_http_word};
+use hypercache_protocol::resp::request::Parser;
 use hypercache_protocol::resp::written::Written;
-use hypercache_routing::Router;
-use hypercache_telemetry::events::connection::{CrossProtocolBlocked, ProtocolViolated};
-use hypercache_telemetry::{BatchSample, Event, Sent};
+use hypercache_telemetry::Sent;
 pub(super) use state::{Admission, ConnectionState};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -47,8 +39,6 @@ use crate::connection::state::Closing;
 use crate::worker::Buffers;
 use crate::{Shared, round};
 
-/// Replies are sent mid-batch at this size, so that a short pipeline of large replies does not buffer them all.
-const REPLY_BYTES_MAX: usize = 1 << 20;
 /// The capacity that the reply buffer retains between batches.
 const REPLY_BYTES_RETAINED: usize = 256 * 1024;
 
@@ -316,196 +306,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         })
     }
 
-    /// Runs the commands in `input` in order, and leaves their replies in the thread's reply buffer.
-    fn batch(&mut self, input: &[u8], received: usize) -> Progress {
-        let buffers = Rc::clone(&self.buffers);
-        let reply = &mut *buffers.reply.borrow_mut();
-        reply.clear(REPLY_BYTES_RETAINED);
-        // `CLIENT KILL` has already replied, so no later input may run, however soon it arrives.
-        if let Some(reason) = self.session.client.close_reason() {
-            return Progress::End(EndReason::Disconnected(reason));
-        }
-        let arrived = self.begin_batch(reply);
-        let (mut commands, mut last) = (0, self.session.client.last_command());
-        let (shared, executor) = (&*self.shared, &*self.shared.executor);
-        // A client that exceeds its output limit must run no more of its batch.
-        let hard = self.session.client.output_limit().hard_bytes;
-        let reply_limit = if hard == 0 { REPLY_BYTES_MAX } else { hard.min(REPLY_BYTES_MAX as u64) as usize };
-        let progress = loop {
-            if !self.parser.advance_ahead() {
-                match parse((&mut self.parser, &mut self.recent), input, shared, &self.session) {
-                    Ok(true) => {}
-                    Ok(false) => break Progress::Read,
-                    Err(error) => break self.violated(&error, reply),
-                }
-            }
-            let args = self.parser.args(input);
-            let command = self.recent.resolve(args);
-            if let Some(writes) = self.is_paused(command) {
-                cold_path();
-                self.parser.rewind();
-                break Progress::Paused { writes };
-            }
-            if reports_query_buffer(command) {
-                cold_path();
-                self.session.client.note_query_bytes(self.parser.buffered_bytes(input));
-            }
-            if let Some(batch) = &mut self.caching {
-                batch.note(command, &self.session);
-            }
-            let call = Call { command, args, received: arrived, position: commands };
-            commands += 1;
-            last = command.id;
-            let flow = if let Some(refusal) = buffers.overload.refusal(command) {
-                cold_path();
-                self.session.fail_transaction();
-                executor.refused(&call, &mut self.session, &refusal);
-                conclude(Err(refusal), &mut self.session, reply.len(), reply)
-            } else {
-                answer(executor, &call, &mut self.session, reply)
-            };
-            match flow {
-                Flow::Continue | Flow::Later => {}
-                Flow::Hold => {
-                    self.parser.rewind();
-                    commands -= 1;
-                    break if self.session.hold.is_some() { Progress::Held } else { Progress::Run };
-                }
-                Flow::Close => break self.closed_by(command),
-                Flow::Wait => break Progress::Waiting,
-            }
-            if reply.len() >= reply_limit {
-                break Progress::Run;
-            }
-        };
-        if progress != Progress::Read || self.backlog.is_some() {
-            self.note_backlog(progress, input, arrived);
-        }
-        let progress = self.forward_batch(progress, commands, reply);
-        self.end_batch(last, commands, (received, self.parser.unread(input)), reply.len());
-        progress
-    }
-
-    /// Returns the time at which the batch has arrived.
-    #[inline(always)]
-    fn begin_batch(&mut self, reply: &mut ReplyWriter) -> Instant {
-        reply.set_protocol(self.session.protocol());
-        if self.session.client.tracking.receives_invalidations() {
-            self.caching = CachingBatch::begin(&self.session, reply);
-        }
-        let arrived = Instant::now();
-        self.session.begin_batch(arrived);
-        if self.backlog.is_some() {
-            self.resume_backlog(arrived);
-        }
-        arrived
-    }
-
-    /// If `CLIENT PAUSE` holds a command, returns whether it may change data.
-    #[inline(always)]
-    fn is_paused(&self, command: &Command) -> Option<bool> {
-        let pause = &self.shared.pause;
-        pause.is_active().then(|| self.may_be_held(command).filter(|writes| pause.holds(*writes)))?
-    }
-
-    /// Returns none if `CLIENT PAUSE` does not apply to a command, and otherwise whether it may change data. It does
-    /// not apply to queueing for `EXEC`.
-    #[cold]
-    fn may_be_held(&self, command: &Command) -> Option<bool> {
-        if self.session.transaction.is_some() && !transaction::runs_immediately(command) {
-            return None;
-        }
-        pause::concerns(command.spec)
-    }
-
-    #[cold]
-    fn violated(&self, error: &ProtocolError, reply: &mut ReplyWriter) -> Progress {
-        if *error == ProtocolError::Http {
-            return self.block_http();
-        }
-        let text = error.to_string();
-        let client = &self.session.client;
-        ProtocolViolated { protocol: "resp", client: client.address, client_id: client.id, message: &text }
-            .emit();
-        reply.error("ERR", &text);
-        Progress::End(EndReason::Protocol)
-    }
-
-    /// Ends the connection after `command`. An unknown command does that only if it is part of an HTTP request.
-    #[cold]
-    fn closed_by(&self, command: &Command) -> Progress {
-        if matches!(command.spec.run, Run::Unknown) {
-            self.block_http()
-        } else {
-            Progress::End(EndReason::Quit)
-        }
-    }
-
-    /// Closes the connection without a reply, as Redis does.
-    #[cold]
-    fn block_http(&self) -> Progress {
-        let client = &self.session.client;
-        CrossProtocolBlocked { client: client.address, client_id: client.id }.emit();
-        Progress::End(EndReason::Protocol)
-    }
-
-    #[inline]
-    fn end_batch(&mut self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
-        if unread > 0 {
-            self.session.extend_trace();
-        }
-        self.session.end_batch(commands);
-        self.note(command, commands, (received, unread), sent);
-    }
-
-    fn note(&self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
-        self.session.client.note(
-            self.session.timer.last(),
-            Activity {
-                command,
-                commands: commands.into(),
-                bytes_in: received as u64,
-                bytes_out: sent as u64,
-                query_bytes: unread as u64,
-            },
-        );
-        self.shared.telemetry.meters().batch(BatchSample {
-            proto: self.session.proto(),
-            commands,
-            bytes_in: received as u64,
-            bytes_out: sent as u64,
-        });
-    }
-
     /// Publishes this connection's memory usage.
     fn account(&self) {
         let client = &self.session.client;
         client.note_query_free(self.pending.capacity() - self.pending.len());
         self.shared.clients.account(client);
     }
-}
-
-/// Parses the next request. In a pipeline it also parses those that follow, and prefetches their keys.
-#[inline(never)]
-fn parse(
-    (parser, recent): (&mut Parser, &mut Recent),
-    input: &[u8],
-    shared: &Shared,
-    session: &Session,
-) -> Result<bool, ProtocolError> {
-    let limits = shared.settings.request_limits(session.user.is_some());
-    let is_complete = parser.advance(input, &limits)?;
-    if is_complete && parser.unread(input) > 0 {
-        let command = recent.resolve(parser.args(input));
-        let follows = |router: &Arc<Router>| router.follows_unsharded(session.store);
-        if command.spec.flags.has(Flags::WRITE) && shared.router.as_ref().is_some_and(follows) {
-            // They are forwarded, so this thread does not look their keys up.
-            parser.parse_ahead(input, &limits, ahead::TOGETHER - 1);
-        } else {
-            ahead::parse_and_prefetch(command, (parser, input, &limits), &shared.registry, session.store);
-        }
-    }
-    Ok(is_complete)
 }
 
 /// What follows a step whose replies have been sent, or why the connection ends.
@@ -523,79 +329,4 @@ async fn wait_while_blocked(shared: &Shared, client: &Client, unsent: usize) -> 
     client.note_unsent(unsent);
     shared.clients.account(client);
     client.until_disconnected().await
-}
-
-/// Runs one command and writes its reply or error, unless the client wants none.
-#[inline(always)]
-fn answer(executor: &dyn Executor, call: &Call<'_>, session: &mut Session, reply: &mut ReplyWriter) -> Flow {
-    let mark = reply.len();
-    match executor.execute(call, session, reply) {
-        // The reply comes later, and the reply mode is applied then.
-        Ok(Execution { flow: flow @ (Flow::Wait | Flow::Later | Flow::Hold), .. }) => flow,
-        Err(_) if is_http(call) => Flow::Close,
-        result if confirms_subscription(call.command) => {
-            let mode = std::mem::replace(&mut session.reply_mode, ReplyMode::On);
-            let flow = conclude(result, session, mark, reply);
-            session.reply_mode = mode.next();
-            flow
-        }
-        result => conclude(result, session, mark, reply),
-    }
-}
-
-/// Whether a failed command is named `POST` or `Host:`. The parser catches the inline forms.
-#[cold]
-#[inline(never)]
-fn is_http(call: &Call<'_>) -> bool {
-    is_http_word(&call.args[0])
-}
-
-/// Writes the error, if any. Discards the reply after `mark` if the client has turned replies off.
-#[inline(always)]
-fn conclude(
-    result: Result<Execution, ReplyError>,
-    session: &mut Session,
-    mark: usize,
-    reply: &mut ReplyWriter,
-) -> Flow {
-    let flow = match result {
-        Ok(execution) => execution.flow,
-        Err(error) => {
-            cold_path();
-            reply.error(error.prefix, &error.text);
-            Flow::Continue
-        }
-    };
-    if session.reply_mode != ReplyMode::On {
-        cold_path();
-        reply.truncate(mark);
-        session.reply_mode = session.reply_mode.next();
-    }
-    append_messages(session, reply);
-    flow
-}
-
-/// Appends the waiting messages to the replies, even if the client has switched replies off.
-///
-/// They must leave in the same write. A caching client that has the reply to its own write, but not the invalidation, would
-/// serve the old value.
-#[inline(always)]
-fn append_messages(session: &Session, reply: &mut ReplyWriter) {
-    let mailbox = &session.client.mailbox;
-    if mailbox.waiting_bytes() > 0 {
-        cold_path();
-        reply.raw(&mailbox.take_after());
-    }
-}
-
-/// Whether a command reports its own connection's query buffer, which in Redis still holds that command.
-fn reports_query_buffer(command: &Command) -> bool {
-    matches!(command.spec.run, Run::Session(SessionCommand::ClientInfo) | Run::Node(NodeCommand::ClientList))
-}
-
-/// Whether a command's output is a push message, which `CLIENT REPLY` cannot suppress.
-fn confirms_subscription(command: &Command) -> bool {
-    use SessionCommand::{PSubscribe, PUnsubscribe, SSubscribe, SUnsubscribe, Subscribe, Unsubscribe};
-    let Run::Session(command) = command.spec.run else { return false };
-    matches!(command, PSubscribe | PUnsubscribe | SSubscribe | SUnsubscribe | Subscribe | Unsubscribe)
 }

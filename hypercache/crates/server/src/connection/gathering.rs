@@ -11,8 +11,9 @@ use hypercache_routing::forward::outbox::Delivered;
 use hypercache_routing::routed::closes_connection;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::connection::batch::append_messages;
 use crate::connection::end_reason::EndReason;
-use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, append_messages};
+use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED};
 
 /// A batch that waits for other nodes.
 pub(super) struct Gathering {

@@ -10,8 +10,9 @@ use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_protocol::resp::written::Written;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
+use crate::connection::batch::conclude;
 use crate::connection::end_reason::EndReason;
-use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, conclude};
+use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED};
 
 /// The most that is read between two checks of the memory budget.
 pub(super) const READ_BYTES_MAX: usize = 1 << 20;

@@ -14,8 +14,9 @@ use hypercache_protocol::resp::ReplyWriter;
 use hypercache_routing::routed;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
+use crate::connection::batch::conclude;
 use crate::connection::end_reason::EndReason;
-use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, conclude, oversized};
+use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, oversized};
 
 /// A commit is not postponed once this many commands or bytes of replies wait for it.
 const POSTPONED_COMMANDS_MAX: usize = 128;
