@@ -130,6 +130,13 @@ impl Group {
         .await;
     }
 
+    async fn until_preferred_leaders_lead(&self) {
+        self.until(|map| {
+            map.partitions().all(|(_, partition)| partition.leader == partition.replicas.first().copied())
+        })
+        .await;
+    }
+
     async fn until(&self, holds: impl Fn(&ClusterMap) -> bool) {
         let began = Instant::now();
         while !holds(&self.map()) {
@@ -373,12 +380,7 @@ async fn no_request_fails_during_a_leader_handover() {
             .await;
         group.table.apply(Change::Stand { node: NodeId(node), standing: MemberStatus::Up }).unwrap();
     }
-    // The preferred leaders eventually lead again.
-    group
-        .until(|map| {
-            map.partitions().all(|(_, partition)| partition.leader == partition.replicas.first().copied())
-        })
-        .await;
+    group.until_preferred_leaders_lead().await;
     stop.store(true, std::sync::atomic::Ordering::Relaxed);
     for client in clients {
         assert!(client.await.unwrap() > 0);

@@ -96,13 +96,13 @@ async fn a_node_resumes_replication_after_a_clean_restart() {
                 assert_eq!(client.read().await, "+OK");
             }
         };
+        group.until_preferred_leaders_lead().await;
         let before = group.map();
         let positions = group.restart(node, meanwhile).await;
         assert!(positions.len() > PARTITIONS / 2, "{positions:?}");
         let mut followed = positions.clone();
         followed.retain(|(id, _)| before.get(*id).unwrap().leader != Some(NodeId(node)));
-        // The second node may still lead the partitions that it took over from the first.
-        assert!(!is_noted || !followed.is_empty(), "{positions:?}");
+        assert!(!followed.is_empty(), "{positions:?}");
         assert_eq!(group.count_shared(NodeId(node), &followed), followed.len());
         let shared = group.count_shared(NodeId(node), &positions);
         assert_eq!(group.count_resumed(NodeId(node), &positions), if is_noted { shared } else { 0 });
