@@ -61,13 +61,14 @@ fn a_leader_finishes_a_forwarded_script_and_then_hands_over() {
 fn a_handover_waits_for_a_script_that_starts_during_the_shutdown() {
     let mut cluster = replicated();
     let leader = cluster.leader_of("default", 0);
-    assert_eq!(cluster[leader].query("CONFIG SET busy-reply-threshold 50"), "OK");
+    // The second script is killed if it has not written by then.
+    assert_eq!(cluster[leader].query("CONFIG SET busy-reply-threshold 1000"), "OK");
     let mut client = cluster[leader].client();
     assert_eq!(client.text_when_served("SET before 1"), "OK");
     let handovers =
         |node: &TestNode| node.events().iter().filter(|it| *it == "replication-handed-over").count();
     let earlier = handovers(&cluster[leader]);
-    client.send([wire(&call(SLOW, &[], &["2"])), wire(&call(SLOW, &[], &["4"]))].concat());
+    client.send([wire(&call(SLOW, &[], &["3"])), wire(&call(SLOW, &[], &["4"]))].concat());
     cluster[leader].wait_for_event("script-overdue");
     cluster[leader].signal(Signal::TERM);
     assert_eq!([text(&client.reply()), text(&client.reply())], ["OK", "OK"]);
