@@ -111,20 +111,28 @@ fn a_transaction_and_a_script_over_cold_values_fit_on_the_replicas() {
     cluster.running().for_each(|node| assert_holds_pages(node, room));
 }
 
-/// Twice `ROOM` of data that does not compress. The snapshot has the hashes, and the WAL changes and renames them.
-fn large_directory(policy: &str) -> (Cluster, u64) {
+/// Lets `fill` write to a node with ample memory, then kills the node and lowers its limit to `ROOM`.
+fn lowered_after(policy: &str, fill: impl FnOnce(&TestNode)) -> Cluster {
     let rules = "persistence: {rewrite_percentage: 0, snapshot_interval: 30d}";
     let mut cluster =
         standalone(&format!("{}\n{rules}", yaml(policy, 8 * ROOM))).persistence("aof+snapshot").start();
-    let (node, count) = (&cluster[0], 2 * ROOM / 10_000);
-    let key = |number: u64| format!("key:{number}");
-    let hset = |it| wire(&[&b"HSET"[..], key(it).as_bytes(), b"blob", &noise(it), b"count", b"5"]);
-    all_succeed(node, (0..count).map(hset));
-    assert_eq!(node.query("SAVE"), "OK");
-    all_succeed(node, (0..count).map(|it| wire(&["HINCRBY", &key(it), "count", "1"])));
-    all_succeed(node, (0..count).map(|it| wire(&["RENAME", &key(it), &format!("new:{it}")])));
+    fill(&cluster[0]);
     cluster.kill(0);
     cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, ROOM))));
+    cluster
+}
+
+/// Twice `ROOM` of data that does not compress. The snapshot has the hashes, and the WAL changes and renames them.
+fn large_directory(policy: &str) -> (Cluster, u64) {
+    let count = 2 * ROOM / 10_000;
+    let key = |number: u64| format!("key:{number}");
+    let hset = |it| wire(&[&b"HSET"[..], key(it).as_bytes(), b"blob", &noise(it), b"count", b"5"]);
+    let cluster = lowered_after(policy, |node| {
+        all_succeed(node, (0..count).map(hset));
+        assert_eq!(node.query("SAVE"), "OK");
+        all_succeed(node, (0..count).map(|it| wire(&["HINCRBY", &key(it), "count", "1"])));
+        all_succeed(node, (0..count).map(|it| wire(&["RENAME", &key(it), &format!("new:{it}")])));
+    });
     (cluster, count)
 }
 
@@ -209,18 +217,14 @@ fn a_store_that_cannot_evict_exits_with_the_size_that_it_needs() {
 #[test]
 fn a_lower_limit_evicts_no_key_whose_ttl_was_removed() {
     let (policy, count) = ("volatile-random", 2 * ROOM / 10_000);
-    let rules = "persistence: {rewrite_percentage: 0, snapshot_interval: 30d}";
-    let mut cluster =
-        standalone(&format!("{}\n{rules}", yaml(policy, 8 * ROOM))).persistence("aof+snapshot").start();
-    let node = &cluster[0];
     let set = |it: u64| wire(&[&b"SET"[..], it.to_string().as_bytes(), &noise(it), b"EX", b"86400"]);
-    all_succeed(node, (0..count).map(set));
-    assert_eq!(node.query("SAVE"), "OK");
     let persistent: Vec<_> = (0..count).step_by(20).map(|it| it.to_string()).collect();
-    all_succeed(node, persistent.iter().map(|key| wire(&["PERSIST", key])));
-    cluster.kill(0);
+    let mut cluster = lowered_after(policy, |node| {
+        all_succeed(node, (0..count).map(set));
+        assert_eq!(node.query("SAVE"), "OK");
+        all_succeed(node, persistent.iter().map(|key| wire(&["PERSIST", key])));
+    });
 
-    cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, ROOM))));
     let needed = refused_start(&mut cluster);
     cluster.configure(|options| options.yaml(&for_tests(&yaml(policy, needed - *IDLE_BYTES))));
     cluster.start(0);
