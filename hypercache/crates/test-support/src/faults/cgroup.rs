@@ -19,7 +19,11 @@ impl MemoryCgroup {
     pub fn create() -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let (parent, is_v2) = parent().expect("this test needs the cgroup memory controller");
-        let path = parent.join(format!("hypercache-{}-{}", std::process::id(), NEXT.fetch_add(1, Relaxed)));
+        // A killed run with the same process ID may have left its cgroups behind.
+        let path = std::iter::repeat_with(|| NEXT.fetch_add(1, Relaxed))
+            .map(|number| parent.join(format!("hypercache-{}-{number}", std::process::id())))
+            .find(|path| !path.exists())
+            .unwrap();
         if let Err(error) = fs::create_dir(&path) {
             panic!("this test needs permission to create the cgroup {}: {error}", path.display());
         }
