@@ -21,6 +21,8 @@ use rand::{RngExt, SeedableRng};
 const LIMIT: u64 = 1 << 20;
 /// The last write that a store admits may exceed its limit.
 const WRITE_BYTES_MAX: u64 = 4096;
+/// What loaded or replicated keys may take beside the dictionaries, which can be worse than those of their source.
+const TOLERATED: u64 = LIMIT + LIMIT / 64;
 /// The number of keys that takes twice `LIMIT` without compression.
 const TWICE_THE_LIMIT: u64 = 1400;
 const PIPELINE: usize = 50;
@@ -144,12 +146,17 @@ fn keys(node: &TestNode) -> u64 {
     node.query("DBSIZE").parse().unwrap()
 }
 
+#[track_caller]
+fn used_without_dictionaries(node: &TestNode) -> u64 {
+    let page = node.query("INFO memory");
+    field_of(&page, "used_memory_dataset") - field_of(&page, "value_compression_dictionary_bytes")
+}
+
 /// A background training may just have added a dictionary, for which the node has yet to compress values.
 #[track_caller]
 fn assert_within(node: &TestNode, most: u64) {
-    let page = node.query("INFO memory");
-    let dictionaries = field_of(&page, "value_compression_dictionary_bytes");
-    assert!(field_of(&page, "used_memory_dataset") <= most + dictionaries, "{page}");
+    let bytes = used_without_dictionaries(node);
+    assert!(bytes <= most, "{bytes} > {most}: {}", node.query("INFO memory"));
 }
 
 #[track_caller]

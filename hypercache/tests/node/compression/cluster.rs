@@ -25,7 +25,7 @@ fn assert_all_hold(cluster: &Cluster, numbers: &Range<u64>, count: u64) {
         let mut client = node.client();
         assert_eq!(client.text("READONLY"), "OK");
         assert_eq!(read(&mut client, order, numbers.clone()), count);
-        assert!(used(node) <= LIMIT + LIMIT / 64, "{}", node.query("INFO memory"));
+        assert_within(node, TOLERATED);
     }
 }
 
@@ -38,7 +38,8 @@ fn resync_and_fail_over_when_full(policy: &str) {
     let mut cluster = start(policy, [LIMIT; 3]);
     let leader = cluster.leader_of("default", 0);
     let (numbers, replica) = (fill(&cluster[leader], order), (leader + 1) % 3);
-    wait_until("all nodes fit", || cluster.running().all(|node| used(node) <= LIMIT + WRITE_BYTES_MAX));
+    wait_until("the leader fits", || used(&cluster[leader]) <= LIMIT + WRITE_BYTES_MAX);
+    wait_until("the replicas fit", || cluster.running().all(|it| used_without_dictionaries(it) <= TOLERATED));
     let count = keys(&cluster[leader]);
     assert!(count > TWICE_THE_LIMIT, "only {count} keys fit");
     assert_all_hold(&cluster, &numbers, count);

@@ -21,13 +21,7 @@ fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     node.wait_until_ready();
     let found = written.iter().map(|(kind, numbers)| read(&mut node.client(), *kind, numbers.clone()));
     assert_eq!((found.sum::<u64>(), info(node, "evicted_keys")), (before, 0));
-    assert_within_tolerance(node);
-}
-
-/// Loaded keys may exceed the limit by 1/64 and by the new dictionaries.
-#[track_caller]
-fn assert_within_tolerance(node: &TestNode) {
-    assert_within(node, LIMIT + LIMIT / 64);
+    assert_within(node, TOLERATED);
 }
 
 fn restart_when_full(mode: &str, policy: &str) {
@@ -82,7 +76,7 @@ fn restore_when_full(policy: &str) {
     cli(&target, work.path(), "restore all.hcb").success();
     assert_eq!(read(&mut target.client(), order, numbers), keys(&source));
     assert_eq!(info(&target, "evicted_keys"), 0);
-    assert_within_tolerance(&target);
+    assert_within(&target, TOLERATED);
 }
 
 #[test]
