@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::support::{Behaviour, Ended, Server, run};
 
-const FLAGS: &str = "--registers 4 --counters 2 --lists 0 --locks 0 --pause 1ms --duration 2s --timeout 60s";
+const FLAGS: &str = "--registers 4 --counters 2 --lists 0 --locks 0 --pause 1ms --duration 2s";
 
 fn check(behaviour: Behaviour) -> Ended {
     let server = Server::start(behaviour);

@@ -260,6 +260,10 @@ pub struct Ended {
 pub fn command(flags: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_loadgen"));
     command.args(flags.split_whitespace()).args(["--json", "-"]);
+    if !flags.contains("--timeout") {
+        // On a busy machine, a healthy server can exceed the default.
+        command.args(["--timeout", "60s"]);
+    }
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }

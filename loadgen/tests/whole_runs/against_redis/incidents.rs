@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::support::Ended;
 
 fn run(redis: &Redis, flags: &str) -> Ended {
-    let common = "--duration 300ms --timeout 60s --max-errors 0";
+    let common = "--duration 300ms --max-errors 0";
     crate::support::run(&format!("--target {} {common} --scenario {flags}", redis.address))
 }
 
