@@ -24,6 +24,8 @@ pub struct Fill {
     pub cold: ColdKeys,
     /// The number of compact samples that the fill has left, and that the load may evict.
     pub evictable_samples: u64,
+    /// Whether the data alone has taken a process close to its limit.
+    pub causes_pressure: bool,
     samples: Vec<(&'static Sample, Frame)>,
     /// `EXISTS` for the strings that never change. Encoding it takes longer than running it.
     counting: Vec<Pipeline>,
@@ -66,7 +68,9 @@ impl Fill {
         if shape.evicts() {
             write_cold(&mut connection)?;
         }
-        run.note(&format!("filled with {count} strings and {} cold keys", cold.count));
+        let causes_pressure = run.is_under_pressure();
+        let pressure = if causes_pressure { "; the memory pressure is high" } else { "" };
+        run.note(&format!("filled with {count} strings and {} cold keys{pressure}", cold.count));
         let counting = chunks(OVERWRITTEN..count, 100 * strings.block());
         let counting = counting.map(|numbers| strings.command("EXISTS", numbers)).collect();
         let evictable = COMPACT_SAMPLES.iter().filter(|sample| shape.evicts() && is_evictable(shape, sample));
@@ -78,6 +82,7 @@ impl Fill {
             count,
             cold,
             evictable_samples,
+            causes_pressure,
             samples,
             counting,
             span: Span { start, end: run.now() },

@@ -26,9 +26,7 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let evicted_before = logged_evictions(run);
     let Some(before) = run.wait(CHECK, || contents(run)) else { return false };
     // Such a node evicts by its resident memory, which differs from one process to the next.
-    let was_under_pressure = members.iter().any(|node| {
-        run.connect(*node).text("INFO memory").is_ok_and(|info| info.contains("memory_pressure:high"))
-    });
+    let was_under_pressure = run.is_under_pressure();
     run.begin_stage("the final restart");
     // Without persistence, the replicas have to keep the data. Otherwise, one restart of all nodes is faster.
     let is_rolling = !shape.is_persistent() && shape.factor > 1;

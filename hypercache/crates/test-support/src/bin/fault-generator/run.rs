@@ -266,6 +266,13 @@ impl Run<'_> {
         Connection::new(address, self.deadline())
     }
 
+    /// Whether a member's memory pressure is high.
+    pub fn is_under_pressure(&self) -> bool {
+        self.members().into_iter().any(|node| {
+            self.connect(node).text("INFO memory").is_ok_and(|info| info.contains("memory_pressure:high"))
+        })
+    }
+
     /// The status code and the JSON of a `GET` request.
     pub fn get(&self, node: usize, path: &str) -> Result<(u16, Value), String> {
         let request = Request::new(self.nodes.lock().http(node), "GET", path).timeout(Duration::from_secs(2));

@@ -51,6 +51,8 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
         let adds_data = change == Change::Expand || edit.is_copy() || scenario.has(Trait::Expands);
         scenario.shape.refuses() || scenario.shape.evicts() && adds_data
     };
+    // Nor does a script get room in the process, of which a node under pressure has little.
+    let may_reach_process_limit = is_script && run.fill().causes_pressure;
     let sent = run.wait("operation", || {
         let (node, start) = (run.reachable(node), run.now());
         let replies = run.load.unless_paused(|| send(&mut run.connect(node), &edits, is_script));
@@ -74,6 +76,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
                 || format!("{}, command {} of {}, got: {error}", edit.write, number + 1, edits.len());
             match code(&error) {
                 "OOM" if may_refuse(edit) => {}
+                "OOM" if may_reach_process_limit && error.contains("node.memory_limit") => {}
                 "OOM" => run.fail("out-of-memory", &problem()),
                 _ if may_be_missing && error.contains("no such key") => {}
                 _ => run.fail("undocumented-error", &problem()),
@@ -84,7 +87,8 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
     let writes: Vec<_> = edits.iter().enumerate().map(|it| Write { span, outcome: outcome(it) }).collect();
     let done = writes.iter().filter(|write| write.outcome == Outcome::Acknowledged).count();
     run.note(&format!("{done} of {} cold keys were changed; error: {:?}", edits.len(), replies.err()));
-    cold.changed.get_or_init(|| Changed { change, writes, is_atomic: !edits.iter().any(may_refuse) });
+    let is_atomic = !may_reach_process_limit && !edits.iter().any(may_refuse);
+    cold.changed.get_or_init(|| Changed { change, writes, is_atomic });
 }
 
 /// Returns one reply for each edit.
