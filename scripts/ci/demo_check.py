@@ -37,7 +37,8 @@ FINDINGS = {
     "refusals": ["store-full"],
     "hot-key": ["hot-key", "traffic-surge"],
     "expiry": ["stampede", "hot-key", "poor-hit-ratio"],
-    "slow-and-large": ["expensive-client", "traffic-surge"],
+    # With the evictions that follow, its large replies raise the network traffic for long enough to be a shift.
+    "slow-and-large": ["expensive-client", "traffic-surge", "harmful-shift"],
     "evictions": ["needs-memory", "poor-hit-ratio"],
 }
 # The alert that an incident must fire. All others must stay silent, except those for findings.

@@ -1,8 +1,9 @@
 mod workload;
 
+use hypercache_client::usage::{Account, Expensive, Owner};
 use rand::RngExt as _;
 
-use self::workload::{COSTS, SETTINGS, START, Workload};
+use self::workload::{COSTS, Flow, SETTINGS, START, Workload};
 use super::*;
 use crate::comparison::watch::Recent;
 use crate::evidence::Evidence;
@@ -15,7 +16,11 @@ use crate::history::{History, Settings};
 use crate::rules::Finding;
 
 fn findings(recent: Recent) -> Vec<Finding> {
-    let sent = serde_json::to_string(&Evidence { recent: Some(recent), ..Evidence::default() }).unwrap();
+    findings_with(recent, Evidence::default())
+}
+
+fn findings_with(recent: Recent, other: Evidence) -> Vec<Finding> {
+    let sent = serde_json::to_string(&Evidence { recent: Some(recent), ..other }).unwrap();
     evaluate(&Survey {
         replies: vec![("a".to_owned(), serde_json::from_str(&sent).unwrap())],
         missing: Vec::new(),
@@ -146,6 +151,75 @@ fn the_end_of_a_lull_is_a_finding_only_if_the_load_is_new() {
             findings(load.evaluate(&[]))
         });
         assert_eq!(!rounds.concat().is_empty(), is_found, "{rounds:?}");
+    }
+}
+
+/// One host's commands on a pattern, at 25 µs each.
+fn job(load: &Workload, pattern: &str, rate: f64) -> Flow {
+    let mut flow = load.flows[0].clone();
+    (flow.names[2], flow.rates) = (pattern.to_owned(), [0.0; COSTS.len()]);
+    (flow.rates[0], flow.rates[2]) = (rate, rate * 25e-6);
+    flow
+}
+
+/// Runs one job after the other, each for some seconds at a rate. Returns whether the last one became a finding.
+fn is_last_job_found(seed: u64, jobs: &[(u64, &str, f64)]) -> bool {
+    let (mut load, mut is_found) = (Workload::new(seed), false);
+    for &(seconds, pattern, rate) in jobs {
+        (load.flows, is_found) = (vec![job(&load, pattern, rate)], false);
+        for _ in 0..seconds / 5 {
+            load.run(5);
+            is_found |= !findings(load.evaluate(&[])).is_empty();
+        }
+    }
+    is_found
+}
+
+#[test]
+fn a_job_that_ran_for_only_a_part_of_the_baseline_may_return_after_a_lull() {
+    for seed in 0..6 {
+        let between = 60 + 25 * seed;
+        for (pattern, rate, is_found) in
+            [("a:*", 1500.0, false), ("a:*", 9000.0, true), ("new:*", 1500.0, true)]
+        {
+            let jobs = [(45, "a:*", 1500.0), (between, "b:*", 1500.0), (30, "c:*", 5.0), (60, pattern, rate)];
+            assert_eq!(is_last_job_found(seed, &jobs), is_found, "seed {seed}: {jobs:?}");
+        }
+    }
+}
+
+#[test]
+fn a_bulk_load_is_no_level_to_return_to() {
+    for seed in 0..6 {
+        let jobs = [(150, "a:*", 5.0), (30, "b:*", 1500.0), (30, "a:*", 5.0), (60, "b:*", 1500.0)];
+        assert!(is_last_job_found(seed, &jobs), "seed {seed}");
+        // This load is too short to count as harm, so only the quiet majority of the baseline excludes it.
+        let jobs = [(150, "a:*", 5.0), (10, "b:*", 4500.0), (45, "a:*", 5.0), (60, "b:*", 1500.0)];
+        assert!(is_last_job_found(seed, &jobs), "seed {seed}, after a short load");
+    }
+}
+
+#[test]
+fn an_expensive_client_explains_only_its_own_cpu_time() {
+    for (client, host, count) in [("app", "10.0.0.0", 1), ("app", "10.9.9.9", 2), ("other", "10.0.0.0", 2)] {
+        let mut load = Workload::new(2);
+        load.flows = vec![job(&load, "a:*", 1500.0)];
+        load.flows[0].names[1] = "app".to_owned();
+        load.run(60);
+        let mut scripts = job(&load, "a:*", 5.0);
+        (scripts.names[0], scripts.names[1]) = (host.to_owned(), client.to_owned());
+        (scripts.names[3], scripts.rates[2]) = ("EVAL".to_owned(), 0.1);
+        load.flows.push(scripts);
+        load.run(45);
+
+        let (mut calls, mut account) = (Expensive::default(), Account::default());
+        (calls.command, calls.execution_rate, calls.call_rate) = ("EVAL".into(), 1e8, 5.0);
+        (account.expensive, account.address) = (vec![calls], "10.0.0.0".parse().ok());
+        let expensive = vec![(Owner { name: "app".into(), ..Owner::default() }, account)];
+        let found = findings_with(load.evaluate(&[]), Evidence { expensive, ..Evidence::default() });
+        let all: Vec<_> = found.iter().flat_map(|it| std::iter::once(it).chain(&it.symptoms)).collect();
+        assert_eq!(all.len(), count, "{all:?}");
+        assert!(all.iter().any(|it| it.evidence.contains("CPU time rose")), "{all:?}");
     }
 }
 

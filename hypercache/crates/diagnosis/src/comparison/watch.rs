@@ -66,6 +66,8 @@ pub(crate) struct Watch {
     harmed: BTreeMap<Measure, UnixMillis>,
     /// The baselines in which this round looks for new shifts.
     candidates: Vec<Period>,
+    /// Whether the last round's short baseline had much less traffic than its long one.
+    suspects_lull: bool,
     recorded: UnixMillis,
 }
 
@@ -76,6 +78,21 @@ fn ending(end: UnixMillis, length: u64) -> Period {
 /// The latest first.
 fn windows(end: UnixMillis) -> [Period; 3] {
     [0, 1, 2].map(|back| ending(end.saturating_sub(back * WINDOW_MS), WINDOW_MS))
+}
+
+/// The short and the long baseline.
+fn baselines(end: UnixMillis) -> [Period; 2] {
+    BASELINES_MS.map(|length| ending(windows(end)[2].0, length))
+}
+
+/// The long baseline before the short one, in parts of the same length.
+fn parts(end: UnixMillis) -> impl Iterator<Item = Period> {
+    let ([short, _], [length, all]) = (baselines(end), BASELINES_MS);
+    (1..all / length).map(move |back| ending(short.1.saturating_sub(back * length), length))
+}
+
+fn is_much_quieter(totals: &Totals, other: &Totals) -> bool {
+    totals.rate(Measure::Commands) * FACTOR_MIN < other.rate(Measure::Commands)
 }
 
 /// Whether a shift has at least twice the total, or twice the use of a command or pattern, that was normal before. Hosts
@@ -96,9 +113,10 @@ impl Watch {
         let inherited = open.iter().filter(|_| self.ongoing.is_empty());
         self.candidates =
             inherited.map(|start| ending(start.saturating_sub(ONSET_MS), BASELINES_MS[0])).collect();
-        self.candidates.extend(BASELINES_MS.map(|length| ending(windows(end)[2].0, length)));
+        self.candidates.extend(baselines(end));
         let baselines = self.ongoing.values().map(|it| it.baseline).chain(self.candidates.iter().copied());
         let baselines = baselines.chain(self.settled.values().map(|(_, baseline)| *baseline));
+        let baselines = baselines.chain(parts(end).filter(|_| self.suspects_lull));
         baselines.chain(windows(end)).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
@@ -124,8 +142,8 @@ impl Watch {
                 ..Change::default()
             }
         });
-        let (frame, long) =
-            (|it: Period| totals[&it].frame(it, SUBJECTS), ending(windows(end)[2].0, BASELINES_MS[1]));
+        let (frame, [short, long]) = (|it: Period| totals[&it].frame(it, SUBJECTS), baselines(end));
+        self.suspects_lull = is_much_quieter(&totals[&short], &totals[&long]);
         let mut lately = totals[&long].clone();
         windows(end).into_iter().for_each(|window| lately.add(&frame(window), 1.0));
         (
@@ -134,7 +152,7 @@ impl Watch {
         )
     }
 
-    /// Whether a rise from the short baseline only returns to a long baseline that was harmless.
+    /// Whether a rise from the short baseline only returns to a recent load that was harmless.
     fn ends_lull(
         &self,
         shift: &Shift,
@@ -142,18 +160,26 @@ impl Watch {
         end: UnixMillis,
         totals: &BTreeMap<Period, Totals>,
     ) -> bool {
-        let [short, long] = BASELINES_MS.map(|length| ending(windows(end)[2].0, length));
-        let normal = &totals[&long];
-        // A bulk load in the long baseline must not hide a flow that has grown.
-        let has_grown = |flow: &Contribution| {
-            flow.after.least >= 2.0 * normal.bounds((shift.measure, Dimension::Flow), &flow.name).most
+        let [short, long] = baselines(end);
+        let is_normal = |period: &Period| {
+            let normal = &totals[period];
+            // A bulk load in the long baseline must not hide a flow that has grown.
+            let has_grown = |flow: &Contribution| {
+                flow.after.least >= 2.0 * normal.bounds((shift.measure, Dimension::Flow), &flow.name).most
+            };
+            self.harmed.get(&shift.measure).is_none_or(|time| *time < period.0)
+                && !exceeds(shift, normal)
+                && !shift.flows.first().is_some_and(has_grown)
         };
+        // The long mean understates a load that ran for only some of the time, so any part may show the normal level. Most
+        // parts must be busy, or else the lull was the normal level and the rest a bulk load.
+        let (busy, quiet): (Vec<_>, Vec<_>) = parts(end)
+            .filter(|it| totals.get(it).is_some_and(|it| it.seconds > 0.0))
+            .partition(|it| is_much_quieter(&totals[&short], &totals[it]));
         baseline == short
             && shift.after > shift.before
-            && totals[&short].rate(Measure::Commands) < normal.rate(Measure::Commands)
-            && self.harmed.get(&shift.measure).is_none_or(|time| *time < long.0)
-            && !exceeds(shift, normal)
-            && !shift.flows.first().is_some_and(has_grown)
+            && totals[&short].rate(Measure::Commands) < totals[&long].rate(Measure::Commands)
+            && (is_normal(&long) || busy.len() > quiet.len() && busy.iter().any(is_normal))
     }
 
     fn follow(

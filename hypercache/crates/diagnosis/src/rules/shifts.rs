@@ -128,12 +128,16 @@ fn listed<'a>(culprit: &Culprit, patterns: &'a [Pattern]) -> Option<&'a Pattern>
 /// Whether a finding is about the same problem as a shift.
 fn covers(finding: &Finding, shift: &Shift, patterns: &[Pattern]) -> bool {
     let mut subjects = shift.subjects.iter().chain(main_flow(shift));
+    // A shift does not name a client that also had most of the earlier load.
+    let is_from_its_host = shift.subject(Dimension::Client).is_none()
+        && subjects.clone().any(|it| Some(it.labels().host) == finding.host.as_deref());
     match (shift.measure, &finding.culprit) {
         (Measure::Waited, Culprit::Node(_) | Culprit::Client(_))
         | (Measure::Errors, Culprit::Node(_) | Culprit::Store(_)) => true,
         (Measure::Errors, _) if !finding.failures.is_empty() => true,
         (Measure::Misses, _) if finding.kind == Kind::NeedsMemory => true,
         (Measure::Cpu, _) if finding.kind == Kind::ExpensiveScript => true,
+        (Measure::Cpu, _) if finding.kind == Kind::ExpensiveClient && is_from_its_host => true,
         (_, Culprit::Client(name)) => subjects.any(|it| it.labels().get(it.dimension) == name),
         (_, culprit) => listed(culprit, patterns)
             .is_some_and(|pattern| subjects.any(|it| is_pattern(it.labels(), pattern))),
