@@ -62,6 +62,11 @@ impl RespondShared for Replication {
             Ok(message) => message,
             Err(error) => return refused(error.to_string()),
         };
+        if matches!(&message, Message::Entries(portions) if portions.is_empty())
+            && self.retires.is_cancelled()
+        {
+            return refused("the node is stopping".to_owned());
+        }
         let admitted = self
             .follower(from, request.kind)
             .and_then(|thread| Some((Arc::clone(&thread.permits).try_acquire_owned().ok()?, thread)));

@@ -14,12 +14,14 @@ use hypercache_cluster::features::Level;
 use hypercache_cluster::life_cycle::Phase;
 use hypercache_cluster::map::MemberStatus;
 use hypercache_cluster::metadata::Change;
+use hypercache_cluster::peers::{Kind, Request};
 use hypercache_cluster::{ClusterMap, NodeId, View, map};
 use hypercache_config::PlacementGroup;
 use hypercache_telemetry::events::replication::{HandOverDelayed, PartitionHandedOver};
 use hypercache_telemetry::{Event, nanoseconds};
 
 use crate::Replication;
+use crate::message::Message;
 use crate::roles::{Role, RoleManager};
 use crate::stream::Stream;
 
@@ -33,7 +35,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_millis(300);
 const NEAR: u64 = 1024;
 /// How long a node leads before it hands over to the preferred leader.
 pub(super) const SETTLED: Duration = Duration::from_secs(2);
-/// How long a handover may hold up requests.
+/// How long a handover waits for each of: its successor's answer, the running commands, and their replication.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before retrying a failed handover.
 const HANDOVER_RETRY: Duration = Duration::from_secs(5);
@@ -117,8 +119,11 @@ impl RoleManager {
         let in_phase = |phase: Phase| successor(stream, wanted, (map, &reports), (phase, must_yield));
         // A skewed node would take over anyway once this one has stopped, after an outage.
         let to = in_phase(Phase::InSync).or_else(|| in_phase(Phase::Skewed).filter(|_| retires));
-        if let Some(to) = to {
-            self.hand_over(replication, (stream, wanted), to).await;
+        let Some(to) = to else { return };
+        if must_resign || can_take_over(replication, to).await {
+            self.hand_over(replication, (stream, wanted), to, must_resign).await;
+        } else {
+            self.may_hand_over = Instant::now() + HANDOVER_RETRY;
         }
     }
 
@@ -192,15 +197,19 @@ impl RoleManager {
         (!is_unchanged || !is_settled).then_some((in_sync, seen))
     }
 
-    /// Transfers leadership. Requests wait meanwhile, and then go to the new leader.
+    /// Transfers leadership. Requests wait meanwhile, and then go to the new leader. They would time out behind a long
+    /// transaction or script, so the attempt then fails, unless the node `must_resign`.
     async fn hand_over(
         &mut self,
         replication: &Arc<Replication>,
         (stream, wanted): (&Stream, &map::Partition),
         to: NodeId,
+        must_resign: bool,
     ) {
         let began = Instant::now();
-        replication.retire(self.partition).await;
+        if !replication.retire(self.partition, (!must_resign).then(|| began + HANDOVER_TIMEOUT)).await {
+            return self.resume_leading(stream);
+        }
         let (term, last) = (stream.term(), stream.last());
         let confirmed = tokio::time::timeout(HANDOVER_TIMEOUT, stream.until_confirmed(term, last)).await;
         let id = self.partition;
@@ -224,11 +233,24 @@ impl RoleManager {
             let duration_ns = nanoseconds(began.elapsed());
             PartitionHandedOver { partition: &stream.name(), node: &to.name(), duration_ns }.emit();
         } else {
-            stream.set_leads(true);
-            self.may_hand_over = Instant::now() + HANDOVER_RETRY;
-            self.may_retry_hand_over = Instant::now() + HANDOVER_TIMEOUT;
+            self.resume_leading(stream);
         }
     }
+
+    /// Serves requests again after a failed handover.
+    fn resume_leading(&mut self, stream: &Stream) {
+        stream.set_leads(true);
+        self.may_hand_over = Instant::now() + HANDOVER_RETRY;
+        self.may_retry_hand_over = Instant::now() + HANDOVER_TIMEOUT;
+    }
+}
+
+/// Whether a replica has loaded its data and is not stopping. One that has stopped stays in an idle partition's in-sync set
+/// until it is marked down, which takes an election timeout if it was the Raft leader.
+async fn can_take_over(replication: &Replication, node: NodeId) -> bool {
+    let body = Message::Entries(Vec::new()).write().into();
+    let request = Request { kind: Kind::Replicate, body, deadline: HANDOVER_TIMEOUT, trace: None };
+    replication.peers().call(node, request).await.is_ok()
 }
 
 /// The in-sync replicas that replies have been waiting for.

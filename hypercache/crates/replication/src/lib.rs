@@ -258,8 +258,10 @@ impl Replication {
     }
 
     /// Hands over every partition that another node can lead, while requests are still served. Waits up to `HANDOVER_TIMEOUT`.
-    /// The timeout starts again whenever `is_blocked` returns true.
-    pub async fn hand_over_all(&self, is_blocked: impl Fn() -> bool) {
+    /// The timeout starts after a long command has ended, and again whenever `is_blocked` returns true.
+    pub async fn hand_over_all(self: &Arc<Self>, is_blocked: impl Fn() -> bool) {
+        // A handover refuses requests while it waits for locks, and they would time out.
+        self.wait_for_long_command().await;
         self.retires.cancel();
         let mut until = Instant::now() + HANDOVER_TIMEOUT;
         // A stream stops leading when its hand-over begins, and closes when that has ended.

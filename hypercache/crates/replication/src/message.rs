@@ -82,7 +82,7 @@ pub struct Mark {
 /// A request from a leader to a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Apply these entries.
+    /// Apply these entries. With none, it asks whether the node can take over a partition.
     Entries(Vec<PartitionEntries>),
     /// Like `Entries`, with news for the holders of read leases. Needs `features::REPLICA_READS`.
     Confirmed(Vec<Confirmed>, Vec<PartitionEntries>),

@@ -30,6 +30,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_CHECK: Duration = Duration::from_millis(250);
 /// How long a new leader waits for the entries of the other replicas.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(400);
+/// A command that holds a shard for this long is likely to hold it much longer.
+const LONG_COMMAND: Duration = Duration::from_millis(100);
 
 /// This node's role for a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -233,7 +235,7 @@ impl RoleManager {
     async fn step_down(&mut self, replication: &Arc<Replication>) {
         let Some(stream) = replication.stream(self.partition) else { return };
         if stream.leads() || stream.is_open() {
-            replication.retire(self.partition).await;
+            replication.retire(self.partition, None).await;
             stream.close();
         }
         self.role = Role::Follows;
@@ -354,29 +356,53 @@ impl Replication {
         })
     }
 
-    /// Stops new commands on a partition, and waits for the running ones.
-    pub(super) async fn retire(self: &Arc<Self>, partition: Partition) {
-        let replication = Arc::clone(self);
-        let retiring = tokio::task::spawn_blocking(move || {
-            let Some(stream) = replication.stream(partition) else { return };
-            stream.set_leads(false);
-            replication.settle(stream);
+    /// Waits for a long transaction or script on a partition that this node leads. It waits for only one, so that a series
+    /// of them cannot keep the node from stopping.
+    pub(super) async fn wait_for_long_command(self: &Arc<Self>) {
+        let (replication, deadline) = (Arc::clone(self), Instant::now() + LONG_COMMAND);
+        let waiting = self.handle.spawn_blocking(move || {
+            for &Stream { partition, .. } in replication.open_streams() {
+                for keyspace in replication.stores_of(partition).map(Store::keyspace) {
+                    let left = || deadline.saturating_duration_since(Instant::now());
+                    let mut shards = replication.registry().shards_of(partition);
+                    if let Some(held) = shards.find(|shard| keyspace.try_lock_for(*shard, left()).is_none()) {
+                        return drop(keyspace.lock(held));
+                    }
+                }
+            }
         });
         // The panic hook has already logged any panic.
-        drop(retiring.await);
+        drop(waiting.await);
+    }
+
+    /// Stops new commands on a partition, and waits for the running ones. Returns false if one still runs at `deadline`.
+    pub(super) async fn retire(self: &Arc<Self>, partition: Partition, deadline: Option<Instant>) -> bool {
+        let replication = Arc::clone(self);
+        let retiring = tokio::task::spawn_blocking(move || {
+            let Some(stream) = replication.stream(partition) else { return true };
+            stream.set_leads(false);
+            replication.settle(stream, deadline)
+        });
+        // The panic hook has already logged any panic.
+        retiring.await.unwrap_or(true)
     }
 
     /// Waits for the commands that locked a shard while this node led, and fails the clients blocked on the partition.
-    fn settle(&self, stream: &Stream) {
+    fn settle(&self, stream: &Stream, deadline: Option<Instant>) -> bool {
         let (registry, shards) = (self.registry(), self.registry().shards_of(stream.partition));
         for store in registry.all().filter(|store| store.group() == stream.partition.group) {
             for shard in shards.clone() {
-                drop(store.keyspace().lock(shard));
+                match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
+                    Some(left) if store.keyspace().try_lock_for(shard, left).is_none() => return false,
+                    Some(_) => {}
+                    None => drop(store.keyspace().lock(shard)),
+                }
             }
             let is_in_partition =
                 |place: (usize, usize)| place.0 == store.index() && shards.contains(&place.1);
             self.deps.waiters.refuse_where(is_in_partition);
         }
+        true
     }
 
     /// The stores that have keys in a partition.

@@ -132,6 +132,11 @@ pub const CASES: &[Case] = &[
         "standalone,persistence=aof_only,snapshots=300,fill=10",
         "disk-full:leader@0+2500,snapshot@250+1000",
     ),
+    case(
+        "return-during-script",
+        "unsharded,factor=3,persistence=aof_only,fill=10,orders=0,burst=0",
+        "restart:leader@0+200,slow-script:replica@600+12000",
+    ),
     case("bulk-failover", "unsharded,factor=3,fill=10", "bulk:other@0+2000,kill:leader@700+200"),
     case("own-invalidation", "unsharded,factor=3,fill=10", "tracking:replica@0+2000"),
     case(
