@@ -24,8 +24,8 @@ const FORBIDDEN_EVENTS: &[&str] =
 
 const TIMELINE: &str = "/api/diagnose?since=1d";
 
-/// Fails unless the schedule explains an error that a writer has received through this node.
-pub fn client_error(run: &Run<'_>, node: usize, span: Span, error: &str) {
+/// Fails unless the schedule explains the error that a request has received through this node.
+pub fn client_error(run: &Run<'_>, node: usize, request: &str, span: Span, error: &str) {
     let scenario = run.scenario;
     let is_documented =
         REFUSALS.contains(&code(error)) || UNKNOWN_OUTCOMES.iter().any(|start| error.starts_with(start));
@@ -45,7 +45,7 @@ pub fn client_error(run: &Run<'_>, node: usize, span: Span, error: &str) {
         _ => return,
     };
     let (name, took) = (Cluster::name(node), span.end - span.start);
-    run.fail(check, &format!("a write through {name} got, after {took:.1?}: {error}"));
+    run.fail(check, &format!("{request} through {name} got, after {took:.1?}: {error}"));
 }
 
 /// Waits until all members are ready and up, every replica is in sync and nothing is moving.

@@ -129,6 +129,11 @@ pub fn encode(command: &str) -> Vec<u8> {
     wire(&command.split_whitespace().collect::<Vec<_>>())
 }
 
+/// The name of an encoded command.
+pub fn name_in(encoded: &[u8]) -> String {
+    String::from_utf8_lossy(encoded).lines().nth(2).unwrap_or_default().to_owned()
+}
+
 /// An error means that the connection is unusable.
 fn exchange(client: &mut Client, bytes: &[u8], commands: usize) -> Result<Vec<Frame>, String> {
     if !client.try_send(bytes) {

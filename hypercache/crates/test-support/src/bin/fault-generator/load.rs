@@ -152,7 +152,7 @@ fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
             if !error.starts_with(&progress.last_error) || progress.last_error.is_empty() {
                 run.note(&format!("{command} through node-{} in {store}: {error}", node + 1));
             }
-            checks::client_error(run, node, span, &error);
+            checks::client_error(run, node, &command, span, &error);
             progress.last_error = error.split(" script: ").next().unwrap_or_default().to_owned();
         }
         progress.served = served.iter().copied().min().flatten();
@@ -189,7 +189,7 @@ fn write_strings(run: &Run<'_>) {
                 }
             }
             Some(Err(error)) => {
-                checks::client_error(run, node, Span { start: now, end: run.now() }, &error);
+                checks::client_error(run, node, "SET", Span { start: now, end: run.now() }, &error);
                 node = (node + 1) % shape.nodes;
                 connection = run.connect(node);
             }

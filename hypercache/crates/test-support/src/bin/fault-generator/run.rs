@@ -266,11 +266,11 @@ impl Run<'_> {
         Connection::new(address, self.deadline())
     }
 
-    /// Whether a member's memory pressure is high.
+    /// Whether a member's memory pressure is high or critical.
     pub fn is_under_pressure(&self) -> bool {
-        self.members().into_iter().any(|node| {
-            self.connect(node).text("INFO memory").is_ok_and(|info| info.contains("memory_pressure:high"))
-        })
+        let levels = ["memory_pressure:high", "memory_pressure:critical"];
+        let mut pages = self.members().into_iter().flat_map(|node| self.connect(node).text("INFO memory"));
+        pages.any(|page| levels.iter().any(|level| page.contains(level)))
     }
 
     /// The status code and the JSON of a `GET` request.

@@ -7,7 +7,7 @@ use hypercache_protocol::resp::frame::Frame;
 use hypercache_test_support::{Client, wire};
 
 use crate::checks;
-use crate::connection::{encode, leaves};
+use crate::connection::{encode, leaves, name_in};
 use crate::ledger::Span;
 use crate::operations::Trait;
 use crate::run::Run;
@@ -26,7 +26,7 @@ pub fn slow_script(run: &Run<'_>, node: usize, duration: Duration) {
     let write = |command: &[u8]| {
         let start = run.now();
         if let Some(Err(error)) = run.load.unless_paused(|| run.connect(node).send(command, 1)) {
-            checks::client_error(run, node, Span { start, end: run.now() }, &error);
+            checks::client_error(run, node, &name_in(command), Span { start, end: run.now() }, &error);
         }
     };
     thread::scope(|scope| {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hypercache_test_support::Cluster;
 
 use crate::checks;
-use crate::connection::{Connection, Pipeline, Reply, UNREACHABLE, code, encode, leaves};
+use crate::connection::{Connection, Pipeline, Reply, UNREACHABLE, code, encode, leaves, name_in};
 use crate::documents::{Documents, Kind, Query, SLOTS};
 use crate::ledger::{Expected, History, Outcome, Span, Write};
 use crate::load::REFUSALS;
@@ -184,7 +184,7 @@ impl Client<'_> {
         if let Err(error) = &reply
             && !self.is_expected(error)
         {
-            checks::client_error(self.run, node, span, error);
+            checks::client_error(self.run, node, &name_in(command), span, error);
         }
         Some((span, reply))
     }

@@ -58,7 +58,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
         let replies = run.load.unless_paused(|| send(&mut run.connect(node), &edits, is_script));
         let (replies, span) = (replies.ok_or("the load is paused")?, Span { start, end: run.now() });
         if let Err(error) = &replies {
-            checks::client_error(run, node, span, error);
+            checks::client_error(run, node, "the change of the cold keys", span, error);
             ensure(code(error) == "OOM" || !REFUSALS.contains(&code(error)), || error.clone())?;
         }
         Ok((replies, span))
