@@ -147,16 +147,15 @@ fn keys(node: &TestNode) -> u64 {
 }
 
 #[track_caller]
-fn used_without_dictionaries(node: &TestNode) -> u64 {
-    let page = node.query("INFO memory");
-    field_of(&page, "used_memory_dataset") - field_of(&page, "value_compression_dictionary_bytes")
+fn used_without_dictionaries(page: &str) -> u64 {
+    field_of(page, "used_memory_dataset") - field_of(page, "value_compression_dictionary_bytes")
 }
 
 /// A background training may just have added a dictionary, for which the node has yet to compress values.
 #[track_caller]
 fn assert_within(node: &TestNode, most: u64) {
-    let bytes = used_without_dictionaries(node);
-    assert!(bytes <= most, "{bytes} > {most}: {}", node.query("INFO memory"));
+    let page = node.query("INFO memory");
+    assert!(used_without_dictionaries(&page) <= most, "more than {most}: {page}");
 }
 
 #[track_caller]

@@ -12,6 +12,8 @@ use hypercache_test_support::{
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::reachability::raft_roles;
+
 fn start(factor: usize) -> Cluster {
     Cluster::builder().factor(factor).persistence("aof+snapshot").start()
 }
@@ -128,10 +130,8 @@ fn blocked_clients_that_are_gone_consume_nothing() {
 fn blocked_clients_of_a_frozen_node_consume_nothing_until_it_resumes() {
     let cluster = start(1);
     // The Raft leader is the last to be marked down: an election comes first.
-    let members = cluster[0].status()["nodes"].take();
-    let raft_leader = members.as_array().unwrap().iter().find(|member| member["leads"] == true).unwrap();
-    let frozen = (0..3).find(|index| raft_leader["name"] == format!("node-{}", index + 1)).unwrap();
-    let (leader, prefix) = (&cluster[(frozen + 1) % 3], cluster.tag_led_by((frozen + 1) % 3));
+    let [frozen, other, _] = raft_roles(&cluster);
+    let (leader, prefix) = (&cluster[other], cluster.tag_led_by(other));
     let mut clients = block(&cluster[frozen], &prefix);
     wait_until_blocked(leader, CONSUMERS.len());
     cluster[frozen].freeze();

@@ -159,6 +159,7 @@ mod full_size {
     use std::time::Instant;
 
     use super::*;
+    use crate::cluster::reachability::raft_roles;
 
     /// As `wait_until`, for conditions behind a snapshot, which paces itself and can take minutes.
     fn wait_long(what: &str, mut holds: impl FnMut() -> bool) {
@@ -183,7 +184,9 @@ mod full_size {
         (0..3).for_each(|index| cluster.limit_memory(index, 512 << 20));
         cluster.start_all();
         cluster.wait_until_settled();
-        let [leader, replica, _] = roles(&cluster);
+        // Freezing the Raft leader would end the lease of the store's leader, which then closes its connections.
+        let ([leader, first, second], [raft_leader, ..]) = (roles(&cluster), raft_roles(&cluster));
+        let replica = if first == raft_leader { second } else { first };
         fill(&cluster[leader], 330_000);
         let keys = |cluster: &Cluster| cluster[leader].query("DBSIZE").parse::<u32>().unwrap();
         let full = keys(&cluster);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use hypercache_test_support::{Cluster, Disk, STABLE_LEADERS, member_state, text, wait_until, wire};
 
+use super::reachability::raft_roles;
+
 #[test]
 fn a_leader_that_keeps_freezing_returns_more_and_more_slowly() {
     let cluster = Cluster::builder().factor(3).sharded(false).yaml("cluster: {election_timeout: 2s}").start();
@@ -49,10 +51,7 @@ fn a_leader_that_hears_nothing_leaves_its_only_replica_in_sync() {
 fn a_crash_as_a_migration_begins_blocks_no_partition() {
     let mut cluster = Cluster::builder().faults().persistence("aof_only").yaml(STABLE_LEADERS).start();
     cluster.wait_until_settled();
-    let nodes = cluster[0].status()["nodes"].take();
-    let raft_leader = nodes.as_array().unwrap().iter().find(|node| node["leads"] == true).unwrap();
-    let healthy = (0..3).find(|index| raft_leader["name"] == Cluster::name(*index)).unwrap();
-    let crashed = (healthy + 1) % 3;
+    let [healthy, crashed, _] = raft_roles(&cluster);
     let (mut client, key) = (cluster[healthy].client(), cluster.tag_led_by(crashed));
     assert_eq!(client.text_when_served(&format!("SET {key} 1")), "OK");
     cluster.set_disk(crashed, Disk::FailingWrites);

@@ -39,7 +39,8 @@ fn resync_and_fail_over_when_full(policy: &str) {
     let leader = cluster.leader_of("default", 0);
     let (numbers, replica) = (fill(&cluster[leader], order), (leader + 1) % 3);
     wait_until("the leader fits", || used(&cluster[leader]) <= LIMIT + WRITE_BYTES_MAX);
-    wait_until("the replicas fit", || cluster.running().all(|it| used_without_dictionaries(it) <= TOLERATED));
+    let fits = |node: &TestNode| used_without_dictionaries(&node.query("INFO memory")) <= TOLERATED;
+    wait_until("the replicas fit", || cluster.running().all(fits));
     let count = keys(&cluster[leader]);
     assert!(count > TWICE_THE_LIMIT, "only {count} keys fit");
     assert_all_hold(&cluster, &numbers, count);

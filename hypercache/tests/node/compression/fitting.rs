@@ -186,7 +186,7 @@ fn commands_that_keep_a_value_expanded_are_refused_beyond_the_limit() {
         let replies = pipelined(&mut client, commands);
         let refused = replies.iter().filter(|reply| text(reply).starts_with("OOM")).count();
         assert!((refused > 0) == is_refused && refused < replies.len(), "{command}: {refused}");
-        assert!(used(&node) <= LIMIT + LIMIT / 64 + WRITE_BYTES_MAX, "{command}: {}", used(&node));
+        assert!(used(&node) <= TOLERATED + WRITE_BYTES_MAX, "{command}: {}", used(&node));
         if is_refused {
             let series = format!(
                 "hypercache_writes_refused_total{{store=\"default\",reason=\"node_limit\"}} {refused}\n"

@@ -31,12 +31,15 @@ fn events_are_reported_and_reset() {
 
 #[test]
 fn commands_over_the_threshold_are_events() {
+    const HOUR_NS: u64 = 3_600_000_000_000;
     let mut fixture = Fixture::new();
-    fixture.raw("CONFIG SET latency-monitor-threshold 1");
+    // CONFIG SET is measured too, and must stay below the threshold on a busy machine.
+    fixture.raw("CONFIG SET latency-monitor-threshold 3600000");
     let node = std::sync::Arc::clone(&fixture.node);
-    node.profiler.latency.sample("command", 999_999);
+    node.profiler.latency.sample("command", HOUR_NS - 1);
     assert!(node.profiler.latency.events().is_empty());
-    assert!(node.profiler.latency.wants(1_000_000));
+    node.profiler.latency.sample("command", HOUR_NS);
+    assert_eq!(node.profiler.latency.event(b"command").unwrap().1.max, 3_600_000);
     fixture.raw("CONFIG SET latency-monitor-threshold 0");
     assert!(!node.profiler.latency.wants(u64::MAX - 1));
 }
