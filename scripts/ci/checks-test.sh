@@ -16,7 +16,8 @@ unset CHECKS_LOG CI CI_SKIP_SMOKE SUITE_JOBS
 source scripts/lib/own-processes.sh
 own_folder checks-test
 cp --parents --recursive Cargo.toml ruff.toml mypy.ini scripts/{lint,test.sh,test/lint.sh,test/rust-tests.sh,lib/toolchain.sh} \
-  scripts/ci/{checks,install-libraries,repeat-tests,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
+  scripts/lib/{await-node,debug-build,own-processes}.sh \
+  scripts/ci/{checks,client-libraries,install-libraries,repeat-tests,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
 cd "$folder"
 git init --quiet
 
@@ -71,6 +72,19 @@ for signal in HUP INT TERM; do
 done
 expect "a missing program fails CI" 1 '*is not installed*FAILED*' checks 'CI=true; have no-such-program a || true'
 expect "a skipped check fails CI" 1 '*- a: b*FAILED*' checks 'CI=true; skip a b'
+
+cat >clients.sh <<'CLIENTS'
+BINARY=none LOADGEN=none
+source scripts/ci/client-libraries.sh
+own_folder clients
+absent() { :; }
+prepare_bad() { echo the cause; seq 20; false; }
+prepare_good() { :; }
+run_good() { seq --format 'measured: %g' 100; }
+run_suites clients bad good
+CLIENTS
+expect "the summary names a failed client suite and its cause" 1 '*its last lines*FAIL  clients: bad*the cause*' \
+  checks 'in_background a 1m bash -eu clients.sh; await_background'
 
 cat >>scripts/ci/suites.sh <<'SUITES'
 each_suite() {

@@ -71,7 +71,7 @@ finish_background() { # index
   if [ "$code" != 0 ]; then
     background_status=$code
     background_failures+=$'\n'"== $name failed; its failures and its last lines"$'\n'
-    background_failures+=$({ grep -a -m 10 -A 1 -E '^FAIL|panicked at' "$log" || true; tail -n 10 "$log"; } | cut -c 1-300)
+    background_failures+=$({ grep -a -m 10 -A 1 -E '^FAIL|panicked at' "$log" || true; tail -n 35 "$log"; } | cut -c 1-300)
   fi
   rm -f "$log"
 }

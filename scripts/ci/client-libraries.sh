@@ -94,16 +94,10 @@ start_cluster() { # prefix of the nodes' names, configuration file
 # Waits until the last cluster that was started has all partitions in place, and prints the leader of the first partition.
 await_settled_cluster() {
   PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
-import os, time
-from cluster_state import Door, wait_until_whole
+import os
+from cluster_state import Door, wait_until_placed
 
-doors = [Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")]
-deadline = time.monotonic() + 60
-wait_until_whole(doors, 60)
-while (state := doors[0].ask("/api/cluster", timeout=30))["misplaced"]:
-    assert time.monotonic() < deadline, "the leader is still moving"
-    time.sleep(0.05)
-print(state["partitions"][0]["leader"])
+print(wait_until_placed([Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")], 60))
 READ
 }
 
@@ -127,15 +121,14 @@ java_here() { # folder that was built, class and its arguments
 }
 
 # Runs suites: for each there are `prepare_…` and `run_…`, and `absent` tells what it lacks. Each suite runs once.
-# The script fails if any suite fails.
-title='' closing=() failed=0
+# The script fails if any suite fails. Failures are printed last, because a long log is cut to its last lines.
+title='' closing=() failures=()
 suite() { # name
   local name=$1 lack code log=$folder/$1.log began=$SECONDS
   lack=$(absent "$name")
   if [ -n "$lack" ]; then
     if [ "${CI:-}" = true ]; then
-      closing+=("$title: $name: failed: $lack, and CI requires it")
-      failed=$((failed + 1))
+      failures+=("FAIL  $title: $name: $lack, and CI requires it")
     else
       closing+=("skipped: $title: $name: $lack")
     fi
@@ -153,8 +146,7 @@ suite() { # name
     return
   fi
   cat "$log"
-  closing+=("$title: $name: failed")
-  failed=$((failed + 1))
+  failures+=("FAIL  $title: $name, after $((SECONDS - began)) s" "$(tail -n 30 "$log")")
 }
 run_suites() { # title, suites ...
   local name pid
@@ -165,11 +157,9 @@ run_suites() { # title, suites ...
   done
   for pid in "${processes[@]}"; do
     if ! kill -0 "$pid" 2>/dev/null; then
-      closing+=("$title: a node exited unexpectedly")
-      tail -n 20 "$folder"/*.stderr
-      failed=$((failed + 1))
+      failures+=("FAIL  $title: a node exited unexpectedly" "$(tail -n 20 "$folder"/*.stderr)")
     fi
   done
-  printf '%s\n' "${closing[@]}"
-  [ "$failed" -eq 0 ] || exit 1
+  printf '%s\n' "${closing[@]}" "${failures[@]}"
+  [ ${#failures[@]} -eq 0 ] || exit 1
 }
