@@ -7,13 +7,12 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from dataclasses import dataclass
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from alert_drill import together
-from cluster_state import Door, wait_until_whole
+from cluster_state import Door, wait_until_placed
 from diagnose_nodes import TIMEOUT
 from local_server import Server
 
@@ -44,13 +43,8 @@ def start_nodes(
     if not clustered:
         return servers, servers["node-1"]
     doors = [Door(f"http://{server.http_address}") for server in servers.values()]
-    wait_until_whole(doors, TIMEOUT)
-    deadline = time.monotonic() + TIMEOUT
-    while (state := doors[0].ask("/api/cluster", TIMEOUT))["misplaced"]:
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"the leader is still moving after {TIMEOUT} s")
-        time.sleep(0.1)
-    return servers, next(server for name, server in servers.items() if name != state["partitions"][0]["leader"])
+    leader = wait_until_placed(doors, TIMEOUT)
+    return servers, next(server for name, server in servers.items() if name != leader)
 
 
 class Process:

@@ -5,6 +5,7 @@ import json
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable
 
 
 class Door:
@@ -67,3 +68,16 @@ def wait_until_whole(doors, limit, meanwhile=lambda: None):
             raise TimeoutError(f"the cluster is not healthy after {limit} s: {'; '.join(found)}")
         time.sleep(0.05)
     return time.monotonic() - began
+
+
+def wait_until_placed(doors: list[Door], limit: float, meanwhile: Callable[[], None] = lambda: None) -> str:
+    """Waits until the cluster is healthy and no partition has to move. Returns the leader of the first partition."""
+    deadline = time.monotonic() + limit
+    while True:
+        wait_until_whole(doors, limit, meanwhile)
+        state = doors[0].ask("/api/cluster", limit)
+        if state and not state["misplaced"] and (leader := state["partitions"][0]["leader"]):
+            return leader
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"partitions are still moving after {limit} s")
+        time.sleep(0.05)

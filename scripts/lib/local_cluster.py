@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 
-from cluster_state import Door, wait_until_whole
+from cluster_state import Door, wait_until_placed, wait_until_whole
 from local_server import free_port, processor_seconds
 from slow_wire import SlowWire
 
@@ -195,6 +195,11 @@ class Cluster:
     def wait_until_whole(self, limit=60):
         """Until every node finds that all is as it should be; how long that took."""
         return wait_until_whole([node.door for node in self.nodes], limit, self.check_running)
+
+    def wait_until_placed(self, limit: float = 60) -> Node:
+        """Waits until no partition has to move. Returns the leader of the first partition."""
+        leader = wait_until_placed([node.door for node in self.nodes], limit, self.check_running)
+        return next(node for node in self.nodes if node.name == leader)
 
     def processor_seconds(self):
         return sum(processor_seconds(node.process.pid) for node in self.nodes)

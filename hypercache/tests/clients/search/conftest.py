@@ -57,19 +57,6 @@ def disposable(tmp_path: pathlib.Path) -> Iterator[Cluster]:
     yield from start_cluster(tmp_path, sharded=False)
 
 
-def settle(cluster: Cluster) -> Node:
-    """Waits until no leader moves. Returns the leader of the first partition."""
-
-    def leader() -> Node | None:
-        cluster.wait_until_whole()
-        status = cluster.nodes[0].door.ask("/api/cluster")
-        if not status or status["misplaced"]:
-            return None
-        return next((node for node in cluster.nodes if node.name == status["partitions"][0]["leader"]), None)
-
-    return wait_for("the cluster has settled", leader)
-
-
 def fail_over(leader: Node, survivor: Node) -> None:
     def has_new_leader() -> bool:
         status = survivor.door.ask("/api/cluster")
@@ -88,7 +75,7 @@ def server(request: pytest.FixtureRequest) -> Deployment:
         deployment = Deployment(kind, request.getfixturevalue(kind).address)
     else:
         cluster = request.getfixturevalue({"non-leader": "unsharded", "failover": "disposable"}.get(kind, "sharded"))
-        leader = settle(cluster)
+        leader = cluster.wait_until_placed()
         other = next(node for node in cluster.nodes if node is not leader)
         deployment = Deployment(kind, other.at["cluster"] if kind == "cluster-client" else other.resp)
         if kind == "failover":

@@ -89,8 +89,7 @@ def kill_and_follow(cluster, victim, writers):
 
 
 def run(cluster, start_writers):
-    cluster.wait_until_whole()
-    first = leader_among(cluster.nodes)
+    first = cluster.wait_until_placed()
     # The leader is also the first Sentinel in the list, so the clients lose both together.
     writers = start_writers([first.resp, *(node.resp for node in cluster.nodes if node is not first)])
     wait_for_writes(writers, first.name.__eq__, f"at the leader {first.name}")
