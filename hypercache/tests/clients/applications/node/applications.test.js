@@ -60,11 +60,13 @@ describe('BullMQ', { timeout: 60_000 }, () => {
   });
 
   it('holds a delayed job back', async () => {
+    const distant = await queue.add('distant', {}, { delay: 3_600_000 });
     const since = Date.now();
     const job = await queue.add('delayed', {}, { delay: 300 });
-    assert.equal(await job.getState(), 'delayed');
     assert.deepEqual(await job.waitUntilFinished(events, 20_000), { done: 'delayed' });
     assert.ok(begun('delayed')[0] - since >= 290, `after ${begun('delayed')[0] - since} ms`);
+    assert.equal(await distant.getState(), 'delayed');
+    await distant.remove();
   });
 
   it('takes more urgent jobs first', async () => {
@@ -93,7 +95,7 @@ describe('BullMQ', { timeout: 60_000 }, () => {
     assert.equal(await queue.getJobSchedulersCount(), 1);
     await eventually('three repetitions', () => begun('repeated').length >= 3);
     assert.equal(await queue.removeJobScheduler('every'), true);
-    await pause(150);
+    await eventually('the last repetition', async () => (await queue.getJobCountByTypes('waiting', 'active', 'delayed')) === 0);
     const count = begun('repeated').length;
     await pause(300);
     assert.equal(begun('repeated').length, count);
@@ -123,15 +125,21 @@ describe('rate-limiter-flexible', { timeout: 30_000 }, () => {
       const client = library === 'redis' ? await createClient({ socket: node }).connect() : new Redis(node);
       after(() => (library === 'redis' ? client.destroy() : client.disconnect()));
       const useRedisPackage = library === 'redis';
-      const limiter = new RateLimiterRedis({ storeClient: client, useRedisPackage, keyPrefix: library, points: 5, duration: 1 });
+      const limiterFor = (duration) =>
+        new RateLimiterRedis({ storeClient: client, useRedisPackage, keyPrefix: `${library}:${duration}`, points: 5, duration });
+      const limiter = limiterFor(600);
       const outcomes = await Promise.allSettled(Array.from({ length: 8 }, () => limiter.consume('user')));
       assert.equal(outcomes.filter(({ status }) => status === 'fulfilled').length, 5);
       const refused = outcomes.find(({ status }) => status === 'rejected').reason;
-      assert.ok(refused.msBeforeNext > 0 && refused.msBeforeNext <= 1000, `${refused}`);
-      await pause(refused.msBeforeNext + 50);
-      assert.equal((await limiter.consume('user')).remainingPoints, 4);
-      await limiter.block('user', 10);
-      await assert.rejects(limiter.consume('user'), ({ msBeforeNext }) => msBeforeNext > 8000);
+      assert.ok(refused.msBeforeNext > 0 && refused.msBeforeNext <= 600_000, `${refused}`);
+      const brief = limiterFor(1);
+      const { msBeforeNext: window } = await brief.consume('user', 5);
+      assert.ok(window > 0 && window <= 1000, `${window} ms`);
+      await pause(window + 50);
+      assert.equal((await brief.consume('user')).remainingPoints, 4);
+      const since = Date.now();
+      await brief.block('user', 600);
+      await assert.rejects(brief.consume('user'), ({ msBeforeNext }) => msBeforeNext > 599_900 - (Date.now() - since));
     });
   }
 });

@@ -4,6 +4,11 @@
 gem "sidekiq", "~> 6.4"
 require "sidekiq"
 
+# Sidekiq leaves this thread running, so a late heartbeat could register a stopped process again.
+Sidekiq.configure_server do |config|
+  config.on(:shutdown) { Thread.list.find { |thread| thread.name == "heartbeat" }.kill.join }
+end
+
 # Appends its name to the list "done".
 class RecordJob
   include Sidekiq::Job

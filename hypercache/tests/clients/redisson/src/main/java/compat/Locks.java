@@ -10,6 +10,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BiFunction;
 import java.util.stream.Stream;
 import org.redisson.Redisson;
+import org.redisson.RedissonWriteLock;
 import org.redisson.api.RAtomicLong;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
@@ -80,9 +81,9 @@ public final class Locks {
     }
 
     /** Reads and writes in two commands, so only the lock prevents a lost update. */
-    private static Void increment(RLock lock, RAtomicLong counter) {
+    private static Void increment(RLock lock, RAtomicLong counter) throws InterruptedException {
         for (int round = 0; round < INCREMENTS; round++) {
-            lock.lock();
+            acquire(lock);
             try {
                 counter.set(counter.get() + 1);
             } finally {
@@ -90,6 +91,17 @@ public final class Locks {
             }
         }
         return null;
+    }
+
+    /** A write lock's release wakes only the threads that already wait. In lock(), another would sleep for the 30 s TTL. */
+    private static void acquire(RLock lock) throws InterruptedException {
+        if (lock instanceof RedissonWriteLock) {
+            while (!lock.tryLock(1, TimeUnit.SECONDS)) {
+                System.out.println(lock.getName() + ": still waiting");
+            }
+        } else {
+            lock.lock();
+        }
     }
 
     private static void require(boolean condition, String expectation) {
