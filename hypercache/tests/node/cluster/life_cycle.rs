@@ -129,6 +129,8 @@ fn with_stale_replica(options: ClusterBuilder) -> (Cluster, usize, usize) {
     fill(&cluster[leader], 1500);
     cluster.stop(replica);
     fill(&cluster[leader], 2000);
+    // Even without a spool, the leader keeps the writes for a replica that returns within a second.
+    cluster.wait_for_event("replication-spool-overrun");
     (cluster, leader, replica)
 }
 
