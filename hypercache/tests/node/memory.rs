@@ -235,6 +235,8 @@ fn an_empty_node_allocates_little() {
 fn memory_areas_add_up_to_the_allocated_bytes() {
     let node = limited("0");
     let mut client = node.client();
+    // The node measures this area once, shortly after it starts.
+    wait_until("the program's memory is measured", || line(&mut client, "mem_program") != "0");
     let others: Vec<_> = (0..100).map(|_| node.client()).collect();
     // Write keys of several sizes and types.
     for batch in 0..200 {

@@ -190,6 +190,12 @@ mod full_size {
         fill(&cluster[leader], 330_000);
         let keys = |cluster: &Cluster| cluster[leader].query("DBSIZE").parse::<u32>().unwrap();
         let full = keys(&cluster);
+        let overrun_replica = |cluster: &Cluster| {
+            let overruns = || count_events(&cluster[leader], "replication-spool-overrun");
+            let earlier = overruns();
+            fill(&cluster[leader], 6000);
+            wait_until("the replica needs a full sync", || overruns() > earlier);
+        };
         let write_until_in_sync = |cluster: &Cluster| {
             wait_long("the replica is in sync", || {
                 fill(&cluster[leader], 100);
@@ -202,12 +208,12 @@ mod full_size {
         cluster.wait_until_in_sync();
         wait_long("a snapshot starts", || cluster[replica].query("BGSAVE") == "Background saving started");
         cluster[replica].freeze();
-        fill(&cluster[leader], 6000);
+        overrun_replica(&cluster);
         cluster[replica].resume();
         write_until_in_sync(&cluster);
 
         cluster.stop(replica);
-        fill(&cluster[leader], 6000);
+        overrun_replica(&cluster);
         cluster.start(replica);
         write_until_in_sync(&cluster);
     }

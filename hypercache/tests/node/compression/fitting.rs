@@ -9,6 +9,10 @@ use crate::reservations;
 #[track_caller]
 fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     wait_until("eviction has ended", || used(&cluster[0]) <= LIMIT + WRITE_BYTES_MAX);
+    // A background eviction reaches the WAL only with the next write or fsync.
+    wait_until("the WAL has all evictions", || {
+        mode != "aof_only" || field_of(&cluster[0].query("INFO persistence"), "aof_buffer_length") == 0
+    });
     let before = keys(&cluster[0]);
     assert!(before > TWICE_THE_LIMIT, "only {before} keys fit");
     if mode == "aof_only" {
