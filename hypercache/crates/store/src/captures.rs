@@ -1,8 +1,8 @@
 //! The owner of a node's capture work: snapshots, full syncs, backups and syncs to Redis.
 //!
 //! A shard supports one capture at a time, so each job first obtains a [`Claim`] on its keys. A job that has to wait hurries
-//! the jobs in its way and may cancel them (`rules`). A capture that keeps too much memory alive is cancelled by the flush that
-//! causes it (`keyspace::capture::Control`) or by [`Captures::relieve`].
+//! the jobs in its way and may cancel them (`rules`). A capture that keeps too much memory alive is cancelled by the flush or
+//! write that causes it (`keyspace::capture::Control`) or by [`Captures::relieve`].
 
 mod queue;
 mod rules;

@@ -10,7 +10,7 @@ mod control;
 use std::borrow::Borrow;
 use std::fmt::Debug;
 
-pub use control::{Buffer, Control};
+pub use control::{Buffer, Control, MEMORY, MemoryLimit};
 use hashbrown::{HashMap, HashSet};
 
 use crate::keyspace::entry::{Entry, UnixMillis};

@@ -56,6 +56,7 @@ impl Progress {
 
     pub(super) fn queue(&self, bytes: usize) {
         self.waiting.fetch_add(bytes as u64, Relaxed);
+        self.control.note_buffered(bytes as u64);
     }
 
     pub(super) fn unqueue(&self, bytes: usize) {

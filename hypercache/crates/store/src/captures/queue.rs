@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_data::keyspace::capture::Control;
-use hypercache_telemetry::Event as _;
+use hypercache_data::keyspace::capture::{Control, MEMORY, MemoryLimit};
 use hypercache_telemetry::events::persistence::{CaptureCancelled, CaptureWaiting};
+use hypercache_telemetry::{Event as _, process};
 
 use crate::captures::{Scope, Status, Work};
 use crate::pressure::Level;
@@ -128,7 +128,7 @@ impl Queue {
         }
         self.jobs[at].state = State::Running;
         let job = &self.jobs[at];
-        self.limit_flushed(job);
+        self.set_limit(job);
         if self.is_closed || job.work.is_snapshot() && self.cancelled_snapshots > 0 {
             job.control.hurry();
         }
@@ -170,12 +170,13 @@ impl Queue {
     /// Applies a memory reading. Returns the controls of all cancelled captures.
     pub(super) fn relieve(&mut self, resident_bytes: u64, limit_bytes: u64) -> Vec<Arc<Control>> {
         (self.resident_bytes, self.limit_bytes) = (resident_bytes, limit_bytes);
-        self.running().for_each(|job| self.limit_flushed(job));
+        self.running().for_each(|job| self.set_limit(job));
         // One at a time: the next reading shows whether that was enough.
-        let pressed = self.running().filter(|job| !job.is_cancelled() && self.spare_bytes(job) == 0);
+        let is_pressed = |job: &Job| self.process_bytes_max(job).is_some_and(|max| resident_bytes >= max);
+        let pressed = self.running().filter(|job| !job.is_cancelled() && is_pressed(job));
         let largest = pressed.map(|job| (job.control.retained_bytes(), job)).max_by_key(|(bytes, _)| *bytes);
         match largest {
-            Some((bytes, job)) if bytes > self.retained_bytes_min() => job.control.cancel("memory"),
+            Some((bytes, job)) if bytes > self.retained_bytes_min() => job.control.cancel(MEMORY),
             Some((bytes, job)) if bytes > self.retained_bytes_min() / 2 => job.control.hurry(),
             _ => {}
         }
@@ -183,11 +184,8 @@ impl Queue {
         self.running().filter(|job| job.is_cancelled()).map(|job| Arc::clone(&job.control)).collect()
     }
 
-    /// How much the process may grow before a job's capture has to give way.
-    fn spare_bytes(&self, job: &Job) -> u64 {
-        if self.limit_bytes == 0 {
-            return u64::MAX;
-        }
+    /// The size of the process at which a job's capture has to give way, if the process has a limit.
+    fn process_bytes_max(&self, job: &Job) -> Option<u64> {
         let must_end = job.work == Work::UrgentSnapshot
             || job.work == Work::Snapshot && self.cancelled_snapshots >= CANCELLED_SNAPSHOTS_MAX;
         let mark = if must_end {
@@ -195,15 +193,20 @@ impl Queue {
         } else {
             Level::High.leave_mark(self.limit_bytes)
         };
-        mark.saturating_sub(self.resident_bytes)
+        (self.limit_bytes != 0).then_some(mark)
     }
 
     fn retained_bytes_min(&self) -> u64 {
         RETAINED_BYTES_MIN.max(self.limit_bytes / 32)
     }
 
-    fn limit_flushed(&self, job: &Job) {
-        job.control.limit_flushed(self.spare_bytes(job).max(self.retained_bytes_min()));
+    fn set_limit(&self, job: &Job) {
+        job.control.set_limit(self.process_bytes_max(job).map(|process_bytes_max| MemoryLimit {
+            process_bytes_max,
+            retained_bytes_min: self.retained_bytes_min(),
+            reading_bytes: self.resident_bytes,
+            measure: process::footprint_bytes,
+        }));
     }
 
     pub(super) fn close(&mut self) {
@@ -241,7 +244,7 @@ impl Queue {
         self.jobs.iter().filter(|job| job.is_running())
     }
 
-    /// A flush cancels a capture under shard locks and without this queue, so cancellations are logged when they are found.
+    /// A flush or write cancels a capture under shard locks and without this queue, so cancellations are logged when they are found.
     fn log_cancellations(&mut self) {
         for job in self.jobs.iter_mut().filter(|job| job.is_running() && !job.is_cancellation_logged) {
             if let Some(reason) = job.control.cancellation() {

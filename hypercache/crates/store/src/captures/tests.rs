@@ -3,7 +3,8 @@ use hypercache_config::PlacementGroup;
 use super::*;
 use crate::streams::Partition;
 
-const MB: u64 = 1 << 20;
+/// The size of the test process, which a flush measures, is negligible in this unit.
+const GB: u64 = 1 << 30;
 
 fn partition(number: u16) -> Scope {
     Scope::Partition(Partition { group: PlacementGroup::sharded(3), number })
@@ -114,16 +115,16 @@ fn a_failed_attempt_keeps_its_place_for_a_while() {
 fn a_capture_is_cancelled_only_for_memory_that_the_process_lacks() {
     let captures = Captures::default();
     let flushed = |resident, bytes| {
-        captures.relieve(resident * MB, 1000 * MB);
+        captures.relieve(resident * GB, 1000 * GB);
         let claim = captures.try_claim(Work::Snapshot, Scope::Node).unwrap();
-        claim.control().add_flushed(bytes * MB);
+        claim.control().add_flushed(bytes * GB);
         claim
     };
     let claim = flushed(300, 250);
-    assert_eq!((claim.control().is_hurried(), captures.retained_bytes()), (true, 250 * MB));
-    captures.relieve(790 * MB, 1000 * MB);
+    assert_eq!((claim.control().is_hurried(), captures.retained_bytes()), (true, 250 * GB));
+    captures.relieve(790 * GB, 1000 * GB);
     assert_eq!(claim.cancellation(), None);
-    captures.relieve(810 * MB, 1000 * MB);
+    captures.relieve(810 * GB, 1000 * GB);
     assert_eq!(claim.cancellation(), Some("memory"));
     drop(claim);
     for _ in 0..2 {
