@@ -47,6 +47,8 @@ pub fn standalone(kind: RedisKind) {
     let sentinel = Sentinel::start(kind, source.address, &[]);
     wait_until_known(&sentinel, node.resp);
     load.run_bursts(&mut primary, 30);
+    // An expiry or a message of the Sentinel could otherwise reach only the node, which would then need a full sync.
+    run_all(&mut primary, &["CLIENT PAUSE 600000 WRITE"]);
     catch_up(&mut client, &mut primary);
     catch_up(&mut promoted, &mut primary);
     fail_over(&sentinel, &source, replica.address);
