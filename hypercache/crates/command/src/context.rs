@@ -54,6 +54,7 @@ pub use pending_writes::PendingWrites;
 pub use queues::QueueEvent;
 pub use recorded::Recorded;
 use smallvec::SmallVec;
+pub use stores::TakenStores;
 pub use wait::Wait;
 
 use crate::context::events::overwrite::Order;

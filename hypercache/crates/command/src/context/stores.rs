@@ -1,5 +1,7 @@
 //! Commands on whole stores.
 
+use std::collections::BTreeSet;
+
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::keyspace::slot;
@@ -34,15 +36,24 @@ const MORE_PARTITIONS: ReplyError = ReplyError::err(
     "the WAL comes from a cluster with more partitions; set cluster.partitions to that cluster's value",
 );
 
+/// The result of `Context::take_stores`.
+#[derive(Debug)]
+pub struct TakenStores {
+    /// The old shards, for the caller to `discard` or drop.
+    pub shards: Vec<Shard>,
+    /// The partitions that the node led, by store index and partition number. A handover can begin while the shards are
+    /// locked, so asking again could give other partitions than those that were emptied.
+    pub led: BTreeSet<(usize, usize)>,
+}
+
 impl Context<'_> {
     /// Empties these stores atomically: their shards stay locked until the command ends. Counts each key as a
-    /// change, and returns the old shards for the caller to `discard` or drop. In a cluster, this affects the
-    /// given partition, or else those that the node leads.
+    /// change. In a cluster, this affects the given partition, or else those that the node leads.
     pub fn take_stores(
         &mut self,
         stores: std::ops::Range<usize>,
         partition: Option<u16>,
-    ) -> Result<Vec<Shard>, ReplyError> {
+    ) -> Result<TakenStores, ReplyError> {
         self.lock_stores(stores.clone())?;
         self.check_selected()?;
         // A resharding may have frozen a store while the command waited for these locks.
@@ -55,9 +66,10 @@ impl Context<'_> {
         if part.is_some_and(|number| u32::from(number) >> bits != 0) {
             return Err(MORE_PARTITIONS);
         }
+        let led = self.led_partitions(stores.clone());
         if let Some(number) = part.filter(|_| 1 << bits != self.registry.partitions()) {
             self.remove_partition(&stores, number.into(), bits);
-            return Ok(Vec::new());
+            return Ok(TakenStores { shards: Vec::new(), led });
         }
         let (mut taken, mut emptied) = (Vec::with_capacity(self.locks.held.len()), Vec::new());
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
@@ -65,7 +77,10 @@ impl Context<'_> {
             let goes = match partition {
                 Some(WHOLE_STORE) => true,
                 Some(number) => lock.shard() / self.registry.shards_of_partition() == usize::from(number),
-                None => self.registry.leads(store, lock.shard()),
+                None => led.contains(&(
+                    lock.store(),
+                    lock.shard() / self.registry.shards_per_partition(store.group()),
+                )),
             };
             if !goes {
                 continue;
@@ -88,7 +103,19 @@ impl Context<'_> {
         self.changed(taken.iter().map(Shard::len).sum());
         emptied.into_iter().for_each(|index| self.note_changed_store(index));
         self.note_emptied();
-        Ok(taken)
+        Ok(TakenStores { shards: taken, led })
+    }
+
+    fn led_partitions(&self, stores: std::ops::Range<usize>) -> BTreeSet<(usize, usize)> {
+        let mut led = BTreeSet::new();
+        for (index, store) in stores.filter_map(|index| Some((index, self.registry.get(index)?))) {
+            let size = self.registry.shards_per_partition(store.group());
+            let firsts = (0..store.keyspace().shards()).step_by(size);
+            led.extend(
+                firsts.filter(|shard| self.registry.leads(store, *shard)).map(|shard| (index, shard / size)),
+            );
+        }
+        led
     }
 
     /// Replays a cluster node's flush of one partition on a standalone node, where its keys are spread over
@@ -223,5 +250,23 @@ impl Context<'_> {
         // A tracking client may have read from the stores before they were locked.
         self.interest = self.registry.interests().now();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::context::upgrade_tests::{MixedCluster, run_in};
+
+    #[test]
+    fn a_flush_is_recorded_exactly_if_it_has_run_whenever_a_handover_begins() {
+        for line in ["FLUSHALL", "FLUSHDB"] {
+            let outcome = |questions| {
+                run_in(MixedCluster::leading_for(questions), line, false, |_, cx| {
+                    (cx.effects().changes, cx.has_replacement())
+                })
+            };
+            let outcomes: std::collections::BTreeSet<_> = (0..100).chain([usize::MAX]).map(outcome).collect();
+            assert_eq!(outcomes, [(0, false), (3, true)].into(), "{line}");
+        }
     }
 }

@@ -1,6 +1,8 @@
 //! Data commands in a cluster that still has a node of the previous release.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_config::Config;
 use hypercache_data::keyspace::key::HashSeed;
@@ -15,7 +17,16 @@ use crate::spec::Run;
 use crate::table::table;
 
 #[derive(Debug)]
-struct MixedCluster;
+pub(super) struct MixedCluster {
+    /// How many more times the node says that it leads.
+    questions_left: AtomicUsize,
+}
+
+impl MixedCluster {
+    pub(super) fn leading_for(questions: usize) -> Self {
+        Self { questions_left: questions.into() }
+    }
+}
 
 impl Streams for MixedCluster {
     fn accepts_level(&self, level: u32) -> bool {
@@ -23,7 +34,7 @@ impl Streams for MixedCluster {
     }
 
     fn leads(&self, _: Partition) -> bool {
-        true
+        self.questions_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     fn has_local_replica(&self, _: Partition) -> bool {
@@ -55,9 +66,21 @@ impl Streams for MixedCluster {
 
 /// Runs a command on a few keys. Returns whether it succeeded, and whether it changed data.
 fn run(line: &str, replays: bool) -> (bool, bool) {
+    run_in(MixedCluster::leading_for(usize::MAX), line, replays, |is_ok, cx| {
+        (is_ok, cx.effects().changes > 0)
+    })
+}
+
+/// As `run`. `report` gets whether the command succeeded, and its context.
+pub(super) fn run_in<T>(
+    cluster: MixedCluster,
+    line: &str,
+    replays: bool,
+    report: impl Fn(bool, &mut Context<'_>) -> T,
+) -> T {
     let config = Config::default();
     let registry = Registry::new(&config.stores, &config.cache, HashSeed(1));
-    registry.set_streams(Arc::new(MixedCluster));
+    registry.set_streams(Arc::new(cluster));
     let [.., last] = ["SET s 1", "HSET h f 1", "GEOADD z 1 1 m", line].map(|line| {
         let args = OwnedArgs::new(line.split(' '));
         let args = args.view();
@@ -70,7 +93,7 @@ fn run(line: &str, replays: bool) -> (bool, bool) {
             cx.replay_with(0);
         }
         let outcome = handler(&mut cx, args, &mut ReplyWriter::new(Protocol::Resp2));
-        (outcome.is_ok(), cx.effects().changes > 0)
+        report(outcome.is_ok(), &mut cx)
     });
     last
 }

@@ -1,5 +1,7 @@
 //! Commands on whole stores and between stores.
 
+use std::collections::BTreeSet;
+
 use hypercache_data::value::string::StrRef;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::{Value, number};
@@ -8,7 +10,7 @@ use hypercache_store::Registry;
 use hypercache_store::streams::WHOLE_STORE;
 
 use crate::args::Cursor;
-use crate::context::EventClass;
+use crate::context::{EventClass, TakenStores};
 use crate::spec::{
     Access, Flags, Group, Handler, Keys, Merge, Positions, Route, Spec, StoreAccess, Tip, argument,
 };
@@ -247,33 +249,31 @@ fn dbsize(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome
 
 fn flushall(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let all = cx.registry().indexes();
-    flush(cx, args, all.clone(), reply)?;
-    all.for_each(|store| keep_flush(cx, store));
+    let led = flush(cx, args, all.clone(), reply)?;
+    all.for_each(|store| keep_flush(cx, store, &led));
     Ok(())
 }
 
 fn flushdb(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let index = cx.store().index();
-    flush(cx, args, index..index + 1, reply)?;
+    let led = flush(cx, args, index..index + 1, reply)?;
     if cx.registry().streams().is_some() && !cx.replays() {
-        keep_flush(cx, index);
+        keep_flush(cx, index, &led);
     }
     Ok(())
 }
 
-/// Records a flush for replay. A cluster node records one for each partition that it leads; the other
+/// Records a flush for replay. A cluster node records one for each partition that it `led`; the other
 /// partitions are flushed by their leaders.
-fn keep_flush(cx: &mut Context<'_>, index: usize) {
+fn keep_flush(cx: &mut Context<'_>, index: usize, led: &BTreeSet<(usize, usize)>) {
     let registry = cx.registry();
     let Some(store) = registry.get(index) else { return };
     if registry.streams().is_none() {
         return cx.record_instead(index, ["FLUSHDB"]);
     }
-    for number in 0..store.group().partitions(registry.partitions()) {
-        if registry.leads(store, number * registry.shards_of_partition()) {
-            let number = if store.group().is_sharded() { number } else { WHOLE_STORE.into() };
-            cx.record_instead(index, ["FLUSHDB", PARTITION, &number.to_string()]);
-        }
+    for &(_, number) in led.range((index, 0)..(index + 1, 0)) {
+        let number = if store.group().is_sharded() { number } else { WHOLE_STORE.into() };
+        cx.record_instead(index, ["FLUSHDB", PARTITION, &number.to_string()]);
     }
 }
 
@@ -283,12 +283,13 @@ pub fn is_valid_flush(args: Args<'_>) -> bool {
     cursor.remaining() == 0 || (cursor.word("SYNC") || cursor.word("ASYNC")) && cursor.remaining() == 0
 }
 
+/// Returns `TakenStores::led`.
 fn flush(
     cx: &mut Context<'_>,
     args: Args<'_>,
     stores: std::ops::Range<usize>,
     reply: &mut ReplyWriter,
-) -> Outcome {
+) -> Result<BTreeSet<(usize, usize)>, ReplyError> {
     let mut cursor = Cursor::at(args, 1);
     // Only replayed records have this option. Clients cannot use it.
     let is_part = cx.replays() && cursor.word(PARTITION);
@@ -298,14 +299,14 @@ fn flush(
         cursor.word("ASYNC");
     }
     cursor.end()?;
-    let taken = cx.take_stores(stores, partition)?;
+    let TakenStores { shards, led } = cx.take_stores(stores, partition)?;
     if here {
-        drop(taken);
+        drop(shards);
     } else {
-        cx.discard(taken);
+        cx.discard(shards);
     }
     reply.ok();
-    Ok(())
+    Ok(led)
 }
 
 fn swapdb(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
