@@ -172,9 +172,12 @@ impl<'a> Context<'a> {
     /// be forgotten, which saves several nested calls of destructors.
     #[inline(always)]
     pub fn try_empty(&mut self) -> bool {
-        let Self { locks: Locks { writes, held, changes, .. }, recorded, aside, .. } = self;
-        let owns_more =
-            !writes.is_nothing() || changes.capacity() > 0 || recorded.instead.is_some() || aside.is_some();
+        let Self { locks: Locks { writes, held, changes, pinned, .. }, recorded, aside, .. } = self;
+        let owns_more = !writes.is_nothing()
+            || changes.capacity() > 0
+            || recorded.instead.is_some()
+            || aside.is_some()
+            || pinned.is_some();
         if owns_more || !matches!(held, Held::One(_)) {
             return false;
         }

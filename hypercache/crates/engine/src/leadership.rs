@@ -70,7 +70,7 @@ impl Engine {
         streams: &dyn Streams,
         (call, store): (&Call<'_>, &Store),
         caller: &Caller<'_>,
-        locks: &Locks<'_>,
+        locks: &mut Locks<'_>,
     ) -> Result<(), ReplyError> {
         // A freeze waits for the locks of a transaction or script that is pinned, so that may finish.
         if self.registry.has_frozen_store() && caller.pinned.is_empty() && reaches_frozen_store(call, store) {
@@ -78,6 +78,7 @@ impl Engine {
         }
         if call.command.spec.keys == Keys::None {
             streams.check_clock();
+            locks.pinned = (!caller.pinned.is_empty()).then(|| caller.pinned.into());
         }
         let writes = call.command.spec.flags.has(Flags::WRITE);
         if locks.is_empty() && !writes && caller.pinned.is_empty() && is_any_stuck(streams) {

@@ -3,7 +3,8 @@
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, member_state, wait_until, wire};
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, member_state, text, wait_until, wire};
 use rustix::process::Signal;
 
 use super::reachability::raft_roles;
@@ -62,8 +63,8 @@ fn write_throughout(writer: &mut Client, transaction: JoinHandle<()>) {
     assert_eq!([writer.text("SELECT 0"), writer.text_when_served("GET slow")], ["OK", "1"]);
 }
 
-#[test]
-fn writes_succeed_while_a_long_transaction_delays_the_return() {
+/// Returns the cluster, the stopped node, and the node that leads in its place.
+fn without_preferred_leader() -> (Cluster, usize, usize) {
     let mut cluster = unsharded_with_debug();
     let preferred = cluster.leader_of("default", 0);
     let other = (preferred + 1) % 3;
@@ -72,6 +73,28 @@ fn writes_succeed_while_a_long_transaction_delays_the_return() {
         member_state(&cluster[other].status(), &Cluster::name(preferred)) == "down"
     });
     let leader = cluster.leader_of("default", other);
+    (cluster, preferred, leader)
+}
+
+#[test]
+fn commands_without_keys_work_in_a_transaction_that_delays_the_return() {
+    let (mut cluster, preferred, leader) = without_preferred_leader();
+    let mut client = cluster[leader].client();
+    cluster.start(preferred);
+    // Only a short gap between the transactions is outside their locks, so the handover begins during one.
+    wait_until("the partition has returned", || {
+        let lines =
+            ["MULTI", "SET a 1", "DEBUG SLEEP 0.5", "DBSIZE", "RANDOMKEY", "FLUSHDB", "EXISTS a", "EXEC"];
+        let [.., replies] = lines.map(|line| client.run(line));
+        let Frame::Array(replies) = replies else { panic!("{replies:?}") };
+        assert_eq!(replies.iter().map(text).collect::<Vec<_>>(), ["OK", "OK", "1", "a", "OK", "0"]);
+        cluster.leader_of("default", leader) == preferred
+    });
+}
+
+#[test]
+fn writes_succeed_while_a_long_transaction_delays_the_return() {
+    let (mut cluster, preferred, leader) = without_preferred_leader();
     let mut writer = writer_of(&cluster, 3 - preferred - leader);
     let transaction = start_long_transaction(&cluster, leader);
     cluster.start(preferred);

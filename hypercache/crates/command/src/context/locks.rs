@@ -10,6 +10,7 @@ use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_protocol::resp::OwnedArgs;
 use hypercache_store::script_gate::Denied;
+use hypercache_store::streams::Partition;
 use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;
 
@@ -38,6 +39,8 @@ pub struct Locks<'a> {
     /// The keys changed under these locks, each with the ID of the client that changed it. They are broadcast
     /// to tracking clients together.
     pub changes: Vec<(Box<[u8]>, u64)>,
+    /// The partitions that the transaction or script has pinned. It is set only for commands without keys.
+    pub pinned: Option<Box<[Partition]>>,
 }
 
 /// The hashes of a command's first two keys, if known. A key whose hash is 0 is hashed again.
@@ -308,6 +311,13 @@ impl<'a> Locks<'a> {
         let place = Place::of(registry, store, key)?;
         let data = self.shard(place)?;
         Some(recorded::remake(data, HashedKey { bytes: key, hash: place.hash }))
+    }
+
+    /// Whether this node leads a shard. A pinned partition counts even if its handover has begun, because that waits for
+    /// these locks.
+    pub(super) fn lead(&self, registry: &Registry, store: &Store, shard: usize) -> bool {
+        let has_shard = |pinned: &[Partition]| pinned.contains(&registry.section(store, shard).partition);
+        registry.leads(store, shard) || !store.is_shadow() && self.pinned.as_deref().is_some_and(has_shard)
     }
 
     /// Whether everything is locked.

@@ -40,7 +40,7 @@ impl<'a> Context<'a> {
 
     /// Whether this node leads a shard of the store.
     pub fn leads(&self, shard: usize) -> bool {
-        self.registry.leads(self.store, shard)
+        self.locks.lead(self.registry, self.store, shard)
     }
 
     /// Reads one shard of the store.

@@ -112,7 +112,9 @@ impl Context<'_> {
             let size = self.registry.shards_per_partition(store.group());
             let firsts = (0..store.keyspace().shards()).step_by(size);
             led.extend(
-                firsts.filter(|shard| self.registry.leads(store, *shard)).map(|shard| (index, shard / size)),
+                firsts
+                    .filter(|shard| self.locks.lead(self.registry, store, *shard))
+                    .map(|shard| (index, shard / size)),
             );
         }
         led

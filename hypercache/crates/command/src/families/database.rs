@@ -242,7 +242,7 @@ fn dbsize(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let (registry, store) = (cx.registry(), cx.store());
     reply.count(match registry.streams() {
         None => store.keyspace().keys_where(|_| true),
-        Some(_) => store.keyspace().keys_where(|shard| registry.leads(store, shard)),
+        Some(_) => store.keyspace().keys_where(|shard| cx.leads(shard)),
     });
     Ok(())
 }
