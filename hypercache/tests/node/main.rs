@@ -11,6 +11,7 @@ mod blocking;
 mod bulk;
 mod catalogue_coverage;
 mod causes;
+mod client_rules;
 #[cfg(target_os = "linux")]
 mod client_tables;
 mod clock;

@@ -171,6 +171,7 @@ pub fn record(keep: Keep, command: u16) -> CommandRecord {
         lock_wait_ns: 0,
         miss_reason: None,
         is_aborted: false,
+        rule: None,
         on_replica: false,
         index: None,
         waited: None,

@@ -21,7 +21,7 @@ const COMPARE_SYNTAX: ReplyError = ReplyError::err(
 );
 
 pub const COMMANDS: &[Spec] = &[
-    Spec::node("DIAGNOSE", -1, &Handler::new(diagnose).with_cluster_edit_if(is_mute, mute)).with(FLAGS.and(Flags::DIAGNOSTIC_IF_BARE)).stores(StoreAccess::None).doc(
+    Spec::node("DIAGNOSE", -1, &Handler::new(diagnose).with_cluster_edit_if(is_mute, mute)).with(FLAGS.and(Flags::DIAGNOSTIC_IF_BARE).and(Flags::NO_RULES)).stores(StoreAccess::None).doc(
         "7.2.0",
         "Lists current problems, the worst first, each with its culprit, evidence and remedy; with SINCE, the findings and \
          changes of a period; with COMPARE, what differs from a baseline and why. With TEXT, replies in lines of text. \
@@ -148,14 +148,14 @@ fn client_costs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
 
 /// The options of every report.
 #[derive(Default)]
-struct Options {
+pub(super) struct Options {
     node: Option<String>,
     as_text: bool,
 }
 
 /// Returns `NODE` and `TEXT`, and passes the other options to `read`. The ACL check for `STORE` relies on `TEXT` being
 /// last, and on every other option having exactly one value.
-fn options<'a>(
+pub(super) fn options<'a>(
     mut cursor: Cursor<'a>,
     mut read: impl FnMut(&mut Cursor<'a>) -> Result<(), ReplyError>,
 ) -> Result<Options, ReplyError> {
@@ -189,7 +189,7 @@ fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
     count.filter(|count| *count > 0).ok_or(ReplyError::err("COUNT must be a positive integer"))
 }
 
-fn run<R: Report>(
+pub(super) fn run<R: Report>(
     cx: &mut Context<'_>,
     request: R,
     Options { node, as_text }: Options,

@@ -38,6 +38,7 @@ pub mod rdb_file;
 pub mod redis_replication;
 pub mod replication;
 mod role;
+mod rules;
 mod search;
 pub mod sentinel;
 pub mod server;
@@ -71,6 +72,7 @@ const COMMANDS: &[&[hypercache_command::Spec]] = &[
     command_log::COMMANDS,
     hot_keys::COMMANDS,
     diagnosis::COMMANDS,
+    rules::COMMANDS,
     latency::COMMANDS,
     monitor::COMMANDS,
     slow_log::COMMANDS,

@@ -40,7 +40,7 @@ pub(super) fn mute(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mu
 }
 
 /// A number of seconds, as in `EXPIRE`, or a duration with its unit.
-fn duration(text: &str) -> Result<Duration, ReplyError> {
+pub(super) fn duration(text: &str) -> Result<Duration, ReplyError> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
         Err(_) => text.parse().map(|HumanDuration(duration)| duration).map_err(ReplyError::text),

@@ -18,7 +18,7 @@ const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
-    entry("PSYNC", -3, &Handler::new(psync)).with(Flags::NO_MULTI).doc(
+    entry("PSYNC", -3, &Handler::new(psync)).with(Flags::NO_MULTI.and(Flags::NO_RULES)).doc(
         "2.8.0",
         "Starts or continues the replication stream of a Redis replica.",
         "replicationid offset",
@@ -26,7 +26,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     admin("REPLCONF", -1, &Handler::new(configure))
         .node_tag(NodeCommand::ReplConf)
-        .with(Flags::ALLOW_BUSY)
+        .with(Flags::ALLOW_BUSY.and(Flags::NO_RULES))
         .doc(
             "3.0.0",
             "Configures the connection of a Redis replica.",
@@ -43,12 +43,15 @@ pub const COMMANDS: &[Spec] = &[
         "<host port | NO ONE>",
         "O(1)",
     ),
-    entry("SYNC", 1, &Handler::new(sync)).node_tag(NodeCommand::Sync).with(Flags::NO_MULTI).doc(
-        "1.0.0",
-        "Sends an RDB file of all data, followed by the replication stream.",
-        "",
-        "O(N) where N is the size of all data",
-    ),
+    entry("SYNC", 1, &Handler::new(sync))
+        .node_tag(NodeCommand::Sync)
+        .with(Flags::NO_MULTI.and(Flags::NO_RULES))
+        .doc(
+            "1.0.0",
+            "Sends an RDB file of all data, followed by the replication stream.",
+            "",
+            "O(N) where N is the size of all data",
+        ),
 ];
 
 const fn entry(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {

@@ -19,7 +19,7 @@ use crate::sentinel::topology::{Master, Topology};
 use crate::{Context, Handler, Outcome, cluster};
 
 pub const COMMANDS: &[Spec] = &[Spec::container("SENTINEL", Group::Cluster, SENTINEL)
-    .with(Flags::PROBE.and(Flags::DIAGNOSTIC).and(Flags::SENTINEL))
+    .with(Flags::PROBE.and(Flags::DIAGNOSTIC).and(Flags::SENTINEL).and(Flags::NO_RULES))
     .container_doc("2.8.4", "A container for Redis Sentinel commands.")];
 
 const SENTINEL: &[Spec] = &[

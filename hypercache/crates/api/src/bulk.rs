@@ -217,7 +217,7 @@ pub async fn list(context: Context) -> Result<Json<BulkJobs>, Problem> {
 pub async fn get(context: Context) -> Result<Json<BulkJob>, Problem> {
     let NoQuery {} = context.query()?;
     context.permit("BULK STATUS")?;
-    one(&context, Lookup::one(context.caller.user.as_ref(), &context.job())).await
+    one(&context, Lookup::one(context.caller.user.as_ref(), &context.item_name())).await
 }
 
 /// Stops a job and returns its state (`BULK CANCEL`). Changes are not undone.
@@ -232,7 +232,7 @@ pub async fn get(context: Context) -> Result<Json<BulkJob>, Problem> {
 pub async fn cancel(context: Context) -> Result<Json<BulkJob>, Problem> {
     let NoQuery {} = context.query()?;
     context.permit("BULK CANCEL")?;
-    one(&context, Lookup::cancel(context.caller.user.as_ref(), &context.job())).await
+    one(&context, Lookup::cancel(context.caller.user.as_ref(), &context.item_name())).await
 }
 
 async fn one(context: &RequestContext, lookup: Lookup) -> Result<Json<BulkJob>, Problem> {

@@ -121,7 +121,7 @@ fn wrong_by(reason: &str) -> Problem {
     Problem::bad_request(format!("by {reason}"))
 }
 
-async fn report<R: Report>(
+pub(super) async fn report<R: Report>(
     context: &RequestContext,
     request: R,
     node: Option<String>,

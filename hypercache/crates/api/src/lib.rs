@@ -18,6 +18,7 @@ pub mod openapi;
 mod queues;
 mod recover;
 pub mod routes;
+mod rules;
 mod slow_log;
 mod stats;
 mod stores;

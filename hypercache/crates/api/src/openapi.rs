@@ -119,6 +119,7 @@ fn path_parameters(path: &str) -> Value {
         let description = match name {
             "store" => "The store's name or database number.".to_owned(),
             "id" => "The job's id.".to_owned(),
+            "name" if path.starts_with("/api/rules/") => "The rule's name.".to_owned(),
             "node" | "file" => format!("The {name}'s name."),
             _ => format!("The {name}, percent-encoded; 1 to {NAME_BYTES_MAX} bytes."),
         };

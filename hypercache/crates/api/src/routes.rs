@@ -37,6 +37,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| {
         queues => list;
         recover => post;
         routes => index entry_point;
+        rules => list set delete;
         slow_log => get;
         stats => node cache;
         stores => list create get alter delete;

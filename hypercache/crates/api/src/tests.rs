@@ -104,7 +104,7 @@ impl Fixture {
         let (stores, profiler) = (Arc::clone(&registry), Arc::new(Profiler::new(Duration::MAX)));
         let observed = Arc::clone(&profiler);
         let engine = Engine::new(stores, disposal, telemetry.clone(), notifier, Arc::default(), observed);
-        let guarded = Guarded::new(engine, Arc::clone(&authenticator));
+        let guarded = Guarded::new(engine, Arc::clone(&authenticator), Arc::default());
         let (stopping, seen) = watch::channel(false);
         let state = HttpState {
             has_joined_raft: false.into(),

@@ -1,5 +1,5 @@
-//! A request that has not run, because its database is being created, its partition has no leader, or the search indexes
-//! that it flushes are being dropped. It runs again afterwards.
+//! A request that has not run, because its database is being created, its partition has no leader, a client rule delays it,
+//! or the search indexes that it flushes are being dropped. It runs again afterwards.
 
 use hypercache_command::ReplyError;
 use tokio::sync::watch;

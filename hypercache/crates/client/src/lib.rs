@@ -21,6 +21,7 @@ pub mod pending_commit;
 pub mod profiler;
 pub mod pubsub;
 mod registry;
+pub mod rules;
 pub mod session;
 pub mod settings;
 pub mod shard_cleanup;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::failures::Failures;
 use crate::limits::ClientPool;
+use crate::rules::ClientRules;
 use crate::usage::Ledger;
 use crate::{Client, CloseReason};
 
@@ -27,6 +28,7 @@ pub struct Clients {
     pool: Arc<ClientPool>,
     ledger: Ledger,
     failures: Failures,
+    rules: Arc<ClientRules>,
 }
 
 /// A client's entry in the registry. Dropping it unregisters the client.
@@ -84,6 +86,10 @@ impl Clients {
 
     pub fn failures(&self) -> &Failures {
         &self.failures
+    }
+
+    pub fn rules(&self) -> &Arc<ClientRules> {
+        &self.rules
     }
 
     /// Brings the ledger up to date.

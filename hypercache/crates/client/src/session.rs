@@ -29,6 +29,7 @@ use crate::hold::Hold;
 use crate::identity::Identity;
 use crate::parked::Waiting;
 use crate::pending_commit::PendingCommit;
+use crate::rules::SessionRules;
 use crate::timing::BatchTimer;
 use crate::transaction::Transaction;
 use crate::watch::WatchList;
@@ -119,6 +120,7 @@ pub struct Session {
     waiting: Option<Waiting>,
     /// What the next request waits for before it runs again.
     pub hold: Option<Box<Hold>>,
+    pub rules: SessionRules,
     /// `admin::redis_replication::Handshake`, after `REPLCONF`, `SYNC` or `PSYNC`.
     pub replica: Slot,
     /// Present if the client is a Sentinel.
@@ -190,6 +192,7 @@ impl Session {
             watched: None,
             waiting: None,
             hold: None,
+            rules: SessionRules::default(),
             replica: Slot::EMPTY,
             sentinel: None,
             link: 0,
@@ -212,6 +215,12 @@ impl Session {
     pub fn set_user(&mut self, user: Option<Arc<Identity>>) {
         self.client.set_user(name_of(user.as_ref()));
         self.user = user;
+        self.rules.forget();
+    }
+
+    pub fn set_name(&mut self, name: Option<Box<str>>) {
+        self.client.set_name(name);
+        self.rules.forget();
     }
 
     /// Whether the session can receive Pub/Sub messages or invalidations.

@@ -71,6 +71,9 @@ pub const NEXT_STEP: Level = 11;
 /// Gives each node its own range of client IDs, and lets `CLIENT` reach the clients of other nodes.
 pub const CLIENT_IDS: Level = 11;
 
+/// Adds temporary client rules, which every node must apply.
+pub const CLIENT_RULES: Level = 11;
+
 /// Records planned stops in the cluster map.
 pub const PLANNED_STOPS: Level = 11;
 

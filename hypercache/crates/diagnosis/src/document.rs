@@ -15,6 +15,7 @@ pub(super) enum Field {
     Count(u64),
     Number(f64),
     Text(String),
+    Texts(Vec<String>),
     Map(Document),
     List(Vec<Document>),
 }
@@ -51,6 +52,7 @@ impl Field {
             Self::Count(count) => (*count).into(),
             Self::Number(number) => (*number).into(),
             Self::Text(text) => text.as_str().into(),
+            Self::Texts(texts) => texts.as_slice().into(),
             Self::Map(map) => map.json(),
             Self::List(maps) => maps.iter().map(Document::json).collect(),
         }
@@ -63,6 +65,10 @@ impl Field {
             Self::Count(count) => reply.number(*count),
             Self::Number(number) => reply.double(*number),
             Self::Text(text) => reply.bulk(text),
+            Self::Texts(texts) => {
+                reply.array(texts.len());
+                texts.iter().for_each(|text| reply.bulk(text));
+            }
             Self::Map(map) => map.write(&[], reply),
             Self::List(maps) => {
                 reply.array(maps.len());

@@ -68,6 +68,7 @@ pub struct Evidence {
     pub(super) traces: Vec<Trace>,
     pub(super) changes: Vec<Change>,
     pub(super) mutes: Vec<Mute>,
+    pub(super) rules: Vec<hypercache_client::rules::Report>,
     /// None if the node's build cannot compare periods.
     #[serde(deserialize_with = "if_understood")]
     pub(super) recent: Option<Recent>,
@@ -185,6 +186,7 @@ impl Diagnoser {
             traces: self.traces(now),
             changes: self.changes(),
             mutes: self.mutes(),
+            rules: sources.clients.rule_reports(),
             recent: Some(sources.recording.recent.lock().clone()),
             ..self.cluster_evidence()
         };

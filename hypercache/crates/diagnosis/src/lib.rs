@@ -6,6 +6,7 @@
 pub mod accounting;
 mod actor;
 pub mod changes;
+pub mod client_rules;
 pub mod clients;
 pub mod comparison;
 mod compression;
@@ -25,6 +26,7 @@ pub mod queues;
 pub mod recording;
 mod role;
 mod rules;
+mod temporary;
 #[cfg(test)]
 mod tests;
 pub mod top_keys;
@@ -74,8 +76,8 @@ pub struct Diagnoser {
     readings: Mutex<Readings>,
     watch: Mutex<vitals::Watch>,
     probe: OnceLock<Box<dyn vitals::Probe>>,
-    /// Only on a standalone node.
-    mutes: Mutex<Vec<mutes::Mute>>,
+    mutes: temporary::List<mutes::Mute>,
+    rule_store: client_rules::RuleStore,
     /// Held while the keys of a store are read.
     queues: Mutex<queues::Watches>,
     queue_summary: Mutex<Arc<queues::Summary>>,
@@ -92,7 +94,8 @@ impl Diagnoser {
             readings: Mutex::default(),
             watch: Mutex::default(),
             probe: OnceLock::new(),
-            mutes: Mutex::default(),
+            mutes: temporary::List::default(),
+            rule_store: client_rules::RuleStore::default(),
             queues: Mutex::default(),
             queue_summary: Mutex::default(),
             last_series: Arc::default(),
@@ -107,6 +110,7 @@ impl Diagnoser {
         self.register_recording(responder)
             .with::<prefixes::Request>(self)
             .with::<clients::Request>(self)
+            .with::<client_rules::Request>(self)
             .with::<queues::Request>(self)
             .with::<findings::Request>(self)
     }

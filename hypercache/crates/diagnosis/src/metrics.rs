@@ -12,7 +12,7 @@ use hypercache_telemetry::definition::MetricInfo;
 use hypercache_telemetry::meters::MISS_REASONS;
 
 use crate::prefixes::Pattern;
-use crate::{Diagnoser, queues};
+use crate::{Diagnoser, client_rules, queues};
 
 #[derive(Default)]
 pub(super) struct Series {
@@ -26,7 +26,10 @@ pub(super) struct Series {
 pub(super) fn export(diagnosis: &Arc<Diagnoser>) {
     let (weak, last) = (Arc::downgrade(diagnosis), Arc::clone(&diagnosis.last_series));
     diagnosis.sources.telemetry.collect_on_scrape(Box::new(move |page| {
-        let diagnosis = weak.upgrade().inspect(|diagnosis| queues::write_metrics(diagnosis, page));
+        let diagnosis = weak.upgrade().inspect(|diagnosis| {
+            queues::write_metrics(diagnosis, page);
+            client_rules::write_metrics(diagnosis, page);
+        });
         let current = diagnosis.map(|diagnosis| diagnosis.series());
         if let Some(series) = current.as_ref().or(last.get()) {
             write_prefixes(&series.patterns, page);

@@ -53,6 +53,7 @@ impl Diagnoser {
     pub fn tick(&self) {
         let sources = &self.sources;
         self.collect_usage();
+        self.tick_rules();
         self.watch_vitals();
         sources.clients.ledger().tick(Instant::now());
         self.tick_queues();

@@ -147,7 +147,7 @@ fn label(bytes: &[u8]) -> Option<Option<Box<str>>> {
 pub(super) fn rename(name: &[u8], session: &mut Session) -> Result<(), ReplyError> {
     let name = label(name).ok_or_else(|| ReplyError::text(format!("Client names {NAME_WITH_SPACES}")))?;
     admit_label(session, |labels| &labels.name, name.as_deref())?;
-    session.client.set_name(name);
+    session.set_name(name);
     Ok(())
 }
 

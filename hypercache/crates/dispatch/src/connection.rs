@@ -214,7 +214,7 @@ fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     session.set_trace(None);
     session.client.set_no_evict(false);
     session.client.set_no_touch(false);
-    session.client.set_name(None);
+    session.set_name(None);
     session.labels.set(session.client.labels().bytes());
     reply.simple("RESET");
     Ok(Flow::Continue)

@@ -98,6 +98,8 @@ impl<E: Executor> Executor for Observed<E> {
             self.measure(call, session, &result, &took, reply.len() - mark);
         } else if matches!(result, Ok(Execution { flow: Flow::Later, .. })) {
             self.defer_forwarded(call, session, service_ns);
+        } else if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
+            session.rules.note_held();
         }
         result
     }
@@ -136,6 +138,7 @@ impl<E: Executor> Executor for Observed<E> {
         let stage = if session.called { Stage::Executed } else { Stage::Refused };
         let own_ns = Timing::new(0, remote.execution_ns, result).own_ns;
         session.client.meter.executed(own_ns);
+        session.rules.charge(call, own_ns);
         if remote.execution_ns >= EXPENSIVE_NS {
             self.profiler.log.note_stalled(call, session, result, remote.execution_ns);
         }
@@ -213,6 +216,7 @@ impl<E> Observed<E> {
         reply_bytes: usize,
     ) {
         session.client.meter.executed(took.own_ns);
+        session.rules.charge(call, took.own_ns);
         if session.defers {
             return self.defer(call, session, result, took, reply_bytes);
         }

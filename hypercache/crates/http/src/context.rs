@@ -167,8 +167,8 @@ impl RequestContext {
         String::from_utf8_lossy(&self.segment(4)).into_owned()
     }
 
-    /// The id of a job below `/api/bulk/`.
-    pub fn job(&self) -> Vec<u8> {
+    /// The id of a job below `/api/bulk/`, or the name of a rule below `/api/rules/`.
+    pub fn item_name(&self) -> Vec<u8> {
         self.segment(3)
     }
 

@@ -92,7 +92,17 @@ impl<'a> Runner<'a> {
         }
         let call = Call { command, args: args.view(), received: self.received, position: 0 };
         let checked = self.state.authenticator.check(&call, &self.session, DenialContext::TopLevel);
-        checked.map_err(|(denied, user)| denied.reply(&user, &call).into())
+        checked.map_err(|(denied, user)| denied.reply(&user, &call))?;
+        self.state.clients.rules().refusal(&call, &self.session).map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Declares the commands of the transaction that follows, so that a client rule can delay its start.
+    pub fn anticipate<'b>(&mut self, commands: impl Iterator<Item = &'b OwnedArgs>) {
+        for args in commands.map(OwnedArgs::view) {
+            let call =
+                Call { command: self.state.names.resolve(args), args, received: self.received, position: 0 };
+            self.state.clients.rules().anticipate(&call, &mut self.session);
+        }
     }
 
     /// Refuses a route that stands for a renamed or disabled command.
@@ -130,12 +140,13 @@ impl<'a> Runner<'a> {
         self.run_resolved(self.state.names.resolve(args.view()), args).await
     }
 
-    /// Runs a command for a backup or a restore, even if it is renamed or disabled.
+    /// Runs a command for a backup or a restore, even if it is renamed or disabled, or a client rule matches it.
     pub async fn run_internal(
         &mut self,
         parts: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<Frame, Problem> {
         let args = OwnedArgs::new(parts);
+        self.session.rules.exempt();
         self.run_resolved(table().resolve(args.view()), &args).await
     }
 
@@ -153,7 +164,11 @@ impl<'a> Runner<'a> {
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
             let began = Instant::now();
             hold.released().await;
-            self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
+            if self.session.rules.is_delayed() {
+                self.restart_timing();
+            } else {
+                self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
+            }
             outcome = self.execute(command, args, &mut reply);
         }
         let mut outcome = outcome.map(|_| ());
@@ -170,7 +185,7 @@ impl<'a> Runner<'a> {
         self.read(&reply)
     }
 
-    /// Runs data commands as a pipeline, on a new runner, and returns their replies. Fails if one of them fails, unless
+    /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if one of them fails, unless
     /// `tolerated` is its error code: its reply is then null.
     pub async fn run_pipeline(
         &mut self,
@@ -180,6 +195,7 @@ impl<'a> Runner<'a> {
         if self.state.pause.holds(true) {
             self.wait(true).await?;
         }
+        self.session.rules.exempt();
         let mut replies = vec![Bytes::from_static(b"_\r\n"); commands.len()];
         let mut reply = ReplyWriter::new(Protocol::Resp3);
         for (position, args) in commands.iter().enumerate() {
@@ -269,10 +285,14 @@ impl<'a> Runner<'a> {
             () = self.state.pause.released(writes) => {}
             _ = stopping.wait_for(|stopping| *stopping) => return Err(Problem::stopping()),
         }
-        // As in RESP, the latency of a paused command counts from the end of the pause.
+        self.restart_timing();
+        Ok(())
+    }
+
+    /// As in RESP, the latency of a command counts from the end of a pause, or of a client rule's delay.
+    fn restart_timing(&mut self) {
         self.received = Instant::now();
         self.session.begin_batch(self.received);
-        Ok(())
     }
 
     fn execute(

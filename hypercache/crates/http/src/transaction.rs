@@ -77,6 +77,7 @@ pub async fn run(
 
     let mut runner = context.runner(context.store(query.store.as_deref())?);
     runner.limit_replies(REPLY_BYTES_MAX);
+    runner.anticipate(reads.iter().chain(&commands));
     if !watch.is_empty() {
         runner.run([b"WATCH".to_vec()].into_iter().chain(watch)).await?;
     }

@@ -240,6 +240,9 @@ impl Opened {
         let cluster_port = membership.as_mut().and_then(|membership| membership.port.take());
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
         rdb_writer.into_iter().for_each(|writer| RdbFile::install(&parts.state, writer));
+        if data_dir.is_some() && parts.state.cluster.is_none() {
+            parts.state.diagnosis.open_rules(&directory);
+        }
         membership::stored::adopt(&parts.state, stored.as_ref(), rewound.as_ref().or(manifest.as_ref()))?;
         let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());
         let stored = stored.filter(|stored| me.is_some_and(|me| stored.map.members.contains_key(&me)));

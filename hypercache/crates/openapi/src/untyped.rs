@@ -40,6 +40,7 @@ bodies! {
     NewStore = new_store();
     PersistenceStatistics = persistence_statistics();
     Prefixes = report(&[("age_seconds", of("number")), ("prefixes", array(prefix())), ("compression", compression())]);
+    Rules = report(&[("rules", array(client_rule()))]);
     SlowCommands = slow_commands();
     Store = json!({ "type": "object", "required": ["name"] });
     StoreFilter = store_filter();
@@ -291,6 +292,23 @@ fn client() -> Value {
         ("commands received_bytes sent_bytes errors slow_commands connections", of("integer")),
         ("cpu_seconds", of("number")),
         ("recent", object(&[(rates, of("number"))])),
+    ])
+}
+
+fn client_rule() -> Value {
+    object(&[
+        ("name", of("string")),
+        ("user client_name host prefix", of("string|null")),
+        ("commands", array(of("string"))),
+        ("action", one_of("deny rate cpu")),
+        ("limit", described("number|null", "Commands per second, or percent of one core, on each node.")),
+        ("dry_run", of("boolean")),
+        ("since until seconds_left connections matched refused delayed", of("integer")),
+        ("delay_seconds", of("number")),
+        (
+            "over_limit",
+            described("integer", "Commands that ran above the limit, because a delay is bounded."),
+        ),
     ])
 }
 

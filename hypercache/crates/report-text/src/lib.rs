@@ -4,6 +4,7 @@
 //! come from an older node, so any field can be missing. The first line is the answer. No line contains a control
 //! character. `now` is the current time in Unix milliseconds.
 
+mod client_rules;
 mod clients;
 mod comparison;
 mod findings;
@@ -17,6 +18,7 @@ mod tests;
 mod timeline;
 mod why;
 
+pub use client_rules::rules;
 pub use clients::clients;
 pub use comparison::{comparison, describe_flow};
 pub use findings::{describe_change, findings, kind_and_culprit};

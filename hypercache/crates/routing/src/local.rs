@@ -87,6 +87,7 @@ impl LocalClients {
         let mut session =
             Session::new(Arc::new(Client::new(id, address, address)), Frontend::Resp, user, rand::random());
         session.link = link;
+        session.rules.exempt();
         let mut client = LocalClient {
             executor: executor.upgrade().ok_or(NOT_RUNNING)?,
             runtime: runtime.clone(),

@@ -1,9 +1,10 @@
 //! The executor that admits only valid commands that the client is allowed to run.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hypercache_client::hold::Hold;
+use hypercache_client::rules::{ClientRules, Verdict};
 use hypercache_client::{Client, CloseReason, Session};
 use hypercache_command::error::NotRun;
 use hypercache_command::spec::{Flags, NodeCommand, Run, SessionCommand};
@@ -31,12 +32,13 @@ const EXEC_ARITY: ReplyError = ReplyError::new(
 pub struct Guarded<E> {
     inner: E,
     authenticator: Arc<Authenticator>,
+    rules: Arc<ClientRules>,
 }
 
 impl<E> Guarded<E> {
     /// Guards `inner`.
-    pub fn new(inner: E, authenticator: Arc<Authenticator>) -> Self {
-        Self { inner, authenticator }
+    pub fn new(inner: E, authenticator: Arc<Authenticator>, rules: Arc<ClientRules>) -> Self {
+        Self { inner, authenticator, rules }
     }
 }
 
@@ -55,7 +57,30 @@ impl<E: Executor> Executor for Guarded<E> {
         if let Err(error) = self.check(call, session) {
             return refuse(error, call, session);
         }
+        if self.rules.may_concern(session)
+            && let Some(outcome) = apply_rules(&self.rules, call, session)
+        {
+            return outcome;
+        }
         self.inner.execute(call, session, reply)
+    }
+}
+
+/// Returns none if the temporary client rules let the command run now.
+#[cold]
+#[inline(never)]
+fn apply_rules(
+    rules: &ClientRules,
+    call: &Call<'_>,
+    session: &mut Session,
+) -> Option<Result<Execution, ReplyError>> {
+    match rules.check(call, session, Instant::now()) {
+        Verdict::Run => None,
+        Verdict::Wait(until) => {
+            session.hold = Some(Box::new(Hold::until(tokio::time::sleep_until(until.into()))));
+            Some(Ok(Execution { flow: Flow::Hold, ..Execution::default() }))
+        }
+        Verdict::Refuse(error) => Some(refuse(error, call, session)),
     }
 }
 

@@ -53,7 +53,7 @@ enum Progress {
     Run,
     /// A command waits for `CLIENT PAUSE` to end. `writes` is whether it may change data.
     Paused { writes: bool },
-    /// A command waits for the database that it names to be created, or for a partition's leader.
+    /// A command waits for the database that it names to be created, for a partition's leader, or for a client rule.
     Held,
     /// A command is parked.
     Waiting,

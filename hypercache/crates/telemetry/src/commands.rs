@@ -83,6 +83,14 @@ pub struct EvictionCost {
     pub took_ns: u64,
 }
 
+/// A client rule that has refused or delayed a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleEffect {
+    pub name: Box<str>,
+    /// The delay precedes the command's latency, and is no part of it.
+    pub delay_ns: u64,
+}
+
 /// A finished command that was sampled. Rarely used fields are boxed, because every command may be sampled.
 #[derive(Debug, Clone)]
 pub struct CommandRecord {
@@ -125,6 +133,7 @@ pub struct CommandRecord {
     pub miss_reason: Option<&'static str>,
     /// The waits that are part of `service_ns`.
     pub waited: Option<Box<Waited>>,
+    pub rule: Option<Box<RuleEffect>>,
     /// The socket write after `ended`, if that belongs to this command's span. `offer` sets it.
     pub flush_ns: u64,
     /// Whether the command ran for another node, which reports it as a client command.
@@ -152,9 +161,16 @@ impl CommandRecord {
         before(self.ended, self.service_ns.saturating_sub(before_ns))
     }
 
+    pub(super) fn rule_wait_ns(&self) -> u64 {
+        self.rule.as_ref().map_or(0, |rule| rule.delay_ns)
+    }
+
     /// The start and the end of its span.
     pub(super) fn interval(&self) -> (SystemTime, SystemTime) {
-        (before(self.ended, self.service_ns), self.ended + Duration::from_nanos(self.flush_ns))
+        (
+            before(self.ended, self.service_ns.saturating_add(self.rule_wait_ns())),
+            self.ended + Duration::from_nanos(self.flush_ns),
+        )
     }
 }
 

@@ -52,7 +52,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 pub use build::Builder;
 pub use changes::{ChangeEvent, ChangeKind};
-pub use commands::{CommandError, CommandRecord, CommandTelemetry, EvictionCost, Keep, Peer, Sent};
+pub use commands::{
+    CommandError, CommandRecord, CommandTelemetry, EvictionCost, Keep, Peer, RuleEffect, Sent,
+};
 pub use context::TraceContext;
 use crossbeam_channel::Receiver;
 pub use duration::nanoseconds;

@@ -213,6 +213,10 @@ impl Lines {
                 line.integer(name, ns);
             }
         }
+        if let Some(rule) = &record.rule {
+            line.str("hypercache.rule.name", &rule.name);
+            line.integer("hypercache.rule.delay_ns", rule.delay_ns);
+        }
         line.number(name!("hypercache.pipeline_size"), record.batch_size.into());
         line.number(name!("hypercache.pipeline_position"), record.batch_position.into());
         line.number(name!("hypercache.request_bytes"), record.request_bytes);

@@ -257,6 +257,10 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
         attributes.push(KeyValue::new("hypercache.evicted.keys", i64::from(eviction.keys)));
         attributes.push(KeyValue::new("hypercache.evicted.bytes", signed(eviction.bytes)));
     }
+    if let Some(rule) = &record.rule {
+        attributes.push(KeyValue::new("hypercache.rule.name", rule.name.to_string()));
+        attributes.push(KeyValue::new("hypercache.rule.delay_ns", signed(rule.delay_ns)));
+    }
     if let Some(reason) = record.miss_reason {
         attributes.push(KeyValue::new("hypercache.miss_reason", reason));
     }

@@ -200,6 +200,7 @@ fn try_commit_pending(node: &NodeState, cluster: &Cluster) -> bool {
 
 /// Applies the stored settings at startup. The stores already have their agreed rules.
 pub fn start_from(node: &NodeState, metadata: &ClusterMetadata) {
+    node.diagnosis.adopt_rules(metadata);
     let mut settings = metadata.shared.settings.clone();
     let is_setting = |it: &ClusterWide| matches!(it.target, Target::Setting(_));
     settings.entries.retain(|name, _| scope::find(name.as_bytes()).is_some_and(is_setting));
@@ -209,6 +210,7 @@ pub fn start_from(node: &NodeState, metadata: &ClusterMetadata) {
 
 /// Applies what has changed since the last call. The node's stores must match `metadata`. May block.
 pub fn follow(node: &NodeState, metadata: &ClusterMetadata) {
+    node.diagnosis.adopt_rules(metadata);
     let rules = {
         let mut state = node.shared_settings.state.lock();
         state.version = metadata.version;

@@ -175,6 +175,7 @@ async fn store_responses(fixture: &Fixture) -> Vec<(&'static str, Value)> {
         ("Store", "GET", "/api/stores/default", String::new()),
         ("StoreFilter", "GET", "/api/filter/default", String::new()),
         ("BulkJobs", "GET", "/api/bulk", String::new()),
+        ("Rules", "GET", "/api/rules", String::new()),
         ("Prefixes", "GET", "/api/prefixes", String::new()),
         ("Queues", "GET", "/api/queues", String::new()),
         ("Clients", "GET", "/api/clients", String::new()),

@@ -37,10 +37,12 @@ pub enum Cause {
     WalFailure = 15,
     /// A JSON document would be nested too deeply.
     TooDeep = 16,
+    /// A temporary client rule refuses the command.
+    DeniedByRule = 17,
 }
 
 impl Cause {
-    const OF_CLIENT: [Self; 11] = [
+    const OF_CLIENT: [Self; 12] = [
         Self::Client,
         Self::Query,
         Self::UnknownSubcommand,
@@ -52,6 +54,7 @@ impl Cause {
         Self::DuplicateFunction,
         Self::CrossSlot,
         Self::TooDeep,
+        Self::DeniedByRule,
     ];
     const OF_SERVER: [Self; 5] =
         [Self::Server, Self::Overloaded, Self::LargeRequest, Self::StoreFull, Self::WalFailure];

@@ -80,6 +80,8 @@ fn reason(command: &Command, error: &ReplyError) -> Option<&'static str> {
         _ if NORMAL_CODES.contains(&code) => return None,
         // `AUTH` records these errors itself, because only it knows the user and the exact reason.
         _ if code == "WRONGPASS" || cause == Cause::LockedOut => return None,
+        // The operator has asked for these errors, and the rule counts them.
+        _ if cause == Cause::DeniedByRule => return None,
         "BUSY" if cause == Cause::Overloaded => "BUSY overloaded",
         "OOM" if cause == Cause::LargeRequest => "OOM large request",
         "ERR" | "" if cause == Cause::DeniedInScript => "NOPERM",

@@ -346,6 +346,7 @@ impl Recorder<'_> {
             on_replica: observed.on_replica,
             index: args.index(command).filter(|_| observed.stage != Stage::Refused && !session.for_peer),
             waited: (waited != Waited::default()).then(|| Box::new(waited)),
+            rule: session.rules.effect(observed.position).map(Box::new),
             flush_ns: 0,
             for_peer: session.for_peer,
         };

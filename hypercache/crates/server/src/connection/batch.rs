@@ -164,6 +164,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn end_batch(&mut self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
         if unread > 0 {
             self.session.extend_trace();
+        } else {
+            self.session.rules.end_pipeline();
         }
         self.session.end_batch(commands);
         self.note(command, commands, (received, unread), sent);

@@ -76,7 +76,8 @@ impl<S> Connection<S> {
     #[cold]
     pub(super) fn note_backlog(&mut self, progress: Progress, input: &[u8], began: Instant) {
         let is_delayed = match progress {
-            Progress::Held => true,
+            // As with `CLIENT PAUSE`, a delay that the operator has asked for is not latency.
+            Progress::Held => !self.session.rules.is_delayed(),
             Progress::Run => self.session.routing.outbox.is_some(),
             Progress::Waiting => {
                 self.session.waiting().is_some_and(|it| !blocks_on_request(&it.parked.call()))

@@ -85,6 +85,24 @@ catalogue! {
     CounterDef HOST_CPU ["host"] Collected "hypercache_client_host_cpu_seconds_total";
     "Execution time of the commands from an IP address, on whichever node they ran."
 
+    GaugeDef RULE_REMAINING ["rule", "action", "dry_run"] Collected "hypercache_client_rule_remaining_seconds";
+    "Time until a client rule ends."
+
+    CounterDef RULE_MATCHED ["rule", "action", "dry_run"] Collected "hypercache_client_rule_matched_total";
+    "Commands that a client rule has matched."
+
+    CounterDef RULE_REFUSED ["rule", "action", "dry_run"] Collected "hypercache_client_rule_refused_total";
+    "Commands that a client rule has refused, or in a dry run would have."
+
+    CounterDef RULE_DELAYED ["rule", "action", "dry_run"] Collected "hypercache_client_rule_delayed_total";
+    "Commands that a client rule has delayed, or in a dry run would have."
+
+    CounterDef RULE_OVER_LIMIT ["rule", "action", "dry_run"] Collected "hypercache_client_rule_over_limit_total";
+    "Commands that ran above a client rule's limit, because a delay is at most 250 ms."
+
+    CounterDef RULE_DELAY ["rule", "action", "dry_run"] Collected "hypercache_client_rule_delay_seconds_total";
+    "Time for which a client rule has delayed connections."
+
     CounterDef SCRIPT_CALLS ["script"] Collected "hypercache_script_calls_total";
     "Runs on this node, by script digest or function name."
 

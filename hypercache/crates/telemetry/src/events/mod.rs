@@ -15,6 +15,7 @@ pub mod persistence;
 pub mod redis_replication;
 pub mod replication;
 pub mod routing;
+pub mod rules;
 pub mod script;
 pub mod search;
 pub mod security;
@@ -43,6 +44,7 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
         redis_replication::CATALOGUE,
         replication::CATALOGUE,
         routing::CATALOGUE,
+        rules::CATALOGUE,
         script::CATALOGUE,
         search::CATALOGUE,
         security::CATALOGUE,

@@ -98,7 +98,13 @@ impl SpanBuilder {
         let lock = ("lock.wait", began + Duration::from_nanos(eviction_ns), record.lock_wait_ns);
         let flush = ("reply.flush", record.ended, record.flush_ns);
         let waits = waits_of(record).into_iter().filter(|_| !record.is_pipelined());
-        self.below(ids, record.interval(), record.keep, [eviction, lock, flush].into_iter().chain(waits))
+        let rule = ("rule.wait", record.interval().0, record.rule_wait_ns());
+        self.below(
+            ids,
+            record.interval(),
+            record.keep,
+            [rule, eviction, lock, flush].into_iter().chain(waits),
+        )
     }
 
     /// The waits that the commands of a pipeline share, as children of its span. Other batches have none.
@@ -151,7 +157,7 @@ fn waits_of(record: &CommandRecord) -> [Phase; 4] {
     let replicating = before(record.ended, replication_ns);
     let logging = before(replicating, log_ns);
     [
-        ("hold.wait", record.interval().0, hold_ns),
+        ("hold.wait", before(record.ended, record.service_ns), hold_ns),
         ("forward.wait", before(logging, forward_ns), forward_ns),
         ("log.wait", logging, log_ns),
         ("copies.wait", replicating, replication_ns),

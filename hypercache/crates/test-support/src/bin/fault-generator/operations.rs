@@ -14,6 +14,7 @@ mod memory;
 pub mod processes;
 mod readers;
 mod redis;
+mod rules;
 pub mod scheduled;
 mod soak;
 
@@ -334,6 +335,12 @@ pub const OPERATIONS: &[Operation] = &[
         // Its keys must fit, and must not return with a backup.
         .when(|it| !it.shape.refuses() && !it.has(Erases))
         .weight(4),
+    Operation::new(
+        "rules",
+        "RULE SET delays the load for the duration, and denies a prefix",
+        Online,
+        rules::limit,
+    ),
     Operation::new(
         "indexes",
         "Creates, searches and drops indexes, for the duration",

@@ -1,0 +1,162 @@
+//! `RULE`: temporary rules that refuse or delay the commands of some clients.
+
+use std::sync::Arc;
+
+use hypercache_client::rules::{Action, Conditions, Rule};
+use hypercache_cluster::survey::Scope;
+use hypercache_command::ReplyError;
+use hypercache_command::args::{Cursor, float};
+use hypercache_command::error::Cause;
+use hypercache_command::spec::{Flags, Group, Spec};
+use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};
+use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_store::clock::unix_millis;
+
+use crate::shared_state::Editor;
+use crate::{Context, Handler, Outcome, background, diagnosis, mutes};
+
+const FLAGS: Flags = Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::NO_MULTI).and(Flags::HTTP);
+const NO_ACTION: ReplyError = ReplyError::err("a rule needs exactly one of DENY, RATE and CPU");
+const NO_DURATION: ReplyError = ReplyError::err("a rule needs a duration, such as FOR 10m");
+const NO_USER: ReplyError = ReplyError::err("USER names no existing user; ACL USERS lists them");
+
+pub const COMMANDS: &[Spec] =
+    &[Spec::container("RULE", Group::Server, RULE).with(Flags::NO_RULES).container_doc(
+        "7.2.0",
+        "A container for temporary rules that refuse or delay commands. A HyperCache extension.",
+    )];
+
+const RULE: &[Spec] = &[
+    Spec::node("DEL", 3, &Handler::new(delete)).with(FLAGS).doc(
+        "7.2.0",
+        "Ends a rule on all nodes. Returns 1, or 0 if it did not exist.",
+        "name",
+        "O(1)",
+    ),
+    Spec::help("7.2.0"),
+    Spec::node("LIST", -2, &Handler::new(list)).with(FLAGS).doc(
+        "7.2.0",
+        "Returns the rules, with their counts and the time left.",
+        "[NODE name] [TEXT]",
+        "O(N) where N is the number of client connections",
+    ),
+    Spec::node("SET", -3, &Handler::new(set)).with(FLAGS).doc(
+        "7.2.0",
+        "Sets or replaces a rule on all nodes, and returns the number of connections that it applies to.",
+        "name [USER user] [NAME glob] [HOST address-or-cidr] [COMMANDS names] [PREFIX prefix] \
+         <DENY | RATE per-second | CPU percent> [DRYRUN] FOR duration",
+        "O(N) where N is the number of client connections",
+    ),
+];
+
+fn set(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    require_access(cx)?;
+    let rule = parse(args)?;
+    rule.validate().map_err(|error| refusal(&error.into()))?;
+    let (node, editor) = (cx.node, Editor::of(cx.session));
+    if rule
+        .conditions
+        .user
+        .as_ref()
+        .is_some_and(|user| node.authenticator.users().find(user.as_bytes()).is_none())
+    {
+        return Err(NO_USER);
+    }
+    let (diagnoser, nodes) =
+        (Arc::clone(&node.diagnosis), Scope::all(&node.config.node.id, node.cluster.as_deref()));
+    background::run(cx, move |_, reply| {
+        diagnoser.set_rule(&rule, &editor.user, editor.address).map_err(|error| refusal(&error))?;
+        let survey = background::block_on(nodes.ask(Request {}, diagnoser))?;
+        reply.number(Request::connections(&survey, &rule.name));
+        Ok(())
+    })
+}
+
+fn delete(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    require_access(cx)?;
+    let (diagnoser, editor) = (Arc::clone(&cx.node.diagnosis), Editor::of(cx.session));
+    background::run(cx, move |args, reply| {
+        let existed = diagnoser.delete_rule(&String::from_utf8_lossy(&args[2]), &editor.user, editor.address);
+        reply.integer(existed.map_err(|error| refusal(&error))?.into());
+        Ok(())
+    })
+}
+
+fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    require_access(cx)?;
+    let options = diagnosis::options(Cursor::at(args, 2), |_| Err(hypercache_command::error::SYNTAX))?;
+    diagnosis::run(cx, Request {}, options, hypercache_report_text::rules, reply)
+}
+
+fn require_access(cx: &Context<'_>) -> Result<(), ReplyError> {
+    if cx.node.viewer(cx.session).sees_all_keys() {
+        Ok(())
+    } else {
+        Err(ReplyError::new("NOPERM", RESTRICTED))
+    }
+}
+
+fn refusal(error: &RuleError) -> ReplyError {
+    match error {
+        RuleError::Unconfirmed(_) => ReplyError::with_prefix("CLUSTERDOWN", error.to_string()),
+        RuleError::Unsaved(_) => ReplyError::text(error.to_string()).caused_by(Cause::Server),
+        _ => ReplyError::text(error.to_string()),
+    }
+}
+
+/// Reads the arguments of `RULE SET`. The options may be in any order.
+fn parse(args: Args<'_>) -> Result<Rule, ReplyError> {
+    let (mut cursor, mut seen) = (Cursor::at(args, 3), Vec::new());
+    let (mut conditions, mut actions, mut dry_run, mut duration) =
+        (Conditions::default(), Vec::new(), false, None);
+    while cursor.remaining() > 0 {
+        let option = String::from_utf8_lossy(cursor.required()?).to_ascii_uppercase();
+        if seen.contains(&option) {
+            return Err(ReplyError::text(format!("{option} is given twice")));
+        }
+        let mut value = || cursor.required().map_err(|_| ReplyError::text(format!("{option} needs a value")));
+        let text = |value: &[u8]| {
+            String::from_utf8(value.to_vec()).map_err(|_| ReplyError::text(format!("{option} must be UTF-8")))
+        };
+        let number =
+            |value: &[u8]| float(value).map_err(|_| ReplyError::text(format!("{option} must be a number")));
+        match option.as_str() {
+            "USER" => conditions.user = Some(text(value()?)?),
+            "NAME" => conditions.client_name = Some(text(value()?)?),
+            "HOST" => conditions.host = Some(text(value()?)?),
+            "COMMANDS" => {
+                let names = text(value()?)?.to_ascii_lowercase();
+                conditions.commands = names.split(',').map(|name| name.trim().to_owned()).collect();
+            }
+            "PREFIX" => conditions.prefix = Some(value()?.to_vec()),
+            "DENY" => actions.push(Action::Deny),
+            "RATE" => actions.push(Action::Rate(number(value()?)?)),
+            "CPU" => {
+                actions.push(Action::Cpu(number(value().map(|it| it.strip_suffix(b"%").unwrap_or(it))?)?))
+            }
+            "DRYRUN" => dry_run = true,
+            "FOR" => duration = Some(mutes::duration(&text(value()?)?)?),
+            _ => return Err(syntax_error(&option)),
+        }
+        seen.push(option);
+    }
+    let [action] = actions[..] else { return Err(NO_ACTION) };
+    let (since, millis) = (unix_millis(), duration.ok_or(NO_DURATION)?.as_millis());
+    let until = since.saturating_add(u64::try_from(millis).unwrap_or(u64::MAX));
+    Ok(Rule {
+        name: String::from_utf8_lossy(&args[2]).into_owned(),
+        conditions,
+        action,
+        dry_run,
+        since,
+        until,
+    })
+}
+
+fn syntax_error(option: &str) -> ReplyError {
+    let option = option[..option.floor_char_boundary(64)].escape_debug();
+    ReplyError::text(format!(
+        "syntax error at '{option}', try RULE SET name [USER user] [NAME glob] [HOST address-or-cidr] \
+         [COMMANDS name,...] [PREFIX prefix] DENY | RATE per-second | CPU percent [DRYRUN] FOR duration"
+    ))
+}
