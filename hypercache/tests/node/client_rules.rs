@@ -110,7 +110,7 @@ fn rules_refuse_and_delay_on_a_standalone_node() {
 
 #[test]
 fn rules_hold_on_every_node_and_survive_a_failover_and_a_restart() {
-    let mut cluster = Cluster::builder().persistence("aof").yaml(STABLE_LEADERS).start();
+    let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof").yaml(STABLE_LEADERS).start();
     let leader = cluster.leader_of("default", 0);
     let nodes: Vec<_> = (0..3).map(|offset| &cluster[(leader + offset) % 3]).collect();
     check_denial(&nodes);
@@ -149,7 +149,7 @@ fn a_standalone_node_without_persistence_keeps_its_rules_until_they_end() {
         (REFUSAL, 1, until)
     );
     node.query("RULE SET r COMMANDS keys DENY FOR 1");
-    assert_eq!(node.wait_for_event("rule.expired")["hypercache.rule.name"], "r");
+    assert_eq!(node.wait_for_event("rule-expired")["hypercache.rule.name"], "r");
     assert_eq!((node.query("KEYS *").as_str(), rules(&node).len()), ("", 0));
 
     node.kill();
@@ -157,7 +157,7 @@ fn a_standalone_node_without_persistence_keeps_its_rules_until_they_end() {
     assert!(file.exists());
     std::fs::write(&file, "[{").unwrap();
     let node = start();
-    node.wait_for_event("rule.load_failed");
+    node.wait_for_event("rule-load-failed");
     std::fs::create_dir(file.with_extension("json.new")).unwrap();
     let reply = node.query("RULE SET r COMMANDS keys DENY FOR 1h");
     assert!(reply.starts_with("ERR the change is in force, but a restart would undo it"), "{reply}");
@@ -256,7 +256,7 @@ fn a_rule_is_audited_and_has_metrics_logs_and_spans() {
     client.text("RULE SET slow COMMANDS strlen RATE 0.1 FOR 1h");
     assert_eq!(client.text("GET card:4111"), REFUSAL);
     wait_until("a command is delayed", || client.text("STRLEN k") == "0" && rules(&node)[1]["delayed"] != 0);
-    let set = node.wait_for_event("rule.set");
+    let set = node.wait_for_event("rule-set");
     assert!(set["user.name"] == "default" && !set.to_string().contains("4111"), "{set}");
     let page = node.metrics();
     assert_eq!(
@@ -279,6 +279,20 @@ fn a_rule_is_audited_and_has_metrics_logs_and_spans() {
     let table = client.query("RULE LIST TEXT");
     assert!(table.starts_with("2 rules are in force.") && table.contains("PREFIX card:4111"), "{table}");
     client.text("RULE DEL r");
-    node.wait_for_event("rule.deleted");
-    node.wait_for_event("rule.applied");
+    node.wait_for_event("rule-deleted");
+    node.wait_for_event("rule-applied");
+}
+
+#[test]
+fn rules_work_on_a_full_node() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    client.query("CONFIG SET maxmemory 2mb maxmemory-policy noeviction");
+    let value = "v".repeat(10_000);
+    let refusal = (0..).map(|number| client.text(&format!("SET k{number} {value}"))).find(|reply| reply != "OK");
+    assert!(refusal.unwrap().starts_with("OOM"));
+    assert_eq!(client.text("RULE SET r PREFIX k DENY FOR 1h"), "1");
+    assert_eq!([client.text("SET k0 v"), client.text("DEL k0 k1 k2")], [REFUSAL, "3"]);
+    assert_eq!((count(&node, "refused"), client.text("RULE DEL r").as_str()), (1, "1"));
+    assert_eq!(client.text("SET k0 v"), "OK");
 }

@@ -29,19 +29,19 @@ pub const COMMANDS: &[Spec] = &[
     cluster("ASKING", 1, &Handler::new(asking))
         .category("connection")
         .without(Flags::LOADING.and(Flags::STALE))
-        .with(Flags::FAST)
+        .with(Flags::FAST.and(Flags::NO_RULES))
         .doc("3.0.0", "Signals that a cluster client is following an -ASK redirect.", "", "O(1)"),
     Spec::container("CLUSTER", Group::Cluster, CLUSTER)
         .with(Flags::PROBE)
         .container_doc("3.0.0", "A container for Redis Cluster commands."),
     cluster("READONLY", 1, &Handler::new(read_only))
         .category("connection")
-        .with(Flags::FAST)
+        .with(Flags::FAST.and(Flags::NO_RULES))
         .with(Flags::PROBE)
         .doc("3.0.0", "Enables read-only queries for a connection to a cluster replica.", "", "O(1)"),
     cluster("READWRITE", 1, &Handler::new(read_write))
         .category("connection")
-        .with(Flags::FAST)
+        .with(Flags::FAST.and(Flags::NO_RULES))
         .with(Flags::PROBE)
         .doc("3.0.0", "Enables read-write queries for a connection to a cluster replica.", "", "O(1)"),
 ];

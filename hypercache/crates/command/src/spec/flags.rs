@@ -130,7 +130,7 @@ impl Flags {
     pub const NEW_TARGET: Self = Self(1 << 50);
     /// As `DIAGNOSTIC`, but only without arguments other than `TEXT`.
     pub const DIAGNOSTIC_IF_BARE: Self = Self(1 << 51);
-    /// No client rule refuses or delays it, because replication or the operator depends on it. Subcommands inherit it.
+    /// No client rule refuses or delays it, because a connection, replication or the operator depends on it. Subcommands inherit it.
     pub const NO_RULES: Self = Self(1 << 52);
 
     /// These flags without those in `other`.
