@@ -40,20 +40,6 @@ fn standard_variables(page: &mut String) {
     assert!(page.len() > before, "environment.rs has no table of OTEL_ variables");
 }
 
-fn flags(page: &mut String) {
-    let mut help = Command::new(hypercache_test_support::program());
-    let output = help.arg("--help").env_remove("COLUMNS").output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    let options = text.split("Node options:\n").nth(1).unwrap().split("\nExamples:").next().unwrap();
-    page.push_str(
-        "\n## Flags\n\nEach flag has an environment variable: `--resp-addr` is `HYPERCACHE_RESP_ADDR`.\n\n```text\n",
-    );
-    for line in options.trim_end().lines() {
-        writeln!(page, "{}", line.trim_end()).unwrap();
-    }
-    page.push_str("```\n");
-}
-
 /// Lists which `CONFIG SET` parameters are cluster-wide.
 fn scopes(page: &mut String) {
     page.push_str(
@@ -61,24 +47,26 @@ fn scopes(page: &mut String) {
          | `requirepass` | `security.requirepass`; see [Users in a cluster](security.md#users-in-a-cluster). It needs a \
          quorum, and `CONFIG UNSET` does not accept it. |\n",
     );
-    let mut unkeyed = Vec::new();
+    let mut rows: Vec<(Vec<String>, String)> = Vec::new();
     for parameter in scope::CLUSTER_WIDE.iter() {
         let names = [parameter.name].into_iter().chain(parameter.alias).map(|name| format!("`{name}`"));
+        let of_databases = |key: &str| format!("The store setting `{key}` of all numbered databases");
         let overridden = match parameter.target {
             Target::Setting(Some(key)) => format!("`{key}`"),
-            Target::Eviction => "The store setting `eviction` of all numbered databases".to_owned(),
-            Target::ValueCompression => {
-                "The store setting `value_compression` of all numbered databases".to_owned()
-            }
-            Target::Persistence => "The store setting `persistence` of all numbered databases".to_owned(),
-            Target::Setting(None) => {
-                unkeyed.extend(names);
-                continue;
-            }
+            Target::Setting(None) => "The built-in default".to_owned(),
+            Target::Eviction => of_databases("eviction"),
+            Target::ValueCompression => of_databases("value_compression"),
+            Target::Persistence => of_databases("persistence"),
         };
-        writeln!(page, "| {} | {overridden} |", names.collect::<Vec<_>>().join(", ")).unwrap();
+        match rows.iter_mut().find(|(_, other)| *other == overridden) {
+            Some((all, _)) => all.extend(names),
+            None => rows.push((names.collect(), overridden)),
+        }
     }
-    writeln!(page, "| {} | The built-in default |\n", unkeyed.join(", ")).unwrap();
+    for (names, overridden) in rows {
+        writeln!(page, "| {} | {overridden} |", names.join(", ")).unwrap();
+    }
+    page.push('\n');
     let per_node: Vec<String> = scope::per_node().iter().map(|name| format!("`{name}`")).collect();
     let paragraph = format!(
         "These parameters change only on the node that receives the command, until it restarts: {}.",
@@ -94,11 +82,24 @@ fn page() -> String {
     scopes(&mut page);
     page.push_str(&present[tables]);
     standard_variables(&mut page);
-    flags(&mut page);
     page
+}
+
+/// The node's flags, as `--help` lists them.
+fn flags() -> Vec<String> {
+    let mut help = Command::new(hypercache_test_support::program());
+    let output = help.arg("--help").env_remove("COLUMNS").output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    let options = text.split("Node options:\n").nth(1).unwrap().split("\nExamples:").next().unwrap();
+    let flags = options.split([' ', '\n', ']']).filter(|word| word.starts_with("--"));
+    flags.map(str::to_owned).collect()
 }
 
 #[test]
 fn the_configuration_page_matches_the_code() {
-    crate::check_generated("docs/reference/configuration.md", &page());
+    let (page, flags) = (page(), flags());
+    crate::check_generated("docs/reference/configuration.md", &page);
+    assert!(!flags.is_empty(), "--help lists no flag");
+    let missing = Vec::from_iter(flags.iter().filter(|flag| !page.contains(&format!("`{flag}`"))));
+    assert!(missing.is_empty(), "flags that the page does not name: {missing:?}");
 }

@@ -7,8 +7,8 @@ pub mod costs;
 mod listing;
 pub mod search;
 
+pub(super) use listing::describe;
 pub use listing::{aliases, markdown};
-pub(super) use listing::{deprecated_markdown, describe};
 
 use crate::buckets::{COUNTS, LAG_SECONDS, LATENCY_SECONDS, POWERS};
 use crate::definition::{CounterDef, GaugeDef, HistogramDef, MetricInfo, catalogue, join};

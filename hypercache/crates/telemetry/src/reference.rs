@@ -8,15 +8,17 @@ use crate::{catalogue, events};
 /// Metrics, events and operations as Markdown.
 pub fn markdown() -> String {
     let mut text = format!(
-        "## Metric reference\n\n{}\n## Deprecated metric names\n\n{}\n## Events\n\n{}\n## Operations\n\n",
+        "## Metric reference\n{}\n## Events\n{}\n## Operations\n\n",
         catalogue::markdown(),
-        catalogue::deprecated_markdown(),
         events::markdown()
     );
-    text.push_str("| Operation | Minimum duration for a span | Description |\n| --- | --- | --- |\n");
     for operation in OPERATIONS {
-        let above = humantime::format_duration(operation.span_above);
-        writeln!(text, "| `{}` | {above} | {} |", operation.name, operation.help)
+        let threshold = if operation.span_above.is_zero() {
+            String::new()
+        } else {
+            format!(" It has a span only from {}.", humantime::format_duration(operation.span_above))
+        };
+        writeln!(text, "- `{}`: {}{threshold}", operation.name, operation.help)
             .expect("writing to a String cannot fail");
     }
     text
@@ -29,11 +31,11 @@ mod tests {
     #[test]
     fn every_metric_and_operation_is_listed_once() {
         let text = markdown();
-        for metric in catalogue::CATALOGUE {
+        for metric in catalogue::CATALOGUE.iter().filter(|metric| metric.replacement().is_none()) {
             assert_eq!(text.matches(&format!("\n| `{}` |", metric.name)).count(), 1, "{}", metric.name);
         }
         for operation in OPERATIONS {
-            assert_eq!(text.matches(&format!("| `{}` |", operation.name)).count(), 1, "{}", operation.name);
+            assert_eq!(text.matches(&format!("\n- `{}`: ", operation.name)).count(), 1, "{}", operation.name);
         }
     }
 }

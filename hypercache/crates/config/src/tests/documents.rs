@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::read::join;
+use crate::setting::bound::LONG_MAX;
 use crate::setting::form::Printed;
 use crate::{Config, setting};
 
@@ -81,25 +82,41 @@ fn the_sample_matches_the_declarations() {
     check("configs/node1-config.yaml", |text| text.find("\nnode:").unwrap()..text.len(), &text);
 }
 
+/// The environment variables and flags of a key.
+fn variables_and_flags(path: &str, rows: &[Row]) -> Vec<String> {
+    // The file of a secret is listed with the secret, unless it has a row of its own.
+    let file = Some(format!("{path}_file")).filter(|file| rows.iter().all(|row| row.path != *file));
+    let settings = setting::all().iter().filter(|it| it.key == path || Some(&it.key) == file.as_ref());
+    let names = settings.flat_map(|it| [it.setting.variable, it.flag_name.as_deref()]).flatten();
+    names.map(|name| format!("`{name}`")).collect()
+}
+
 #[test]
 fn the_reference_matches_the_declarations() {
     let rows = rows(&Config::default().printed(), "");
+    // The page's introduction states this range once.
+    let widest_range = format!(" Range: 0 to {LONG_MAX}.");
     let (mut text, mut shared) = (String::new(), String::new());
-    for Row { path, description, default, .. } in &rows {
-        let Some((_, key)) = path.split_once('.') else {
+    // Keys that share a description and a default share a row.
+    for group in rows.chunk_by(|one, next| {
+        [one, next].iter().all(|row| row.path.contains('.'))
+            && next.description.is_empty()
+            && one.default == next.default
+    }) {
+        let Row { path, description, default, .. } = &group[0];
+        if !path.contains('.') {
             text += format!("\n## `{path}`\n\n{}", wrapped(description, "")).trim_end();
-            text += "\n\n| Key | Default | Description | Environment variable |\n| --- | --- | --- | --- |\n";
+            text += "\n\n| Key | Default | Description | Variable and flag |\n| --- | --- | --- | --- |\n";
             continue;
-        };
-        if !description.is_empty() {
-            shared = description.replace('|', "\\|");
         }
-        // The file of a secret is listed with the secret, unless it has a row of its own.
-        let file = Some(format!("{path}_file")).filter(|file| rows.iter().all(|row| row.path != *file));
-        let settings = setting::all().iter().filter(|it| it.key == *path || Some(&it.key) == file.as_ref());
-        let variables = Vec::from_iter(settings.filter_map(|it| Some(format!("`{}`", it.setting.variable?))));
+        if !description.is_empty() {
+            shared = description.replace('|', "\\|").replace(&widest_range, "");
+        }
+        let keys =
+            Vec::from_iter(group.iter().map(|row| format!("`{}`", row.path.split_once('.').unwrap().1)));
+        let names = Vec::from_iter(group.iter().flat_map(|row| variables_and_flags(&row.path, &rows)));
         let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
-        text += &format!("| `{key}` | {default} | {shared} | {} |\n", variables.join(", "));
+        text += &format!("| {} | {default} | {shared} | {} |\n", keys.join(", "), names.join(", "));
     }
     check(
         "docs/reference/configuration.md",

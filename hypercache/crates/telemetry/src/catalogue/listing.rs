@@ -17,14 +17,22 @@ pub(crate) fn describe(recorder: &dyn metrics::Recorder) {
     }
 }
 
-/// The table of metrics for `docs/reference/telemetry.md`, as Markdown. Deprecated names are in `deprecated_markdown`.
+/// The tables of metrics for `docs/reference/telemetry.md`, one for each type, as Markdown.
 pub fn markdown() -> String {
-    let mut text = String::from("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n");
-    let current = CATALOGUE.iter().filter(|metric| metric.replacement().is_none());
-    for MetricInfo { name, help, labels, kind, .. } in current {
-        let labels = labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
-        writeln!(text, "| `{name}` | {} | {labels} | {help} |", kind.as_str())
-            .expect("writing to a String cannot fail");
+    let mut current = Vec::from_iter(CATALOGUE.iter().filter(|metric| metric.replacement().is_none()));
+    current.sort_by_key(|metric| metric.name);
+    let mut text = String::new();
+    for (kind, title) in
+        [(Kind::Counter, "Counters"), (Kind::Gauge, "Gauges"), (Kind::Histogram, "Histograms")]
+    {
+        text.extend(["\n### ", title, "\n\n| Metric | Labels | Description |\n| --- | --- | --- |\n"]);
+        for MetricInfo { name, help, labels, .. } in current.iter().filter(|metric| metric.kind == kind) {
+            let labels = labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
+            let old_names = aliases().filter(|(_, replacement)| replacement == name);
+            let formerly = String::from_iter(old_names.map(|(old, _)| format!(" Formerly `{}`.", old.name)));
+            writeln!(text, "| `{name}` | {labels} | {help}{formerly} |")
+                .expect("writing to a String cannot fail");
+        }
     }
     text
 }
@@ -32,13 +40,4 @@ pub fn markdown() -> String {
 /// Each deprecated alias, with the name that replaces it.
 pub fn aliases() -> impl Iterator<Item = (&'static MetricInfo, &'static str)> {
     CATALOGUE.iter().filter_map(|metric| Some((metric, metric.replacement()?)))
-}
-
-/// The table of deprecated metric names for `docs/reference/telemetry.md`, as Markdown.
-pub(crate) fn deprecated_markdown() -> String {
-    let mut text = String::from("| Deprecated name | Replacement |\n| --- | --- |\n");
-    for (alias, replacement) in aliases() {
-        writeln!(text, "| `{}` | `{replacement}` |", alias.name).expect("writing to a String cannot fail");
-    }
-    text
 }

@@ -94,7 +94,11 @@ fn names_are_unique_and_well_formed() {
 
 #[test]
 fn the_table_has_a_line_for_each_metric() {
-    let text = markdown() + &deprecated_markdown();
-    assert_eq!(text.lines().count(), CATALOGUE.len() + 4);
-    assert!(CATALOGUE.iter().all(|metric| text.contains(&format!("| `{}` |", metric.name))));
+    let text = markdown();
+    let rows = text.lines().filter(|line| line.starts_with("| `")).count();
+    assert_eq!(rows + aliases().count(), CATALOGUE.len());
+    for (alias, replacement) in aliases() {
+        let row = text.lines().find(|line| line.starts_with(&format!("| `{replacement}` |"))).unwrap();
+        assert!(row.contains(&format!("Formerly `{}`.", alias.name)), "{row}");
+    }
 }
