@@ -1,6 +1,6 @@
 # Tempo 3.0 in monolithic mode. It receives spans over OTLP, stores them on local disk for one day
 # or until trim.sh finds them too large, and writes span metrics and the service graph to Prometheus.
-# Tempo's defaults assume 4 GB or more, and its container has 1 GB. docs/reference/resources.md lists the
+# Tempo's defaults assume 4 GB or more, and its container has 1 GB. docs/design/telemetry.md lists the
 # settings that bound its memory.
 stream_over_http_enabled: true
 

@@ -83,9 +83,9 @@ def read_yaml(file):
     return json.loads(subprocess.check_output(command, input=text, env=without_settings(), text=True))["x-file"]
 
 
-def documented(heading):
-    """The rows of the tables under a heading of the page on resources."""
-    section = (ROOT / "docs/reference/resources.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+def documented(heading, page="docs/reference/resources.md"):
+    """The rows of the tables under a heading of a page."""
+    section = (ROOT / page).read_text().split(f"# {heading}\n")[1].split("\n#")[0]
     return [line.strip("| ").split(" | ") for line in section.splitlines() if line.startswith("| ")][2:]
 
 
@@ -200,7 +200,7 @@ class Compose(unittest.TestCase):
         self.assertEqual(tempo["jsonData"]["streamingEnabled"], {"search": False, "metrics": False})
 
     def test_tempo_has_the_documented_bounds(self):
-        settings, rows = read_yaml("tempo/tempo.yaml"), documented("Tempo")
+        settings, rows = read_yaml("tempo/tempo.yaml"), documented("Tempo", "docs/design/telemetry.md")
         self.assertTrue(rows)
         for path, value, *_ in rows:
             configured = functools.reduce(dict.get, path.strip("`").split("."), settings)
