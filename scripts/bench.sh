@@ -40,6 +40,8 @@ PROFILE selects the Cargo profile (default: release). BINARY and LOADGEN name pr
   bulk          other clients' p99 latency while BULK DELETE removes a million keys, relative to the
                 same load without it, and the same for a SCAN and UNLINK loop on Valkey. 12 min;
                 requires valkey-server
+  rules         other clients' p99 latency next to a KEYS loop, with and without a client rule that
+                limits it, and next to the same loop on Valkey. 2 min; requires valkey-server
   compression   value compression on public data: memory relative to Valkey, speed relative to
                 compression off, and misses on public traces. 9 min; requires valkey-server, and pip
                 and apt-get for the first run. --parts sizes compares the memory of strings from 16 B
@@ -118,6 +120,7 @@ case $what in
   processors) smoke=(--rounds 1 --window 0.2 --pipelines 16) ;;
   latency) smoke=(--rounds 1 --rate-rounds 1 --window 2 --rates 1000 --many 20000) ;;
   bulk) smoke=(--rounds 1 --keys 20000 --rate 1000 --rest 0) ;;
+  rules) smoke=(--rounds 1 --keys 5000 --rate 1000 --window 1) ;;
   compression) smoke=(--parts memory misses --sets places --policies allkeys-lru --fraction 0.1 --rest 0) ;;
   allocators) smoke=(--rounds 1 --requests 20000 --keys 20000 --rest 1) ;;
   instructions)
@@ -174,7 +177,7 @@ if [ "$what" = allocators ]; then
   cargo build --quiet --locked --profile "$profile" -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster | replicated) program=${what}_bench.py options=(--loadgen "$LOADGEN" ${options[@]+"${options[@]}"}) ;;
+  speed | scale | processors | latency | bulk | rules | compression | loadgen | layouts | cluster | replicated) program=${what}_bench.py options=(--loadgen "$LOADGEN" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$built/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$LOADGEN" --bare "$built/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   families | follower | forwarding | growth | idle | json | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
