@@ -15,7 +15,8 @@ Suites (default: all):
   redis-py, ioredis, node-redis
   go             go-redis
   java           Jedis and Lettuce
-  redisson       Redisson's locks in Sentinel and cluster mode, on a sharded and an unsharded cluster
+  redisson       Redisson's locks in Sentinel and cluster mode, on a sharded and an unsharded cluster,
+                 and under client rules
   applications   BullMQ, Celery, RQ, rate limiters, locks and web sessions
   sidekiq        Sidekiq
   unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
@@ -106,6 +107,7 @@ run_redisson() {
     await_settled_cluster >/dev/null
     java_here "$home/redisson" -XX:TieredStopAtLevel=1 compat.Locks
   done
+  java_here "$home/redisson" -XX:TieredStopAtLevel=1 compat.LimitedLocks
 }
 
 prepare_applications() {

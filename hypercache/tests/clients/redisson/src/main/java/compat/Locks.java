@@ -50,7 +50,7 @@ public final class Locks {
         check(mode + ":write-lock", clients, (client, name) -> client.getReadWriteLock(name).writeLock());
     }
 
-    private static String[] addresses(String variable) {
+    static String[] addresses(String variable) {
         return Stream.of(System.getenv(variable).split(",")).map("redis://"::concat).toArray(String[]::new);
     }
 
@@ -104,7 +104,7 @@ public final class Locks {
         }
     }
 
-    private static void require(boolean condition, String expectation) {
+    static void require(boolean condition, String expectation) {
         if (!condition) {
             throw new AssertionError("expected: " + expectation);
         }
