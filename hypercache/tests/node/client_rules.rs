@@ -110,7 +110,8 @@ fn rules_refuse_and_delay_on_a_standalone_node() {
 
 #[test]
 fn rules_hold_on_every_node_and_survive_a_failover_and_a_restart() {
-    let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof").yaml(STABLE_LEADERS).start();
+    let mut cluster =
+        Cluster::builder().factor(3).sharded(false).persistence("aof").yaml(STABLE_LEADERS).start();
     let leader = cluster.leader_of("default", 0);
     let nodes: Vec<_> = (0..3).map(|offset| &cluster[(leader + offset) % 3]).collect();
     check_denial(&nodes);
@@ -225,12 +226,14 @@ fn an_invalid_or_broad_rule_changes_nothing() {
 }
 
 #[test]
-fn a_rule_spares_replication_and_background_jobs() {
+fn a_rule_spares_replication_monitoring_and_background_jobs() {
     let node = TestNode::start();
     let mut client = node.client();
     client.query("SET job:1 v;SET job:2 v");
-    client.text("RULE SET r HOST 127.0.0.1 COMMANDS del,unlink,scan,dump,dbsize,prefixes DENY FOR 1h");
-    assert_eq!(node.request("GET", "/api/prefixes").send().status, 403);
+    client.text("RULE SET r HOST 127.0.0.1 COMMANDS del,unlink,scan,dump,dbsize,info,get DENY FOR 1h");
+    let statuses =
+        ["/metrics", "/stats", "/api/cache/job:1"].map(|path| node.request("GET", path).send().status);
+    assert_eq!(statuses, [200, 200, 403]);
     client.text("BULK DELETE MATCH job:*");
     wait_until("the job has deleted the keys", || client.text("EXISTS job:1 job:2") == "0");
     client.text("RULE SET r HOST 127.0.0.1 RATE 0.1 FOR 1h");
@@ -284,12 +287,29 @@ fn a_rule_is_audited_and_has_metrics_logs_and_spans() {
 }
 
 #[test]
+fn a_consumer_that_leaves_while_it_is_delayed_takes_no_job() {
+    let node = TestNode::start();
+    let (mut admin, mut worker) = (node.client(), named(&node, "worker"));
+    assert_eq!(admin.text("RPUSH jobs first"), "1");
+    admin.text("RULE SET r NAME worker RATE 0.1 FOR 1h");
+    assert_eq!(worker.text("GET k"), "(nil)");
+    // The node finds the commands and the end of the input together.
+    node.freeze();
+    worker.send([wire(&["SET", "k", "v"]), wire(&["BLPOP", "jobs", "0"])].concat());
+    drop(worker);
+    node.resume();
+    wait_until("the worker has left", || count(&node, "connections") == 0);
+    assert_eq!([admin.text("GET k"), admin.text("LLEN jobs")], ["v", "1"]);
+}
+
+#[test]
 fn rules_work_on_a_full_node() {
     let node = TestNode::start();
     let mut client = node.client();
     client.query("CONFIG SET maxmemory 2mb maxmemory-policy noeviction");
     let value = "v".repeat(10_000);
-    let refusal = (0..).map(|number| client.text(&format!("SET k{number} {value}"))).find(|reply| reply != "OK");
+    let refusal =
+        (0..).map(|number| client.text(&format!("SET k{number} {value}"))).find(|reply| reply != "OK");
     assert!(refusal.unwrap().starts_with("OOM"));
     assert_eq!(client.text("RULE SET r PREFIX k DENY FOR 1h"), "1");
     assert_eq!([client.text("SET k0 v"), client.text("DEL k0 k1 k2")], [REFUSAL, "3"]);

@@ -6,6 +6,7 @@
 mod active;
 mod definition;
 mod enforcement;
+mod pipeline;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +16,9 @@ use std::sync::atomic::Ordering::{Acquire, Release};
 
 pub use active::{ActiveRule, Counts};
 pub use definition::{Action, Conditions, InvalidRule, Rule};
-pub use enforcement::{DELAY_MAX, SessionRules, Verdict};
+pub use enforcement::{SessionRules, Verdict};
 use parking_lot::Mutex;
+pub use pipeline::DELAY_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::Clients;

@@ -7,6 +7,7 @@ mod report;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_client::rules::{ActiveRule, Counts, InvalidRule, Rule};
@@ -97,9 +98,14 @@ impl Diagnoser {
         self.enforce(|| store.list.current(None));
     }
 
-    /// Puts the rules of a cluster in force.
+    /// Puts the rules of a cluster in force: those of `metadata`, unless the node has newer metadata.
     pub fn adopt_rules(&self, metadata: &ClusterMetadata) {
-        self.enforce(|| temporary::stored(metadata));
+        self.enforce(|| {
+            let latest = self.sources.cluster.as_ref().map(|it| Arc::clone(&it.metadata_updates().borrow()));
+            temporary::stored(
+                latest.as_deref().filter(|it| it.version > metadata.version).unwrap_or(metadata),
+            )
+        });
     }
 
     /// Sets a rule, or replaces the rule of the same name. It blocks until the reachable nodes apply the rule.

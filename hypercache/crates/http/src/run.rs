@@ -92,8 +92,7 @@ impl<'a> Runner<'a> {
         }
         let call = Call { command, args: args.view(), received: self.received, position: 0 };
         let checked = self.state.authenticator.check(&call, &self.session, DenialContext::TopLevel);
-        checked.map_err(|(denied, user)| denied.reply(&user, &call))?;
-        self.state.clients.rules().refusal(&call, &self.session).map_or(Ok(()), |error| Err(error.into()))
+        checked.map_err(|(denied, user)| denied.reply(&user, &call).into())
     }
 
     /// Declares the commands of the transaction that follows, so that a client rule can delay its start.

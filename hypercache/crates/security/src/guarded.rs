@@ -80,6 +80,7 @@ fn apply_rules(
             session.hold = Some(Box::new(Hold::until(tokio::time::sleep_until(until.into()))));
             Some(Ok(Execution { flow: Flow::Hold, ..Execution::default() }))
         }
+        Verdict::Close => Some(Ok(Execution { flow: Flow::Close, ..Execution::default() })),
         Verdict::Refuse(error) => Some(refuse(error, call, session)),
     }
 }

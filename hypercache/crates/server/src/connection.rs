@@ -309,6 +309,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 Box::pin(pause.released(writes)).await;
                 poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await
             }
+            Progress::Held if self.session.rules.is_delayed() => Box::pin(self.wait_for_rule()).await?,
             Progress::Held => {
                 if let Some(hold) = &mut self.session.hold {
                     Box::pin(hold.released()).await;

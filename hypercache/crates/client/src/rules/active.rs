@@ -87,7 +87,7 @@ impl ActiveRule {
             && self.network.is_none_or(|network| network.contains(&client.host()))
             && conditions.client_name.as_ref().is_none_or(has_name)
             && !client.is_replica()
-            && !client.is_sentinel()
+            && !client.labels().name.as_deref().is_some_and(is_sentinel_link)
     }
 
     /// Whether a command's name and keys match.
@@ -132,6 +132,11 @@ impl ActiveRule {
         *paid_at = (start + cost).min(now + DEBT_MAX.max(cost)).max(start);
         start.saturating_duration_since(now)
     }
+}
+
+/// Whether this is the name of one of the two connections that a Sentinel opens.
+fn is_sentinel_link(name: &str) -> bool {
+    Client::is_sentinel_name(name.as_bytes()) || name.starts_with("sentinel-") && name.ends_with("-pubsub")
 }
 
 fn with_burst(now: Instant) -> Instant {

@@ -179,6 +179,8 @@ impl Conditions {
             let shown = || name[..name.floor_char_boundary(NAME_BYTES_MAX)].escape_debug().to_string();
             let named = table().find(name.as_bytes()).ok_or_else(|| InvalidRule::UnknownCommand(shown()))?;
             let mut family: Vec<_> = table().subcommands_of(named).chain([named]).collect();
+            // The HTTP API reads a string with `GETPTTL`.
+            family.extend(table().find(b"getpttl").filter(|_| name == "get"));
             family.retain(|command| !is_exempt(command));
             if family.is_empty() {
                 return Err(InvalidRule::ExemptCommand(shown()));

@@ -13,10 +13,12 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::{RuleEffect, nanoseconds};
 
 use crate::Session;
-use crate::rules::{Action, ActiveRule, ClientRules, Counts};
+use crate::pause::is_consumer;
+use crate::rules::pipeline::Pipeline;
+use crate::rules::{Action, ActiveRule, ClientRules, Counts, DELAY_MAX};
 
-/// The longest delay of a pipeline. A longer one could outlast a lock, or a timeout whose retry repeats a write.
-pub const DELAY_MAX: Duration = Duration::from_millis(250);
+/// A client that has watched keys for this long has probably abandoned its transaction, and is delayed again.
+const WATCH_TIME_MAX: Duration = Duration::from_secs(1);
 /// A `SessionRules::checked` that no generation equals.
 const UNCHECKED: u64 = u64::MAX;
 
@@ -26,6 +28,8 @@ pub enum Verdict {
     /// The command is to be checked again at this time.
     Wait(Instant),
     Refuse(ReplyError),
+    /// The client has left during a delay, so the command must not take an element for it.
+    Close,
 }
 
 /// The rules that apply to one session.
@@ -46,8 +50,10 @@ struct Limited {
     /// Whether the next command has been held, and so is counted already.
     is_repeated: bool,
     delay: Option<Delay>,
-    /// The time after which the current pipeline is not delayed any more.
-    deadline: Option<Instant>,
+    pipeline: Pipeline,
+    /// When the session was first seen to watch keys, if it still does.
+    watching_since: Option<Instant>,
+    has_input_ended: bool,
     /// What the rules have done to the commands of this batch, by position.
     effects: Vec<(u32, RuleEffect)>,
 }
@@ -94,13 +100,6 @@ impl ClientRules {
         }
     }
 
-    /// Applies only the `DENY` rules, for an HTTP route that does a command's work without running the command.
-    pub fn refusal(&self, call: &Call<'_>, session: &Session) -> Option<ReplyError> {
-        let rules = if self.may_concern(session) { self.active() } else { return None };
-        let applicable = rules.iter().filter(|active| active.applies_to(&session.client));
-        deny(applicable, call, session.now(), false).map(|active| refusal(active))
-    }
-
     /// Selects the session's rules again, if the node's rules or the session's identity have changed.
     fn select(&self, session: &mut Session) {
         let (generation, is_sentinel_port) = (self.generation(), session.on_sentinel_port());
@@ -144,11 +143,16 @@ impl SessionRules {
         self.limited.iter_mut().for_each(|limited| limited.is_repeated = true);
     }
 
+    /// Notes that the client has closed its connection, or the sending half of it, during a delay.
+    pub fn note_end_of_input(&mut self) {
+        self.limited.iter_mut().for_each(|limited| limited.has_input_ended = true);
+    }
+
     /// Notes that all of the client's input has run, so that later input may be delayed again.
     #[inline(always)]
     pub fn end_pipeline(&mut self) {
         if let Some(limited) = &mut self.limited {
-            limited.deadline = None;
+            limited.pipeline.end(Instant::now);
         }
     }
 
@@ -179,24 +183,48 @@ impl Limited {
         } else if let Some(delay) = &self.delay {
             return Verdict::Wait(delay.until);
         }
-        let rules = self.rules.iter().map(|rule| &rule.active);
-        if let Some(cause) = deny(rules, call, session.now(), is_repeated).cloned() {
+        if self.has_input_ended && is_consumer(call.command.spec) {
+            return Verdict::Close;
+        }
+        if let Some(cause) = self.deny(call, session.now(), is_repeated) {
             self.note(call, &cause, Duration::ZERO);
-            return Verdict::Refuse(refusal(&cause));
+            let text = format!("this command is refused by the temporary rule '{}'", cause.rule.name);
+            return Verdict::Refuse(ReplyError::with_prefix("NOPERM", text).caused_by(Cause::DeniedByRule));
         }
         self.delay = if is_repeated { None } else { self.limit(call, session, now) };
         self.delay.as_ref().map_or(Verdict::Run, |delay| Verdict::Wait(delay.until))
     }
 
+    /// Counts a command for the `DENY` rules that match it, and returns the first that is not a dry run.
+    fn deny(&self, call: &Call<'_>, now: UnixMillis, is_repeated: bool) -> Option<Arc<ActiveRule>> {
+        let mut cause = None;
+        for Applicable { active, .. } in &self.rules {
+            let rule = &active.rule;
+            if rule.action == Action::Deny
+                && rule.until > now
+                && !(rule.dry_run && is_repeated)
+                && active.covers(call)
+            {
+                *active.count() += Counts { matched: 1, refused: 1, ..Counts::default() };
+                cause = cause.or((!rule.dry_run).then_some(active));
+            }
+        }
+        cause.cloned()
+    }
+
+    /// Whether the session has sent `WATCH` or `MULTI`, after which a delay would make its transaction abort more often.
+    fn is_in_transaction(&mut self, session: &Session, now: Instant) -> bool {
+        let watches = session.watched.is_some() || session.routing.remote.is_some();
+        self.watching_since = watches.then(|| self.watching_since.unwrap_or(now));
+        session.transaction.is_some() || self.watching_since.is_some_and(|since| now - since < WATCH_TIME_MAX)
+    }
+
     /// Applies the `RATE` and `CPU` rules, and returns the longest delay that one of them asks for.
     fn limit(&mut self, call: &Call<'_>, session: &Session, now: Instant) -> Option<Delay> {
-        // A delay after `WATCH` or `MULTI` would make the transaction abort more often.
-        let is_inside =
-            session.transaction.is_some() || session.watched.is_some() || session.routing.remote.is_some();
+        let is_inside = self.is_in_transaction(session, now);
         let begins =
             matches!(call.command.spec.run, Run::Session(SessionCommand::Multi | SessionCommand::Watch));
-        let deadline = self.deadline.unwrap_or(now + DELAY_MAX);
-        let allowed = deadline.saturating_duration_since(now);
+        let allowed = self.pipeline.add(call.args.bytes(), now);
         let mut longest: Option<Delay> = None;
         for Applicable { active, covers_transaction } in &mut self.rules {
             let rule = &active.rule;
@@ -207,7 +235,9 @@ impl Limited {
                 let wait = active.admit(now);
                 let mut counts = active.count();
                 counts.matched += 1;
-                counts.over_limit += u64::from(wait > if is_inside { DELAY_MAX } else { allowed });
+                // A dry run does not slow the client down, so it cannot tell whether the limit would hold.
+                counts.over_limit +=
+                    u64::from(!rule.dry_run && wait > if is_inside { DELAY_MAX } else { allowed });
                 wait
             } else if begins && !is_inside && (*covers_transaction || !rule.conditions.selects_commands()) {
                 // The `EXEC` of a transaction that is still being forwarded has yet to be charged.
@@ -224,7 +254,7 @@ impl Limited {
                 }
             }
         }
-        longest.inspect(|_| self.deadline = Some(deadline))
+        longest.inspect(|_| self.pipeline.note_delay(now))
     }
 
     #[cold]
@@ -244,27 +274,4 @@ impl Limited {
         let effect = RuleEffect { name: cause.rule.name.as_str().into(), delay_ns: nanoseconds(delay) };
         self.effects.push((call.position, effect));
     }
-}
-
-/// Counts a command for the `DENY` rules that match it, and returns the first that is not a dry run.
-fn deny<'a>(
-    rules: impl Iterator<Item = &'a Arc<ActiveRule>>,
-    call: &Call<'_>,
-    now: UnixMillis,
-    is_repeated: bool,
-) -> Option<&'a Arc<ActiveRule>> {
-    let mut cause = None;
-    for active in rules.filter(|it| it.rule.action == Action::Deny && it.rule.until > now && it.covers(call))
-    {
-        if !(active.rule.dry_run && is_repeated) {
-            *active.count() += Counts { matched: 1, refused: 1, ..Counts::default() };
-        }
-        cause = cause.or((!active.rule.dry_run).then_some(active));
-    }
-    cause
-}
-
-fn refusal(cause: &ActiveRule) -> ReplyError {
-    let text = format!("this command is refused by the temporary rule '{}'", cause.rule.name);
-    ReplyError::with_prefix("NOPERM", text).caused_by(Cause::DeniedByRule)
 }

@@ -103,6 +103,7 @@ fn a_client_matches_only_if_all_its_conditions_hold() {
         (conditions("", "", "fd00::/64"), "[fd00::9]:1", None, true),
         (conditions("", "", "fd00::/64"), "10.0.0.7:1", None, false),
         (conditions("", "", "10.0.0.7"), "10.0.0.7:1", Some("sentinel-1f-cmd"), false),
+        (conditions("", "", "10.0.0.7"), "10.0.0.7:1", Some("sentinel-1f-pubsub"), false),
     ] {
         let mut bench =
             Bench { session: session(address, name), ..Bench::new(rule(conditions.clone(), Action::Deny)) };
@@ -236,13 +237,33 @@ fn a_cpu_limit_is_charged_only_for_the_commands_that_match() {
 }
 
 #[test]
+fn an_abandoned_watch_stops_shielding_its_connection() {
+    let mut bench = Bench::new(rule(named("worker-*"), Action::Rate(0.1)));
+    bench.session.routing.remote = crate::Slot::new(());
+    assert_eq!([bench.run("GET k"), bench.run("GET k")], [Duration::ZERO; 2]);
+    bench.now += Duration::from_secs(1);
+    assert_eq!(bench.run("GET k"), DELAY_MAX);
+}
+
+#[test]
+fn a_client_that_has_left_during_a_delay_writes_but_does_not_wait_for_an_element() {
+    let mut bench = Bench::new(rule(named("worker-*"), Action::Rate(1e9)));
+    assert_eq!(bench.check("BLPOP q 0"), Verdict::Run);
+    bench.session.rules.note_end_of_input();
+    assert_eq!([bench.check("SET k v"), bench.check("BLPOP q 0")], [Verdict::Run, Verdict::Close]);
+}
+
+#[test]
 fn a_dry_run_only_counts() {
     for action in [Action::Deny, Action::Rate(1.0)] {
         let mut bench = Bench::new(Rule { dry_run: true, ..rule(prefixed("k"), action) });
         (0..5).for_each(|_| assert_eq!(bench.check("GET k"), Verdict::Run));
         let counts = bench.counts();
         let expected = if action == Action::Deny { (5, 0) } else { (0, 4) };
-        assert_eq!((counts.matched, (counts.refused, counts.delayed), counts.delay_micros), (5, expected, 0));
+        assert_eq!(
+            (counts.matched, (counts.refused, counts.delayed), counts.delay_micros + counts.over_limit),
+            (5, expected, 0)
+        );
     }
 }
 

@@ -56,6 +56,8 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         }
         state.authenticator.catch_up().note_cluster_exists();
         catch_up(&cluster).await;
+        let metadata = Arc::clone(&cluster.metadata_updates().borrow());
+        state.diagnosis.adopt_rules(&metadata);
         tokio::spawn(Follower::new(&state, &cluster, Kind::Users, users).run());
         // The view has a map only after the node has loaded its data, and with that its libraries.
         cluster.view().newer_than(0).await;

@@ -26,6 +26,8 @@ use crate::connection::{Connection, Progress, REPLY_BYTES_RETAINED, oversized};
 const POSTPONED_COMMANDS_MAX: usize = 128;
 /// A commit is not postponed once this many bytes of replies wait for it.
 const POSTPONED_BYTES_MAX: usize = 64 << 10;
+/// A connection that a client rule delays stops reading when it has this much input.
+const DELAYED_BYTES_MAX: usize = 16 << 10;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Whether the parked command is a script call that has not failed.
@@ -78,6 +80,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
         }
         Ok(poll_fn(|cx| Poll::Ready(self.resume(cx))).await)
+    }
+
+    /// Waits while a client rule delays the next command, and then runs the input. It reads meanwhile, to notice a client
+    /// that leaves. Cancel safe.
+    pub(super) async fn wait_for_rule(&mut self) -> io::Result<Progress> {
+        let (before, mut has_input) = (self.pending.len(), true);
+        while let Some(hold) = &mut self.session.hold {
+            tokio::select! {
+                biased;
+                read = self.stream.read_buf(&mut self.pending), if has_input && self.pending.len() < DELAYED_BYTES_MAX => {
+                    has_input = read? > 0;
+                    if !has_input {
+                        self.session.rules.note_end_of_input();
+                    }
+                }
+                () = hold.released() => break,
+            }
+        }
+        let received = self.pending.len() - before;
+        Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, received))).await)
     }
 
     /// Ends the wait of a connection that is about to close, for any reason. If its command has run after all, here or on
