@@ -104,6 +104,7 @@ BOARD = board(
             "Memory used by keys and values, with each store's limit.",
             {
                 "{{store}}": gauge("hypercache_store_memory_bytes", "store"),
+                "{{store}} protected": gauge("hypercache_store_protected_bytes", "store") + " > 0",
                 "{{store}} limit": gauge("hypercache_store_limit_bytes", "store") + " > 0",
             },
             unit="bytes",

@@ -21,6 +21,7 @@ Suites (default: all):
   sidekiq        Sidekiq
   unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
   failover       BullMQ on such a cluster while its leader is killed; prints the outage
+  protected      Celery and BullMQ in a full LRU cache with no-evict-prefixes, across a failover and a restart
   sentinel       the Sentinel clients of redis-py, ioredis, go-redis and Lettuce, with a killed leader
   roles          Nchan, Valkey GLIDE and Redisson's replicated mode through a failover; runs only if named
   django         django-redis on database 1 of a node, a sharded cluster and an unsharded cluster
@@ -49,12 +50,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
-    redisson | sidekiq | unsharded | failover | sentinel | hooks | console-drill | search | roles) wanted+=("$argument") ;;
+    redisson | sidekiq | unsharded | failover | protected | sentinel | hooks | console-drill | search | roles) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "test.sh compat: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover sentinel django cli cluster console migration hooks)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover protected sentinel django cli cluster console migration hooks)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -139,6 +140,9 @@ run_failover() {
   start_unsharded_cluster
   COMPAT_RESP=$follower COMPAT_LEADER_PID=$leader_pid run_node "$home/applications-node" "$clients/applications/node/failover.test.js"
 }
+
+prepare_protected() { prepare_applications; }
+run_protected() { PYTHONDONTWRITEBYTECODE=1 "$clients/applications/protected_jobs.py" "$node" "$home"; }
 
 prepare_sentinel() {
   prepare_redis_py
@@ -301,7 +305,7 @@ absent() { # suite: what it lacks
       [ -n "$lack" ] || lack=$(absent sidekiq)
       echo "$lack"
       ;;
-    applications | failover)
+    applications | failover | protected)
       lack=$(absent redis-py)
       [ -n "$lack" ] || lack=$(absent ioredis)
       echo "$lack"

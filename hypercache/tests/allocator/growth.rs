@@ -169,12 +169,29 @@ impl Node {
         result
     }
 
+    /// Compares the count of the protected keys with a recount.
+    fn check_protected_keys(&self) -> Option<String> {
+        self.fixture.node.registry.all().filter(|store| store.has_protection()).find_map(|store| {
+            let (counted, mut found) = (store.keyspace().protected(), (0, 0));
+            store.keyspace().scan(0, usize::MAX, |seen| {
+                if store.protects(seen.key()) {
+                    found = (found.0 + 1, found.1 + seen.footprint());
+                }
+            });
+            ((counted.keys, counted.bytes) != found)
+                .then(|| format!("{counted:?} is counted, and {found:?} exists"))
+        })
+    }
+
     /// Repeats a valid use, first with ample memory and then on a full node. Returns what is wrong.
     fn check(&mut self, command: &Command, words: &Use) -> Option<String> {
         self.prepare(words, KEYS);
         let before = self.used();
         (0..KEYS).for_each(|number| drop(self.run(words, number)));
         let grows = self.used() > before;
+        if let Some(problem) = self.check_protected_keys() {
+            return Some(problem);
+        }
         let frees =
             self.used() + KEYS as u64 * 16 <= before && !words.iter().any(|it| it == "OTHER" || it == "NEW");
         let (accounted, allocated) = self.measure();
@@ -202,9 +219,9 @@ impl Node {
 }
 
 /// Checks the commands that `is_selected` accepts.
-fn check_commands(is_selected: impl Fn(&Command) -> bool) {
+fn check_commands(node: &mut Node, is_selected: impl Fn(&Command) -> bool) {
     BUDGET.limit(PROCESS_LIMIT, Simulated);
-    let (mut node, mut problems) = (Node::new(Eviction::None), BTreeSet::new());
+    let mut problems = BTreeSet::new();
     for command in uses::commands().filter(|command| is_selected(command)) {
         let (all, mut has_run, mut last_error) = (uses::uses(command), false, String::new());
         // The options of other commands do not decide whether they are refused.
@@ -234,12 +251,26 @@ fn check_commands(is_selected: impl Fn(&Command) -> bool) {
 
 #[test]
 fn no_write_takes_a_full_node_beyond_its_limit() {
-    in_own_process(|| check_commands(|command| command.spec.flags.has(Flags::WRITE)));
+    in_own_process(|| {
+        check_commands(&mut Node::new(Eviction::None), |command| command.spec.flags.has(Flags::WRITE))
+    });
+}
+
+#[test]
+fn no_write_evicts_a_protected_key_or_takes_a_node_that_is_full_of_them_beyond_its_limit() {
+    in_own_process(|| {
+        let mut node = Node::new(Eviction::Lru);
+        node.must("CONFIG SET no-evict-prefixes key:,two:,new:,name:", 0);
+        check_commands(&mut node, |command| command.spec.flags.has(Flags::WRITE));
+        assert_eq!(node.fixture.node.registry.evicted_keys(), 0);
+    });
 }
 
 #[test]
 fn no_read_takes_a_full_node_beyond_its_limit() {
-    in_own_process(|| check_commands(|command| !command.spec.flags.has(Flags::WRITE)));
+    in_own_process(|| {
+        check_commands(&mut Node::new(Eviction::None), |command| !command.spec.flags.has(Flags::WRITE))
+    });
 }
 
 /// Returns the error code of a command, or `OK`.

@@ -52,6 +52,7 @@ mod memory;
 mod observe;
 mod otlp;
 mod persistence;
+mod protected_prefixes;
 mod protocol;
 mod public_traces;
 mod pubsub;

@@ -27,11 +27,13 @@ const LIBRARY: &str =
 const REDIS_8_WRITES: &str = include_str!("../fixtures/redis-8-writes.txt");
 const CREATE_INDEX: &str = "FT.CREATE upgrade PREFIX 1 indexed: SCHEMA tag TAG";
 /// Commands that need a feature level.
-const LATER_CHANGES: [(Level, &str); 4] = [
+const LATER_CHANGES: [(Level, &str); 6] = [
     (features::VALUE_COMPRESSION, "CONFIG SET value-compression yes"),
     (features::VALUE_COMPRESSION, "STORE ALTER default VALUECOMPRESSION no"),
     (features::VALUE_COMPRESSION, "STORE CREATE compressed VALUECOMPRESSION yes"),
     (features::SEARCH, CREATE_INDEX),
+    (features::NO_EVICT_PREFIXES, "CONFIG SET no-evict-prefixes job:"),
+    (features::NO_EVICT_PREFIXES, "STORE ALTER default NOEVICTPREFIXES session:"),
 ];
 
 /// The writes that must be acknowledged in each mix of versions.

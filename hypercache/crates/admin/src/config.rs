@@ -5,6 +5,7 @@ mod databases;
 pub mod derived;
 pub mod eviction;
 pub(super) mod initial;
+mod no_evict;
 mod parameter;
 mod parameters;
 mod persistence;
@@ -421,6 +422,8 @@ fn change(pairs: &[Pair<'_>], shared: Values, editor: &Editor, node: &NodeState)
             }
         }
     }
+    // Keys must be protected before a policy or a limit of the same command can evict them.
+    changes.sort_by_key(|change| change.known.name() != no_evict::NAME);
     let changes = apply_persistence(changes, node)?;
     if let Some(is_set) = sets_max_memory {
         node.shared_settings.derived.note_override(is_set);

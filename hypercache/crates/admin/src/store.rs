@@ -12,8 +12,9 @@ use hypercache_client::Session;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, argument};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config as config;
-use hypercache_config::{StoreChange, VALUE_COMPRESSION_KEY, ValueCompression, Word};
+use hypercache_config::{NO_EVICT_PREFIXES_KEY, StoreChange, VALUE_COMPRESSION_KEY, ValueCompression, Word};
 use hypercache_data::value::number;
+use hypercache_diagnosis::Viewer;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_store::Store;
 use hypercache_store::compression::{Figure, Stats};
@@ -51,7 +52,7 @@ const STORE: &[Spec] = &[
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [RATE \
          bytes-per-second] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] [FSYNCINTERVAL \
          duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE | LZ4 | ZSTD>] \
-         [VALUECOMPRESSION <NO | AUTO | YES>]",
+         [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
         "O(1); O(N) where N is the number of shards if the key layout changes",
     ),
     change("CREATE", -3, &Handler::new(|cx, args, reply| apply(Operation::Create, cx, args, reply))).stores(StoreAccess::Named(argument::<2>)).doc(
@@ -60,7 +61,7 @@ const STORE: &[Spec] = &[
         "name [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [PERSISTENCE mode] [FSYNC <ALWAYS | \
          PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
-         [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>]",
+         [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
         "O(N) where N is the number of shards",
     ),
     change("DROP", 3, &Handler::new(|cx, args, reply| apply(Operation::Drop, cx, args, reply)))
@@ -86,6 +87,10 @@ const STORE: &[Spec] = &[
         "O(N) where N is the number of shards of all stores",
     ),
 ];
+
+/// The names of `CONFIG` parameters that are also accepted as options, each with its option.
+const ALIASES: [(&[u8], &[u8]); 2] =
+    [(b"VALUE-COMPRESSION", b"VALUECOMPRESSION"), (b"NO-EVICT-PREFIXES", b"NOEVICTPREFIXES")];
 
 /// Log events truncate a store name to this length. Valid names are shorter.
 const SHOWN_CHARS_MAX: usize = 128;
@@ -113,7 +118,7 @@ fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut
 
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let store = cx.node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
-    describe(store, &cx.node.telemetry.meters().totals(), reply);
+    describe(store, &cx.node.telemetry.meters().totals(), &cx.node.viewer(cx.session), reply);
     Ok(Flow::Continue)
 }
 
@@ -240,9 +245,8 @@ fn rules(args: Args<'_>) -> Result<(StoreChange, Option<u64>), ReplyError> {
             rate = Some(placement::rate(value)?);
             continue;
         }
-        let is_alias = option.eq_ignore_ascii_case(b"VALUE-COMPRESSION");
-        let key = StoreChange::key_of_option(if is_alias { b"VALUECOMPRESSION" } else { option });
-        let key = key.ok_or(error::SYNTAX)?;
+        let alias = ALIASES.iter().find(|(alias, _)| option.eq_ignore_ascii_case(alias));
+        let key = StoreChange::key_of_option(alias.map_or(option, |(_, name)| name)).ok_or(error::SYNTAX)?;
         change = change.and(rule(&key, value).map_err(ReplyError::text)?);
         if let Some(key) = keys.replace(key) {
             return Err(ReplyError::text(format!("{key} is specified more than once")));
@@ -265,7 +269,14 @@ fn rule(key: &str, value: &str) -> Result<StoreChange, String> {
         ("default_ttl", _) if number::decimal(value.as_bytes()).is_some() => parse(&format!("{value}s")),
         ("cuckoo_filter", "on") => parse("true"),
         ("cuckoo_filter", "off") => parse("false"),
-        ("default_ttl" | "key_journal" | "replication_factor" | VALUE_COMPRESSION_KEY, _) => parse(value),
+        (
+            "default_ttl"
+            | "key_journal"
+            | "replication_factor"
+            | VALUE_COMPRESSION_KEY
+            | NO_EVICT_PREFIXES_KEY,
+            _,
+        ) => parse(value),
         (_, lower) => parse(lower),
     }
 }
@@ -274,16 +285,17 @@ fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let stores = cx.node.visible_stores(cx.session);
     let totals = cx.node.telemetry.meters().totals();
     reply.array(stores.len());
-    stores.into_iter().for_each(|store| describe(store, &totals, reply));
+    let viewer = cx.node.viewer(cx.session);
+    stores.into_iter().for_each(|store| describe(store, &totals, &viewer, reply));
     Ok(Flow::Continue)
 }
 
 /// Writes a store's settings, sizes and cumulative counters. Times are in milliseconds and sizes in bytes.
-fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
+fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWriter) {
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(27);
+    reply.map(30);
     reply.field("name").bulk(&rules.name);
     reply.field("index").count(store.index());
     reply.field("keys").count(census.keys);
@@ -311,6 +323,9 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     reply.field("value-compression").bulk(rules.value_compression.word());
     reply.bulk("value-compression-stats");
     describe_compression(&store.compression_stats(), reply);
+    reply.field("no-evict-prefixes").bulk(viewer.prefixes(&rules.no_evict_prefixes.to_string()));
+    reply.field("protected-keys").count(store.keyspace().protected().keys);
+    reply.field("protected-bytes").number(store.protected_bytes());
 }
 
 fn describe_compression(stats: &Stats, reply: &mut ReplyWriter) {

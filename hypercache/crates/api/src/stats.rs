@@ -190,11 +190,19 @@ pub async fn cache(context: RequestContext) -> Result<Json<Value>, Problem> {
 pub fn by_store(context: &RequestContext, totals: &Totals) -> Value {
     let (state, user) = (&context.state, context.caller.user.as_ref());
     let visible = state.registry.all().filter(|store| state.authenticator.may_see(user, store));
-    visible.map(|store| one(state, store, totals)).collect()
+    visible.map(|store| with_prefixes(context, store, totals)).collect()
 }
 
-pub fn store(state: &HttpState, store: &Store) -> Value {
-    one(state, store, &state.telemetry.meters().totals())
+pub fn store(context: &RequestContext, store: &Store) -> Value {
+    with_prefixes(context, store, &context.state.telemetry.meters().totals())
+}
+
+/// As `one`, with the protected prefixes that the user may see.
+fn with_prefixes(context: &RequestContext, store: &Store, totals: &Totals) -> Value {
+    let mut described = one(&context.state, store, totals);
+    let prefixes = context.viewer().prefixes(&store.rules().no_evict_prefixes.to_string());
+    described["no_evict_prefixes"] = prefixes.split_whitespace().collect();
+    described
 }
 
 fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
@@ -214,6 +222,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
         "sessions": store.keyspace().by_session().then_some(own.sessions),
         "replica_keys": census.keys.saturating_sub(own.keys),
         "memory_bytes": census.total_bytes(),
+        "protected_bytes": store.protected_bytes(),
         "bytes_per_key": census.total_bytes().checked_div(census.keys),
         "limit_bytes": rules.max_memory,
         "leader_bytes": own.total_bytes(),

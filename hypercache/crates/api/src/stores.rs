@@ -28,7 +28,7 @@ pub async fn list(context: RequestContext) -> Result<Json<Value>, Problem> {
 pub async fn get(context: Context) -> Result<Json<Value>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
     context.permit(&format!("STORE INFO {}", store.name()))?;
-    Ok(Json(stats::store(&context.state, store)))
+    Ok(Json(stats::store(&context, store)))
 }
 
 /// Creates a store (`STORE CREATE`).
@@ -50,7 +50,7 @@ pub async fn create(
     run(&context, "CREATE", name.as_bytes(), &change).await?;
     let store = context.state.registry.find(name.as_bytes());
     // Another client may have dropped it already.
-    let created = store.map_or_else(|| json!({ "name": name }), |store| stats::store(&context.state, store));
+    let created = store.map_or_else(|| json!({ "name": name }), |store| stats::store(&context, store));
     let location = HeaderValue::from_str(&format!("/api/stores/{name}"))
         .map_err(|_| Problem::internal("the store name is not valid in a Location header"))?;
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(Store(created))))
@@ -73,11 +73,11 @@ pub async fn alter(
     }
     if change.options().is_empty() {
         return Err(Problem::bad_request(
-            "specify at least one of max_memory, eviction, default_ttl, cuckoo_filter, miss_history, key_journal, value_compression, persistence, replication_factor and sharded",
+            "specify at least one of max_memory, eviction, no_evict_prefixes, default_ttl, cuckoo_filter, miss_history, key_journal, value_compression, persistence, replication_factor and sharded",
         ));
     }
     run(&context, "ALTER", store.name().as_bytes(), &change).await?;
-    Ok(Json(Store(stats::store(&context.state, store))))
+    Ok(Json(Store(stats::store(&context, store))))
 }
 
 /// Drops a store and all its keys (`STORE DROP`).

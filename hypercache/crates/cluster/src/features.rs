@@ -83,6 +83,9 @@ pub const STARTS: Level = 11;
 /// Adds `Change::AdmitEmpty`, and the sender's cluster in every gossip datagram.
 pub const NAMESAKES: Level = 11;
 
+/// Adds the store setting `no_evict_prefixes`.
+pub const NO_EVICT_PREFIXES: Level = 11;
+
 /// The highest level that this build supports.
 pub const SUPPORTED: Level = 11;
 

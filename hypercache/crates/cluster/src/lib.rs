@@ -423,9 +423,8 @@ impl Shared {
 /// Proposes a change. For the first store of a placement group, first creates the group's partitions.
 async fn propose(raft_group: &RaftGroup, change: Change, within: Duration) -> Result<u64, ProposeError> {
     let metadata = Arc::clone(&raft_group.metadata_updates().borrow());
-    if change.sets_value_compression() && metadata.feature_level < features::VALUE_COMPRESSION {
-        let refused =
-            if metadata.map.has_formed() { Refused::CompressionOutdated } else { Refused::NotFormed };
+    if let Some(outdated) = change.unknown_setting(metadata.feature_level) {
+        let refused = if metadata.map.has_formed() { outdated } else { Refused::NotFormed };
         return Err(ProposeError::Refused(refused));
     }
     let Change::MakeStore(rules) = &change else { return raft_group.propose(change, within).await };

@@ -83,7 +83,7 @@ pub fn count(context: &Context<'_>, call: &Call<'_>, sampled: Sampled) {
         if stored.is_some() && !access.has_ttl {
             without_ttl = 1.0;
             amounts.push((Figure::WritesWithoutTtl, 1.0));
-            amounts.push((Figure::PermanentWrites, f64::from(!context.store().evicts_any_key())));
+            amounts.push((Figure::PermanentWrites, f64::from(!context.store().evicts_without_ttl(key))));
         }
         access.writer = is_writer.then_some((sampled.writer, [1.0, without_ttl, f64::from(is_odd)]));
         let (weight, group) = (sampled.weight * stride as f64, count.div_ceil(stride));

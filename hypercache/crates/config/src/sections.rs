@@ -68,6 +68,7 @@ impl Config {
     pub fn new_store(&self, name: String) -> Store {
         Store {
             eviction: self.cache.eviction_policy,
+            no_evict_prefixes: self.cache.no_evict_prefixes.clone(),
             default_ttl: self.cache.default_ttl,
             value_compression: self.cache.value_compression,
             persistence: self.persistence.stores.clone(),

@@ -49,6 +49,8 @@ pub(crate) enum Conversion {
     Direct,
     /// A count above the range is lowered, with a warning.
     Capped,
+    /// Several values become one, with commas between them.
+    List,
     /// Redis also accepts -1 for "off", which becomes an entry of `cache.parameters`.
     Threshold,
     /// `redis_conf` combines it with other directives after the last one has been read.

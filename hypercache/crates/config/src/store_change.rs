@@ -13,9 +13,11 @@ use super::{Notice, PersistenceMode, Store, StoreChange, resolve, yaml};
 use crate::setting::form::Form;
 
 pub const VALUE_COMPRESSION_KEY: &str = "value_compression";
+pub const NO_EVICT_PREFIXES_KEY: &str = "no_evict_prefixes";
 
 /// The keys that [`Store::rules`] omits when they have these values, because older builds do not know them.
-pub const OMITTED_RULES: [(&str, &str); 2] = [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto")];
+pub const OMITTED_RULES: [(&str, &str); 3] =
+    [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto"), (NO_EVICT_PREFIXES_KEY, "")];
 
 impl StoreChange {
     /// Parses a JSON object with the keys of the configuration file.
@@ -84,7 +86,11 @@ impl StoreChange {
         let given = Self::print(&store).leaves("").into_iter().filter(|(key, ..)| self.sets(key));
         let options = given.filter_map(|(key, setting, value)| {
             let rate = store.cuckoo_filter.filter(|_| key == "cuckoo_filter").map(|rate| rate.to_string());
-            Some((setting.store_option?, rate.unwrap_or_else(|| value.text().trim_matches('"').to_owned())))
+            let prefixes = (key == NO_EVICT_PREFIXES_KEY).then(|| store.no_evict_prefixes.to_string());
+            Some((
+                setting.store_option?,
+                rate.or(prefixes).unwrap_or_else(|| value.text().trim_matches('"').to_owned()),
+            ))
         });
         options.collect()
     }
@@ -141,6 +147,7 @@ impl Store {
             ("replication_factor", self.replication_factor.to_string()),
             ("sharded", self.sharded.to_string()),
             (VALUE_COMPRESSION_KEY, self.value_compression.word().to_owned()),
+            (NO_EVICT_PREFIXES_KEY, self.no_evict_prefixes.to_string()),
         ]
     }
 
@@ -224,6 +231,7 @@ mod tests {
         let given = [
             ("MAXMEMORY", "100MB"),
             ("EVICTION", "volatile-lru"),
+            ("NOEVICTPREFIXES", r"job: a\x20b"),
             ("TTL", "90m"),
             ("FILTER", "0.001"),
             ("HISTORY", "0"),

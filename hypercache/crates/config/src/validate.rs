@@ -156,6 +156,7 @@ fn stores(config: &Config, unlisted: usize, findings: &mut Findings) {
     for (index, store) in config.stores.iter().enumerate() {
         let Some(listed) = index.checked_sub(unlisted) else {
             names.insert(store.name.as_str());
+            no_evict_prefixes(store, "cache", findings);
             continue;
         };
         let path = format!("stores[{listed}]");
@@ -181,10 +182,18 @@ fn store_name(store: &Store, key: &str, findings: &mut Findings) {
     }
 }
 
+fn no_evict_prefixes(store: &Store, path: &str, findings: &mut Findings) {
+    if store.eviction == crate::Eviction::Session && !store.no_evict_prefixes.is_empty() {
+        let message = "must be empty in a store with session eviction, which evicts whole sessions";
+        findings.fault(&join(path, crate::NO_EVICT_PREFIXES_KEY), message);
+    }
+}
+
 /// Validates the store at `path` in isolation. Values inherited from `usual` are validated where they are
 /// defined.
 fn store_rules(store: &Store, usual: &Store, path: &str, findings: &mut Findings) {
     store_name(store, &join(path, "name"), findings);
+    no_evict_prefixes(store, path, findings);
     let [own, usual] = [store, usual].map(|store| StoreChange::print(store).leaves(path));
     for ((key, setting, value), (_, _, usual)) in own.into_iter().zip(usual) {
         if value.number() != usual.number() {

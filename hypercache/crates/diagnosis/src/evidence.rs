@@ -25,6 +25,7 @@ use crate::mutes::Mute;
 use crate::prefixes::Pattern;
 use crate::queues::QueueEvidence;
 use crate::recording::trends::Outlook;
+use crate::rules::protection::Protection;
 use crate::vitals::Vitals;
 
 /// Traces are offered for at most this many of the newest slow log entries.
@@ -99,6 +100,7 @@ pub(super) struct StoreEvidence {
     pub stampedes: Vec<Stampede>,
     pub conflicts: Vec<Conflict>,
     pub compression: Compression,
+    pub protection: Protection,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -255,6 +257,7 @@ impl Diagnoser {
             stampedes: stampedes.collect(),
             conflicts: conflicts.collect(),
             compression: Compression::of(store, registry),
+            protection: Protection::of(store, registry),
             name,
         }
     }

@@ -16,6 +16,7 @@ mod nodes;
 pub(super) mod past;
 mod patterns;
 mod placement;
+pub(super) mod protection;
 mod pubsub;
 mod queues;
 mod refusals;
@@ -214,6 +215,7 @@ pub(super) fn findings(survey: &Survey<Evidence>, patterns: &[Pattern]) -> Vec<F
     found.extend(patterns.iter().filter_map(|pattern| locks::expiring(pattern, &past)));
     found.extend(placement::judge(&survey.replies, patterns, &past));
     found.extend(forecast::judge(&survey.replies, patterns));
+    protection::judge(&survey.replies, &mut found);
     shifts::judge(&survey.replies, patterns, &past, &mut found);
     compression::advise(&survey.replies, &mut found);
     recording::add_starts(&mut found, &survey.replies);

@@ -49,6 +49,12 @@ impl Viewer {
         self.everywhere(|selector| selector.reads_pattern(pattern))
     }
 
+    /// The text of `no-evict-prefixes`, without the prefixes whose keys the user may not read.
+    pub fn prefixes(&self, text: &str) -> String {
+        Vec::from_iter(text.split_whitespace().filter(|it| self.sees_pattern_everywhere(&format!("{it}*"))))
+            .join(" ")
+    }
+
     pub(super) fn sees_store(&self, store: &str) -> bool {
         self.any(store, |_| true)
     }

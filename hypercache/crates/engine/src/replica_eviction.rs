@@ -33,6 +33,8 @@ impl Engine {
             let numbers = (0..).take(group.partitions(self.registry.partitions()));
             partitions.extend(numbers.map(|number| Partition { group, number }));
         }
-        self.evictor.evict_for_replicas((store, &partitions), demand, now, freed.get_or_insert_default())
+        let is_evictable = store.evicts_any_key() && !call.keys().any(|key| store.protects(key));
+        let write = (store, &partitions[..], is_evictable);
+        self.evictor.evict_for_replicas(write, demand, now, freed.get_or_insert_default())
     }
 }

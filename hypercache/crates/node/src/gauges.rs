@@ -55,6 +55,7 @@ fn set(state: &NodeState, http: &HttpState) {
         let sessions = store.keyspace().by_session().then_some(census.sessions as f64);
         catalogue::STORE_SESSIONS.of(&[&name]).set(sessions.unwrap_or(ABSENT));
         catalogue::STORE_MEMORY.of(&[&name]).set(census.total_bytes() as f64);
+        catalogue::STORE_PROTECTED.of(&[&name]).set(store.protected_bytes() as f64);
         catalogue::STORE_LIMIT.of(&[&name]).set(store.limit_bytes() as f64);
         if let Some(prediction) = Prediction::of(store, &state.registry) {
             set_prediction(&name, &prediction);

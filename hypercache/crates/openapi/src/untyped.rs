@@ -128,6 +128,10 @@ fn store_rules() -> Value {
         ("replication_factor?", merge(factor, &json!({ "enum": REPLICATION_FACTORS }))),
         ("sharded?", described("boolean", "If false, one node of a cluster leads all keys.")),
         ("eviction?", words::<Eviction>()),
+        (
+            "no_evict_prefixes?",
+            described("string|array", "Up to 16 prefixes of keys that are never evicted."),
+        ),
         ("default_ttl?", described("string|integer", "The default TTL, such as 1h. 0 means none.")),
         ("cuckoo_filter?", merge(described("boolean|object", "The store's key filter."), &filter)),
         ("miss_history?", described("string|integer", "Memory for why keys were removed, such as 1MB.")),

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 pub use hypercache_config::{PartitionSample as Sample, PartitionSize as Size};
-use hypercache_data::keyspace::Census;
 use smallvec::SmallVec;
 
 use hypercache_protocol::memory_policy::{
@@ -308,7 +307,8 @@ impl Capacity {
 }
 
 /// The number and the bytes of the keys in a shard that `store` can evict.
-fn evictable(store: &Store, census: &Census) -> (u64, u64) {
+fn evictable(store: &Store, shard: usize) -> (u64, u64) {
+    let census = store.keyspace().unprotected_of(shard);
     let (keys, expiring, bytes) = (census.keys as u64, census.expiring as u64, census.total_bytes() as u64);
     if keys == 0 || !store.evicts() {
         (0, 0)
@@ -325,10 +325,10 @@ impl Registry {
     pub fn size_of(&self, partition: Partition) -> Size {
         let mut size = Size::default();
         for store in self.all().filter(|store| store.group() == partition.group) {
-            let shards = self.shards_of(partition).map(|shard| store.keyspace().census_of(shard));
-            for census in shards.filter(|census| census.keys > 0) {
+            let shards = self.shards_of(partition).map(|shard| (shard, store.keyspace().census_of(shard)));
+            for (shard, census) in shards.filter(|(_, census)| census.keys > 0) {
                 size.bytes += census.total_bytes() as u64;
-                size.evictable += evictable(store, &census).1;
+                size.evictable += evictable(store, shard).1;
             }
         }
         size

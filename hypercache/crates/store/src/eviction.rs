@@ -5,6 +5,7 @@
 
 pub mod evictor;
 mod overtime;
+mod protection;
 mod reporter;
 mod settings;
 mod tally;
@@ -143,7 +144,7 @@ impl Store {
         let expiring_only = self.policy().is_some_and(|policy| policy.expiring_only);
         let shards = 0..self.keyspace().shards();
         shards
-            .map(|shard| self.keyspace().census_of(shard))
+            .map(|shard| self.keyspace().unprotected_of(shard))
             .any(|census| if expiring_only { census.expiring > 0 } else { census.keys > 0 })
     }
 }

@@ -113,7 +113,7 @@ impl Registry {
             return None;
         }
         let evictable: i128 =
-            self.all().filter(|it| it.may_evict()).map(|it| it.census().total_bytes() as i128).sum();
+            self.all().filter(|it| it.may_evict()).map(|it| i128::from(it.unprotected_bytes())).sum();
         // An entry that gets a TTL may move, and its old memory is reclaimed only once `FULL_RECLAIM` has accumulated.
         let limit = self.pressure().limit().bytes;
         let taken =

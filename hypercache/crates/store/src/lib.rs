@@ -81,6 +81,7 @@ pub struct Store {
     limit_bytes: AtomicU64,
     default_ttl_ms: AtomicU64,
     eviction: AtomicU8,
+    has_protection: AtomicBool,
     group: AtomicU8,
     wal_policy: recorder::PackedWalPolicy,
     /// The id of its keys on disk, which follows them through `SWAPDB`; 0 if unassigned.
@@ -134,6 +135,7 @@ impl Store {
             limit_bytes: AtomicU64::new(0),
             default_ttl_ms: AtomicU64::new(0),
             eviction: AtomicU8::new(0),
+            has_protection: AtomicBool::new(false),
             group: AtomicU8::new(1),
             wal_policy: recorder::PackedWalPolicy::default(),
             disk_id: AtomicU64::new(0),
@@ -335,6 +337,7 @@ impl Store {
         let millis = u64::try_from(rules.default_ttl.as_millis()).unwrap_or(u64::MAX);
         self.limit_bytes.store(rules.max_memory, Relaxed);
         self.default_ttl_ms.store(millis, Relaxed);
+        self.has_protection.store(!rules.no_evict_prefixes.is_empty(), Relaxed);
         self.group.store(rules.group(self.index).id(), Relaxed);
         self.is_shadow.store(config::shadow::owner(&rules.name).is_some(), Relaxed);
         self.wal_policy.set(&rules.persistence);

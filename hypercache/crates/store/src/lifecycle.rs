@@ -129,7 +129,7 @@ impl Registry {
         after.name.clone_from(&before.name);
         config::check_store(&after).map_err(Refusal::Invalid)?;
         let (old, new) = (self.setup(&before), self.setup(&after));
-        let held = if old == new {
+        let mut held = if old == new {
             Vec::new()
         } else {
             let keyspace = store.keyspace();
@@ -154,7 +154,15 @@ impl Registry {
             let _editing = self.editing_indexes.lock();
             recorder.adopt(store, &after).map_err(Refusal::Disk)?;
         }
+        // The policy or the limit may change too, so a key loses its protection only after the change and gains it before.
+        let has_new_prefixes = before.no_evict_prefixes != after.no_evict_prefixes;
+        if has_new_prefixes {
+            store.protect(&[&before, &after], &mut held);
+        }
         store.set_rules(after);
+        if has_new_prefixes {
+            store.protect(&[&store.rules()], &mut held);
+        }
         drop(held);
         store.count_usage();
         Ok(Altered { index: store.index(), before, after: store.rules() })

@@ -165,7 +165,7 @@ pub fn tick(store: &Store, registry: &Registry, now: UnixMillis) {
         };
         let has_ttl = shard.see(key).map(|seen| seen.deadline().is_some());
         drop(shard);
-        let is_disposable = has_ttl.map(|has_ttl| has_ttl || store.evicts_any_key());
+        let is_disposable = has_ttl.map(|has_ttl| has_ttl || store.evicts_without_ttl(key.bytes));
         prefixes.with_table(settings, |table| table.conclude(&pattern, is_disposable));
     }
     prefixes.schedule.lock().refresh(store, registry, now);

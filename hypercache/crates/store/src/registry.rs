@@ -444,6 +444,7 @@ impl Registry {
         slot.queues.clear();
         slot.locks.clear();
         slot.evictions.begin();
+        slot.protect(&[&rules], held);
         slot.set_rules(rules);
         self.advance();
         slot.turn();

@@ -215,18 +215,24 @@ impl Registry {
     /// The bytes by which replicas exceed their partitions' share of a limit on these stores. These bytes do not count
     /// against the limit. Otherwise other leaders' writes would evict all keys that this node leads, and then cause its
     /// writes to be refused.
+    ///
+    /// Protected keys always count, and the partitions share the rest of the limit. Every leader therefore evicts for
+    /// them, even if they are all in one partition.
     pub fn replica_bytes_beyond_share<'a>(&self, stores: impl Iterator<Item = &'a Store>, limit: u64) -> u64 {
         let Some(streams) = self.streams() else { return 0 };
         let (mut led, mut copied, mut bytes) = (0, 0, 0);
+        let mut limit = limit;
         for store in stores {
             let keyspace = store.keyspace();
+            limit = limit.saturating_sub(store.protected_bytes());
             for first in (0..keyspace.shards()).step_by(self.shards_of_partition()) {
                 if streams.leads(self.section(store, first).partition) {
                     led += 1;
                     continue;
                 }
                 let shards = first..first + self.shards_of_partition();
-                let held = shards.map(|shard| keyspace.census_of(shard)).filter(|census| census.keys > 0);
+                let held =
+                    shards.map(|shard| keyspace.unprotected_of(shard)).filter(|census| census.keys > 0);
                 let held = held.map(|census| census.total_bytes() as u64).sum::<u64>();
                 bytes += held;
                 copied += u64::from(held > 0);

@@ -69,6 +69,9 @@ catalogue! {
     GaugeDef STORE_MEMORY ["store"] Facade "hypercache_store_memory_bytes";
     "Memory used by a store's keys and values, including replicas."
 
+    GaugeDef STORE_PROTECTED ["store"] Facade "hypercache_store_protected_bytes";
+    "Memory used by the keys that a store's no-evict-prefixes protect, including replicas."
+
     GaugeDef STORE_LIMIT ["store"] Facade "hypercache_store_limit_bytes";
     "Memory limit of a store; 0 means that only the node's limit applies."
 

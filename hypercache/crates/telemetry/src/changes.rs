@@ -100,7 +100,7 @@ impl ChangeEvent {
     /// A change of a parameter. One that relieves the node has no subject, so it explains no finding.
     pub(crate) fn config(name: &str, old: &str, new: &str) -> Self {
         // These values are key patterns.
-        if matches!(name, "prefix-patterns" | "prefix-roles") {
+        if matches!(name, "prefix-patterns" | "prefix-roles" | "no-evict-prefixes") {
             return ChangeKind::Config.of(name, &format!("CONFIG SET {name}"));
         }
         let is_relief = is_raised(old, new) || name == "value-compression" && new != "no";

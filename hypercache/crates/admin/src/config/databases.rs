@@ -5,7 +5,9 @@ use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::metadata::shared::settings::{Rewrites, Settings, Values};
 use hypercache_cluster::stores::Rules;
 use hypercache_config as config;
-use hypercache_config::{Eviction, Persistence, PersistenceMode, VALUE_COMPRESSION_KEY};
+use hypercache_config::{
+    Eviction, NO_EVICT_PREFIXES_KEY, Persistence, PersistenceMode, VALUE_COMPRESSION_KEY,
+};
 
 use crate::NodeState;
 use crate::config::parameter::Change;
@@ -35,6 +37,10 @@ pub fn rewrites(
                 Target::ValueCompression if metadata.feature_level < features::VALUE_COMPRESSION => {
                     return None;
                 }
+                Target::NoEvictPrefixes if metadata.feature_level < features::NO_EVICT_PREFIXES => {
+                    return None;
+                }
+                Target::NoEvictPrefixes => NO_EVICT_PREFIXES_KEY,
                 Target::ValueCompression => VALUE_COMPRESSION_KEY,
                 Target::Persistence => "persistence",
             };
@@ -53,6 +59,8 @@ pub fn rewrites(
                 change_persistence(&mut store.persistence, name, value).map_err(failed)?;
             } else if *key == VALUE_COMPRESSION_KEY {
                 store.value_compression = word_of(value).map_err(failed)?;
+            } else if *key == NO_EVICT_PREFIXES_KEY {
+                store.no_evict_prefixes = value.parse().map_err(failed)?;
             } else if store.eviction != Eviction::Session {
                 store.eviction = eviction::parse_policy(value).map_err(failed)?;
             }
@@ -78,6 +86,7 @@ pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Re
         let agreed = agreed.store()?;
         let altered = node.registry.alter(store.index().to_string().as_bytes(), |local| match target {
             Target::Eviction => local.eviction = agreed.eviction,
+            Target::NoEvictPrefixes => local.no_evict_prefixes = agreed.no_evict_prefixes,
             Target::ValueCompression => local.value_compression = agreed.value_compression,
             Target::Persistence | Target::Setting(_) => {
                 local.persistence = effective(node, &metadata.shared.settings, agreed.persistence);

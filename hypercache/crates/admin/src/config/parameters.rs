@@ -10,7 +10,9 @@ use hypercache_store::events::Selection;
 use crate::NodeState;
 use crate::config::parameter::{Parameter, applied, fixed, held, settable, setter};
 use crate::config::values::{Apply, choice, format_path, format_secret, only, owned, word, yes_or_no};
-use crate::config::{compression, eviction, persistence, prefixes, profiler, redis_replicas, replicaof, tls};
+use crate::config::{
+    compression, eviction, no_evict, persistence, prefixes, profiler, redis_replicas, replicaof, tls,
+};
 
 /// Declares an encoding threshold from its name and its field in `Limits`.
 macro_rules! value_limit {
@@ -38,6 +40,7 @@ static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
         PARAMETERS,
         persistence::PARAMETERS,
         eviction::PARAMETERS,
+        no_evict::PARAMETERS,
         compression::PARAMETERS,
         profiler::PARAMETERS,
         prefixes::PARAMETERS,

@@ -35,6 +35,9 @@ pub(super) fn visible(name: &str, value: String, viewer: &Viewer) -> String {
         _ if viewer.sees_all_keys() => return value,
         "prefix-patterns" => |entry| entry,
         "prefix-roles" => |entry| entry.rsplit_once('=').map_or(entry, |(pattern, _)| pattern),
+        _ if name == super::no_evict::NAME || name.ends_with(".no_evict_prefixes") => {
+            return viewer.prefixes(&value);
+        }
         _ => return value,
     };
     Vec::from_iter(value.split(' ').filter(|entry| viewer.sees_pattern_everywhere(pattern(entry)))).join(" ")

@@ -14,6 +14,8 @@ pub enum Target {
     Setting(Option<&'static str>),
     /// In the `eviction` setting of the numbered databases.
     Eviction,
+    /// In the `no_evict_prefixes` setting of the numbered databases.
+    NoEvictPrefixes,
     /// In the `value_compression` setting of the numbered databases.
     ValueCompression,
     /// In the `persistence` setting of the numbered databases.
@@ -33,6 +35,7 @@ pub struct ClusterWide {
 /// The cluster-wide parameters that change a setting of the numbered databases.
 const OF_DATABASES: &[(&str, Target)] = &[
     ("maxmemory-policy", Target::Eviction),
+    ("no-evict-prefixes", Target::NoEvictPrefixes),
     ("value-compression", Target::ValueCompression),
     ("appendonly", Target::Persistence),
     ("appendfsync", Target::Persistence),

@@ -152,7 +152,7 @@ fn described(store: &Store) -> String {
     let census = store.census();
     let ttl = store.default_ttl().unwrap_or_default().as_millis();
     format!(
-        "name={},keys={},expires={},sessions={},bytes={},limit_bytes={},default_ttl_ms={ttl},eviction={},evicted={}",
+        "name={},keys={},expires={},sessions={},bytes={},limit_bytes={},default_ttl_ms={ttl},eviction={},evicted={},protected_bytes={}",
         store.name(),
         census.keys,
         census.expiring,
@@ -161,5 +161,6 @@ fn described(store: &Store) -> String {
         store.limit_bytes(),
         store.policy_word(),
         store.evictions().evicted_keys(),
+        store.protected_bytes(),
     )
 }

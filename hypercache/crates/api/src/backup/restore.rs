@@ -19,9 +19,10 @@ use hypercache_telemetry::events::persistence::RestoreStarted;
 use hypercache_telemetry::operation::RESTORE_PREPARE;
 
 /// The option of `STORE CREATE` and `STORE ALTER` for each setting except the persistence and the replication factor.
-const OPTIONS: [(&str, &str); 7] = [
+const OPTIONS: [(&str, &str); 8] = [
     ("max_memory", "MAXMEMORY"),
     ("eviction", "EVICTION"),
+    ("no_evict_prefixes", "NOEVICTPREFIXES"),
     ("default_ttl", "TTL"),
     ("cuckoo_filter", "FILTER"),
     ("miss_history", "HISTORY"),

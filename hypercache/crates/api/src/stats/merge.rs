@@ -14,6 +14,7 @@ const STORE_SUMS: &[&str] = &[
     "replica_keys",
     "sessions",
     "memory_bytes",
+    "protected_bytes",
     "leader_bytes",
     "limit_bytes",
     "expired",

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use hypercache_config::index::StoredIndex;
 use hypercache_config::{
-    Eviction, PARTITIONS_MAX, PersistenceMode, PlacementGroup, STORES_MAX, Store, VALUE_COMPRESSION_KEY,
-    database,
+    Eviction, NO_EVICT_PREFIXES_KEY, PARTITIONS_MAX, PersistenceMode, PlacementGroup, STORES_MAX, Store,
+    VALUE_COMPRESSION_KEY, database,
 };
 use hypercache_persistence::backup::StoreInfo;
 use hypercache_persistence::backup::inventory::Inventory;
@@ -139,6 +139,7 @@ impl Plan {
                 info.settings.insert(key.clone(), value.clone());
             }
         }
+        info.settings.remove(NO_EVICT_PREFIXES_KEY);
         let mut store = info.parse()?;
         let is_sharded = |store: &StoreInfo| !store.settings.contains_key("sharded");
         let follows = database::is_numbered(source.index, &source.name)
@@ -149,6 +150,11 @@ impl Plan {
             && source_default.and_then(compression) == compression(source);
         store.value_compression =
             if follows { default.value_compression } else { source.parse()?.value_compression };
+        // Only a numbered database without prefixes of its own takes those of the target's default store.
+        let own = source.parse()?.no_evict_prefixes;
+        let follows =
+            own.is_empty() && !is_session_store(&store) && database::is_numbered(source.index, &source.name);
+        store.no_evict_prefixes = if follows { default.no_evict_prefixes.clone() } else { own };
         let factors = target.replicas.keys().map(|group| group.factor());
         let possible = factors.filter(|factor| *factor <= store.replication_factor).max();
         let factor = possible.unwrap_or(default.replication_factor);
@@ -186,6 +192,11 @@ impl Plan {
         let is_persistent = |store: &Store| store.persistence.mode != PersistenceMode::Disabled;
         if is_persistent(&original) && !is_persistent(store) {
             self.warnings.push(format!("{name} was persistent, but has persistence disabled on the target"));
+        }
+        if !original.no_evict_prefixes.all().iter().all(|prefix| store.no_evict_prefixes.covers(prefix)) {
+            let prefixes = &original.no_evict_prefixes;
+            self.warnings
+                .push(format!("{name} had no-evict-prefixes {prefixes}, but the target may evict such keys"));
         }
         for ((key, before), (_, after)) in original.all_rules().into_iter().zip(store.all_rules()) {
             if before != after

@@ -251,8 +251,8 @@ impl Controller {
         } else {
             Change::Form { members, placements, common }
         };
-        if level < features::VALUE_COMPRESSION && change.sets_value_compression() {
-            return self.pause(&Refused::CompressionOutdated.to_string().into());
+        if let Some(outdated) = change.unknown_setting(level) {
+            return self.pause(&outdated.to_string().into());
         }
         if self.raft_group.propose(change, CHANGE_TIMEOUT).await.is_ok() {
             ClusterFormed { nodes: nodes.len(), partitions: self.common.partitions }.emit();

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use hypercache_config::{PlacementGroup, STORES_MAX, VALUE_COMPRESSION_KEY, index};
+use hypercache_config::{NO_EVICT_PREFIXES_KEY, PlacementGroup, STORES_MAX, VALUE_COMPRESSION_KEY, index};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::NodeId;
-use crate::features::Level;
+use crate::features::{self, Level};
 use crate::map::{Member, MemberStatus, PartitionId};
 use crate::metadata::resharding::Progress;
 use crate::metadata::rewind::Vote;
@@ -258,9 +258,18 @@ impl fmt::Display for Proposal {
 }
 
 impl Change {
-    /// Whether it contains the store setting `value_compression`, which older builds cannot parse.
-    pub fn sets_value_compression(&self) -> bool {
-        let sets = |rules: &BTreeMap<String, String>| rules.contains_key(VALUE_COMPRESSION_KEY);
+    /// The refusal, if it contains a store setting that the builds of feature level `level` cannot parse.
+    pub fn unknown_setting(&self, level: Level) -> Option<Refused> {
+        let settings = [
+            (VALUE_COMPRESSION_KEY, features::VALUE_COMPRESSION, Refused::CompressionOutdated),
+            (NO_EVICT_PREFIXES_KEY, features::NO_EVICT_PREFIXES, Refused::ProtectionOutdated),
+        ];
+        let unknown = settings.into_iter().find(|(key, since, _)| level < *since && self.sets(key));
+        unknown.map(|(.., refused)| refused)
+    }
+
+    fn sets(&self, key: &str) -> bool {
+        let sets = |rules: &BTreeMap<String, String>| rules.contains_key(key);
         match self {
             Change::Form { common, .. } => common.stores.iter().any(|store| sets(&store.rules)),
             Change::Found { common, stores, .. } => {
@@ -268,7 +277,7 @@ impl Change {
             }
             Change::MakeStore(store) => sets(&store.rules),
             Change::AlterStore { rules, .. } | Change::Reshard { rules, .. } => sets(rules),
-            Change::Configure(edit) => edit.databases.contains_key(VALUE_COMPRESSION_KEY),
+            Change::Configure(edit) => edit.databases.contains_key(key),
             _ => false,
         }
     }
@@ -313,6 +322,9 @@ pub enum Refused {
     /// The cluster is below `features::VALUE_COMPRESSION`. It is returned before the change is proposed.
     #[error("value compression can be set once every node of the cluster is upgraded")]
     CompressionOutdated,
+    /// The cluster is below `features::NO_EVICT_PREFIXES`. It is returned before the change is proposed.
+    #[error("no-evict-prefixes can be set once every node of the cluster is upgraded")]
+    ProtectionOutdated,
     #[error("replication factor {factor} exceeds the number of nodes in the cluster ({nodes})")]
     TooFewNodes { factor: u8, nodes: usize },
     #[error("node {} still leads partitions or holds the only replica of some data; drain it first", .0.name())]

@@ -171,8 +171,9 @@ impl Locks<'_> {
     /// this.
     #[inline]
     pub fn use_headroom_of(&mut self, store: Option<&Store>) {
+        let can_evict_writes = |store: &Store| store.evicts_any_key() && !store.has_protection();
         self.expansion.headroom =
-            store.map(|store| if store.evicts_any_key() { Purpose::Finishing } else { Purpose::Script });
+            store.map(|store| if can_evict_writes(store) { Purpose::Finishing } else { Purpose::Script });
     }
 
     /// The purpose for which a write under these locks reserves memory: `usual`, unless `use_headroom_of` overrides it.

@@ -69,6 +69,9 @@ impl Translation {
     fn run(&mut self, directive: Directive, place: &Place, values: &[String]) -> Result<(), String> {
         let Directive { name, canonical, action } = directive;
         match action {
+            Action::Key(declared) if matches!(declared.setting.conversion, Conversion::List) => {
+                self.set_declared(directive, declared, place, &joined(values)?)?;
+            }
             Action::Key(declared) => self.set_declared(directive, declared, place, single(values)?)?,
             Action::Parameter {
                 kind: kind @ (Kind::Percentiles | Kind::Patterns | Kind::Roles | Kind::Words(_)),
@@ -117,6 +120,7 @@ impl Translation {
         let unit = unit.trim_start_matches('1');
         match setting.conversion {
             Conversion::Direct if unit.is_empty() => self.set(place, key, value),
+            Conversion::List => self.set(place, key, value),
             Conversion::Direct => self.set(place, key, format!("{}{unit}", integer(value, 0, i64::MAX)?)),
             Conversion::Capped => {
                 let most = setting.bound.map_or(u64::MAX, |it| setting.to_redis(it.most));
@@ -250,6 +254,17 @@ pub(super) fn single(values: &[String]) -> Result<&str, String> {
             check_quotes(values)?;
             Err(format!("takes one value, but has {}; quote a value that contains spaces", values.len()))
         }
+    }
+}
+
+/// The values of a directive that takes one or more, with commas between them.
+fn joined(values: &[String]) -> Result<String, String> {
+    match values {
+        [] => Err("has no value".to_owned()),
+        [_, rest @ ..] if rest.iter().any(|value| value.starts_with('#')) => {
+            Err("a comment needs its own line".to_owned())
+        }
+        _ => Ok(values.join(",")),
     }
 }
 

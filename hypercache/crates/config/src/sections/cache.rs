@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::parameters::Parameters;
-use crate::setting::Conversion::Capped;
+use crate::setting::Conversion::{Capped, List};
 use crate::setting::bound::{Bound, KB, LONG_MAX, bytes, count, days, millis, minutes, time};
 use crate::setting::declare::settings;
 use crate::setting::form::Print;
-use crate::{Eviction, MemoryLimit, STORES_MAX, ValueCompression};
+use crate::{Eviction, MemoryLimit, NoEvictPrefixes, STORES_MAX, ValueCompression};
 
 /// The default of `cache.shards`.
 pub const DEFAULT_SHARDS: usize = 64;
@@ -44,6 +44,10 @@ settings! {
             flag("POLICY", "Default eviction policy: none, lru, lfu, random, session, volatile-lru, volatile-lfu, \
                 volatile-random or volatile-ttl"),
             redis(&["maxmemory-policy"]), changeable_by_hook();
+        /// Up to 16 literal prefixes of keys that are never evicted, for stores that do not set their own. Takes a
+        /// list, or text with spaces or commas between the prefixes.
+        no_evict_prefixes: NoEvictPrefixes, env("HYPERCACHE_NO_EVICT_PREFIXES"), redis(&["no-evict-prefixes"]),
+            redis_conf(List), changeable_by_hook();
         /// When stores that do not set their own compress values in memory: `no`, `auto` (from half of a
         /// memory limit) or `yes`.
         value_compression: ValueCompression = ValueCompression::Auto, env("HYPERCACHE_VALUE_COMPRESSION"),

@@ -7,7 +7,7 @@ use crate::sections::cache::{TTL, USEFUL_MEMORY_MIN};
 use crate::setting::bound::{GB, KB, TB, bytes, count};
 use crate::setting::declare::settings;
 use crate::units::Size;
-use crate::{DEFAULT_STORE, Eviction, Persistence, ValueCompression};
+use crate::{DEFAULT_STORE, Eviction, NoEvictPrefixes, Persistence, ValueCompression};
 
 settings! {
     /// One named keyspace.
@@ -24,6 +24,8 @@ settings! {
         eviction: Eviction = Eviction::None, documented_default(""), store_option("EVICTION");
         /// Alias of `eviction`.
         eviction_policy as Eviction;
+        /// Prefixes of the keys that are never evicted. Defaults to `cache.no_evict_prefixes`.
+        no_evict_prefixes: NoEvictPrefixes, documented_default(""), store_option("NOEVICTPREFIXES");
         /// TTL of keys written without one. Defaults to `cache.default_ttl`.
         default_ttl: Duration = Duration::ZERO, range(TTL), documented_default(""), store_option("TTL");
         /// Use a cuckoo filter to answer lookups of absent keys. Takes true, false, or a map with a

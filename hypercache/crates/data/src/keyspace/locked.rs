@@ -119,8 +119,25 @@ impl<'a> LockedShard<'a> {
                 sum.0.fetch_add(now.wrapping_sub(published), Relaxed);
             }
         }
+        if self.shard.protected().is_some() {
+            self.publish_protection();
+        }
         self.shard.publish_filter(&self.sizes.filter);
         self.shard.publish_key_stats(&self.sizes.key_stats);
+    }
+
+    /// Sets the prefixes of the keys that are never evicted. If they have changed, it reads every key of the shard.
+    pub fn protect(&mut self, prefixes: &[Box<[u8]>]) {
+        self.shard.set_protected_prefixes(prefixes);
+        self.publish_protection();
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn publish_protection(&self) {
+        let table_bytes = self.sizes.table.load(Relaxed);
+        let sizes = self.shard.protected().map(|it| (it, self.shard.unprotected(it, table_bytes)));
+        self.sizes.protection.store(sizes);
     }
 }
 

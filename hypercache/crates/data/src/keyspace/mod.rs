@@ -20,6 +20,7 @@ pub mod lag;
 mod locked;
 pub mod miss_ratio;
 mod partitions;
+mod protection;
 pub mod refilter;
 pub mod relocation;
 pub mod removals;
@@ -115,6 +116,7 @@ struct Sizes {
     filter: Published,
     key_stats: PublishedKeyStats,
     compression: compression::Published,
+    protection: protection::Published,
 }
 
 /// Sizes of a whole keyspace.

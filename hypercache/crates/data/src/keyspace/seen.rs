@@ -16,6 +16,11 @@ pub struct Seen<'a> {
 }
 
 impl<'a> Seen<'a> {
+    /// Whether the key has a prefix that is never evicted.
+    pub fn is_protected(self) -> bool {
+        self.shard.protects(self.entry.key())
+    }
+
     /// The value. The shard keeps a decompressed copy until its next lookup of a compressed value, or until it is
     /// unlocked. A loop over entries must therefore use `with_value`.
     #[inline(always)]

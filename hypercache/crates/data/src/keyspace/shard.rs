@@ -8,6 +8,7 @@ mod evict;
 pub mod filtering;
 mod freezing;
 mod noted;
+pub mod protection;
 pub mod relocating;
 mod sampling;
 mod session;
@@ -31,6 +32,7 @@ use crate::keyspace::shard::changes::Tracker;
 use crate::keyspace::shard::compressing::Compressing;
 use crate::keyspace::shard::filtering::Filtering;
 use crate::keyspace::shard::noted::Noted;
+use crate::keyspace::shard::protection::Protection;
 use crate::keyspace::table::ahead::Ahead;
 use crate::keyspace::table::{Position, Spot, Table};
 use crate::keyspace::waits::Waits;
@@ -141,6 +143,8 @@ pub struct Shard {
     removals: Removals,
     journal: Journal,
     entry_bytes: usize,
+    /// Set if keys with some prefixes are never evicted.
+    protection: Option<Box<Protection>>,
     /// The point-in-time capture in progress.
     capture: Option<Box<Capture>>,
     /// The keys that a migration or a search index has to read again.
@@ -168,6 +172,7 @@ impl Shard {
             removals: Removals::new(setup.miss_history_of_shard(prefix_bits)),
             journal: Journal::new(setup.key_journal_of_shard(prefix_bits)),
             entry_bytes: 0,
+            protection: None,
             clock: 0,
             capture: None,
             trackers: Vec::new(),
@@ -314,6 +319,7 @@ impl Shard {
         }
         let after = if keeps_size { before.with_deadline(entry.deadline()) } else { Noted::of(entry) };
         debug_assert_eq!(after.bytes, entry.footprint());
+        protection::note(&mut self.protection, (key.hash, entry), before, after);
         self.note_change(key.hash, before, after);
         self.journal.written(key.hash, after.bytes, deadline, false, now);
         Stored::Replaced(old)
@@ -388,6 +394,7 @@ impl Shard {
             compressing.written(key.hash, entry, false);
         }
         let after = Noted::of(entry);
+        protection::note(&mut self.protection, (key.hash, entry), before, after);
         self.note_change(key.hash, before, after);
         self.note_access(key.hash);
         self.journal.changed(key.hash, after.bytes, after.deadline, now);
@@ -408,6 +415,7 @@ impl Shard {
         let removed = entry
             .change(|value| value.as_hash_mut().map_or(0, |hash| hash.remove_due(now, usize::MAX, names)));
         let after = Noted::of(entry);
+        protection::note(&mut self.protection, (key.hash, entry), before, after);
         self.note_change(key.hash, before, after);
         removed
     }
@@ -428,6 +436,7 @@ impl Shard {
         let before = Noted::of(entry);
         entry.set_deadline(deadline);
         let after = Noted::of(entry);
+        protection::note(&mut self.protection, (key.hash, entry), before, after);
         self.note_change(key.hash, before, after);
         true
     }
@@ -499,7 +508,9 @@ impl Shard {
             self.track_presence(hash, entry, 1);
         }
         self.removals.remove(hash);
-        self.note(hash, Noted::NOTHING, Noted::of(entry));
+        let noted = Noted::of(entry);
+        protection::note(&mut self.protection, (hash, entry), Noted::NOTHING, noted);
+        self.note(hash, Noted::NOTHING, noted);
         self.join_session(hash, entry.key());
         self.note_arrival(hash, now);
         self.filtering.arrived(hash, &self.table);
@@ -514,7 +525,9 @@ impl Shard {
         if why != Departure::Evicted {
             self.touches.removed(hash);
         }
-        self.note(hash, Noted::of(entry), Noted::NOTHING);
+        let noted = Noted::of(entry);
+        protection::note(&mut self.protection, (hash, entry), noted, Noted::NOTHING);
+        self.note(hash, noted, Noted::NOTHING);
         self.leave_session(hash, entry.key());
         self.filtering.departed(hash, &self.table);
     }
@@ -566,6 +579,7 @@ impl Shard {
         self.touches = std::mem::take(&mut taken.touches);
         self.touches.emptied();
         self.count_usage(taken.usage.is_some());
+        self.set_protected_prefixes(taken.protected_prefixes());
         self.retain_filter(&taken);
         self.note_replaced();
         taken.note_flushed();
@@ -595,6 +609,7 @@ impl Shard {
             self.count_usage(counts.1);
             other.count_usage(counts.0);
         }
+        self.retain_protection(other);
         self.retain_filters(other);
         self.removals.exchange_limits(&mut other.removals);
         self.journal.exchange_limits(&mut other.journal);

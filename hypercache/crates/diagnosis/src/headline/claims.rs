@@ -57,6 +57,7 @@ const CLAIMS: &[(Kind, &str)] = &[
     (Kind::DiskForecast, "The disk of @culprit will soon be full"),
     (Kind::SlowDisk, "The disk of @culprit has been slow @since, which delays writes"),
     (Kind::SlowReplica, "The replica @culprit has been slow to confirm writes @since"),
+    (Kind::ProtectedMemory, "Protected keys have taken most of the memory of the store @culprit @since"),
     (Kind::StoreFull, "The store @culprit has been full @since, and rejects writes"),
     (Kind::MemoryPressure, "The node @culprit has been near its memory limit @since"),
     (Kind::WalFailing, "The node @culprit has been unable to write its WAL @since"),

@@ -153,12 +153,16 @@ pub(super) struct Trends {
 
 /// The share of a store's memory that eviction cannot free.
 fn fixed_share(store: &Store) -> f64 {
-    let census = store.census();
-    match (store.evicts(), store.policy().is_some_and(|policy| policy.expiring_only)) {
+    let (census, protected) = (store.census(), store.keyspace().protected());
+    let (keys, expiring) =
+        (census.keys.saturating_sub(protected.keys), census.expiring.saturating_sub(protected.expiring));
+    let of_unprotected = match (store.evicts(), store.policy().is_some_and(|policy| policy.expiring_only)) {
         (false, _) => 1.0,
-        (true, true) => census.keys.saturating_sub(census.expiring) as f64 / census.keys.max(1) as f64,
+        (true, true) => keys.saturating_sub(expiring) as f64 / keys.max(1) as f64,
         (true, false) => 0.0,
-    }
+    };
+    let protected = (protected.bytes as f64 / census.bytes.max(1) as f64).min(1.0);
+    protected + (1.0 - protected) * of_unprotected
 }
 
 fn fixed_bytes(store: &Store) -> f64 {
@@ -204,8 +208,13 @@ impl Trends {
         for store in diagnoser.stores() {
             let (census, track) = (store.census(), self.stores.entry(store.name()).or_default());
             // Evictable keys are not part of the trend. Hash tables are left out because they grow in leaps.
-            let expiring =
-                if store.evicts() { 0.0 } else { 2.0 * census.expiring as f64 - census.keys as f64 };
+            let protected = store.keyspace().protected();
+            let (keys, expiring) = if store.evicts() {
+                (protected.keys, protected.expiring)
+            } else {
+                (census.keys, census.expiring)
+            };
+            let expiring = 2.0 * expiring as f64 - keys as f64;
             let [stored, saved] = [census.bytes as f64, saved_bytes(store)].map(|it| it * fixed_share(store));
             track.add(Point { seconds, bytes: stored + saved, saved, expiring });
             let outlook = room(store, registry, all_fixed).and_then(|room| track.outlook(room));

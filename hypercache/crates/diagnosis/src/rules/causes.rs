@@ -77,6 +77,7 @@ fn explains(change: &Change, finding: &Finding) -> bool {
         (ChangeKind::Config, "requirepass") => denies(DEFAULT_USER),
         (ChangeKind::Config, "maxmemory") => lacks_memory && !is(&[Kind::MemoryPressure]),
         (ChangeKind::Config, "maxmemory-policy" | "value-compression") => lacks_memory,
+        (ChangeKind::Config, "no-evict-prefixes") => is(&[Kind::StoreFull, Kind::ProtectedMemory]),
         (ChangeKind::Config, "appendonly") => is(DISK) || is(&[Kind::CommandsSlow]),
         (ChangeKind::Config, "appendfsync") => is(&[Kind::SlowDisk, Kind::CommandsSlow]),
         (ChangeKind::Config, "save") => is(&[Kind::SnapshotFailing, Kind::DiskForecast]),
@@ -129,6 +130,7 @@ fn follows_from(symptom: &Finding, root: &Finding) -> bool {
         | (Kind::WalFailing, Kind::SnapshotFailing | Kind::DiskForecast) => has_same_culprit,
         (Kind::MissingTtl | Kind::MemoryGrowth, Kind::UnreadKeys | Kind::MemoryForecast) => has_same_culprit,
         (Kind::ConnectionLeak | Kind::ConnectionsRefused, Kind::ConnectionChurn) => has_same_culprit,
+        (Kind::StoreFull, Kind::ProtectedMemory) => has_same_culprit,
         (Kind::ValueDamaged, Kind::SnapshotFailing | Kind::BackupFailing) => has_same_culprit,
         (Kind::DataEvicted, Kind::PoorHitRatio) | (Kind::TransactionsAborting, Kind::HotKey) => {
             has_same_culprit

@@ -90,6 +90,15 @@ fn of_store(wanted: &Store, mut current: Store, is_default: bool) -> Vec<String>
         messages.push(message(&format!("VALUECOMPRESSION {}", current.value_compression.word()), &command));
         current.value_compression = wanted.value_compression;
     }
+    if wanted.no_evict_prefixes != current.no_evict_prefixes {
+        let setter = if is_default {
+            "CONFIG SET no-evict-prefixes".to_owned()
+        } else {
+            format!("STORE ALTER {name} NOEVICTPREFIXES")
+        };
+        let present = format!("NOEVICTPREFIXES '{}'", current.no_evict_prefixes);
+        messages.push(message(&present, &format!("{setter} '{}'", wanted.no_evict_prefixes)));
+    }
     let (fsync, present) = (wanted.persistence.fsync, &mut current.persistence);
     let both_persist = ![wanted.persistence.mode, present.mode].contains(&PersistenceMode::Disabled);
     if is_default && both_persist && fsync != present.fsync {

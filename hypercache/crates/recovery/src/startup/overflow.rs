@@ -1,7 +1,7 @@
 //! Handles data that does not fit into the process at startup, because its memory limit was lowered.
 //!
 //! Stores evict keys if their policy allows. A later WAL record may build on such a key, so whatever it writes is evicted
-//! too. If that is not enough, the rest of the files is read only to measure it, and recovery fails.
+//! too. If that is not enough or would remove a protected key, the rest of the files is read only to measure it, and recovery fails.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hashbrown::HashSet;
 use hypercache_command::context::Place;
-use hypercache_command::spec::{Flags, Route};
+use hypercache_command::spec::{Flags, Route, Spec};
 use hypercache_command::table::table;
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_persistence::snapshot::Admission;
@@ -198,6 +198,10 @@ impl Overflow {
             return false;
         }
         for &(store, key) in &keys {
+            if store.protects(key) {
+                self.has_failed.fetch_or(may_write(command.spec, args, key), Relaxed);
+                continue;
+            }
             let (place, hashed) = (Place::within(store, key), store.keyspace().hashed(key));
             let mut shard = store.keyspace().lock(place.shard);
             let removed = shard.remove(hashed, Departure::Evicted);
@@ -264,6 +268,13 @@ pub(super) fn loading_threads(registry: &Registry) -> usize {
         0 => cores,
         limit => cores.min((memory_policy::LOADING_THREADS.of(limit) / THREAD_BYTES).max(2) as usize),
     }
+}
+
+/// Whether a command may change `key`, rather than only read it.
+fn may_write(spec: &Spec, args: Args<'_>, key: &[u8]) -> bool {
+    let mut uses = spec.keys.positions(args).enumerate().filter(|(_, at)| args[*at] == *key).peekable();
+    // A command such as `MOVE` names its key in the other store without a position of its own.
+    uses.peek().is_none() || uses.any(|(index, _)| !spec.key_access().of_key(args, index).contains(&"RO"))
 }
 
 fn identity(store: &Store, key: &[u8]) -> u64 {

@@ -1,7 +1,7 @@
 //! Restores the stores that the manifest has and the configuration does not.
 
 use hypercache_config as config;
-use hypercache_config::{StoreChange, database};
+use hypercache_config::{Eviction, NO_EVICT_PREFIXES_KEY, NoEvictPrefixes, StoreChange, database};
 use hypercache_persistence::Manifest;
 use hypercache_persistence::manifest::StoreEntry;
 use hypercache_store::lifecycle::Refusal;
@@ -30,6 +30,7 @@ impl OpenParams<'_> {
         }
         for persisted in &manifest.stores {
             if let Some(store) = self.registry.find_by_name(&persisted.name) {
+                warn_of_lost_protection(persisted, &store.rules());
                 store.set_disk_id(persisted.number);
                 store.share_as(persisted.shared_as);
                 store.set_indexes(persisted.indexes.clone());
@@ -85,7 +86,25 @@ impl OpenParams<'_> {
         for (key, word) in &words {
             StoreChange::from_rule(key, word)?.apply(&mut rules);
         }
+        if rules.eviction == Eviction::Session {
+            // A session store cannot follow the default store in this setting.
+            rules.no_evict_prefixes = NoEvictPrefixes::default();
+        }
         Ok(rules)
+    }
+}
+
+/// The configuration overrides what a command has set, so a restart can expose keys to eviction.
+fn warn_of_lost_protection(persisted: &StoreEntry, rules: &config::Store) {
+    let before =
+        persisted.rules.get(NO_EVICT_PREFIXES_KEY).and_then(|text| text.parse::<NoEvictPrefixes>().ok());
+    if before.is_some_and(|before| !before.all().iter().all(|prefix| rules.no_evict_prefixes.covers(prefix)))
+    {
+        let message = format!(
+            "store {} had protected prefixes that the configuration does not have; their keys can now be evicted",
+            rules.name
+        );
+        ConfigWarned { name: NO_EVICT_PREFIXES_KEY, message: &message }.emit();
     }
 }
 

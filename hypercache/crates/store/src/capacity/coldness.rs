@@ -36,13 +36,13 @@ impl Registry {
             let is_by_deadline = policy.is_some_and(|policy| policy.order == Order::Deadline);
             let times = if is_by_deadline { &mut sample.deadlines } else { &mut sample.accesses };
             for at in self.shards_of(partition) {
-                let (keys, bytes) = evictable(store, &keyspace.census_of(at));
+                let (keys, bytes) = evictable(store, at);
                 // The shard may have grown since `step` was computed.
                 let count = ((passed + bytes) / step).min(SAMPLE_KEYS);
                 passed = (passed + bytes) % step;
                 sample.keys += keys;
                 if count > 0
-                    && let Some(shard) = keyspace.try_lock_for(at, std::time::Duration::ZERO)
+                    && let Some(mut shard) = keyspace.try_lock_for(at, std::time::Duration::ZERO)
                 {
                     let draw = |_| shard.sample_coldness(policy, now, split_mix::next(&mut seed));
                     times.extend((0..count).filter_map(draw));

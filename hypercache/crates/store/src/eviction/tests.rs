@@ -1,3 +1,5 @@
+mod protection;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -236,8 +238,12 @@ fn a_leader_without_keys_accepts_small_evictable_writes_while_another_leader_evi
             registry.leads(store, store.keyspace().shard_of(store.keyspace().hashed(key).hash))
         };
         for key in (0_u64..).map(u64::to_le_bytes).filter(is_own).take(100) {
-            let reached =
-                evictor.evict_for_replicas((store, &own), (wanted, Arrival::Write), 1, &mut Freed::default());
+            let reached = evictor.evict_for_replicas(
+                (store, &own, store.evicts_any_key()),
+                (wanted, Arrival::Write),
+                1,
+                &mut Freed::default(),
+            );
             assert_eq!(reached.is_none(), is_accepted, "{rule:?}, {wanted} bytes");
             if is_accepted {
                 set(store, &key, wanted as usize, None, 1);

@@ -82,7 +82,7 @@ events! {
         client_id: u64 as "hypercache.client.id",
     }
     changes |it| ChangeKind::Store.of("altered", "the change")
-        .in_store(it.store, &format!(" to {} (was {})", shorten(it.new), shorten(it.old)))
+        .in_store(it.store, &altered(it.old, it.new))
         .by(it.client, None, it.user)
     => |_e| catalogue::STORE_CHANGES.of(&["altered"]).increment(1);
 
@@ -126,4 +126,12 @@ events! {
         /// Set with `prefix`.
         key_prefix: Option<&'a str> as "hypercache.key.prefix",
     };
+}
+
+/// The end of the description of a change to a store. Protected prefixes are key text, which a change must not show.
+fn altered(old: &str, new: &str) -> String {
+    if new.contains("no_evict_prefixes") {
+        return ", including no_evict_prefixes".to_owned();
+    }
+    format!(" to {} (was {})", shorten(new), shorten(old))
 }

@@ -82,6 +82,7 @@ fn other_settings_accept_and_refuse_the_same_values() {
             "maxmemory-clients" => (&[("0%", "0"), ("100%", "100%")], Some("101%")),
             "maxmemory-policy" => (&[("ALLKEYS-lfu", "allkeys-lfu")], Some("fifo")),
             "value-compression" | "rdbcompression" => (&[("YES", "yes"), ("no", "no")], Some("often")),
+            "no-evict-prefixes" => (&[("job:, a", "job: a"), ("", "")], Some("job:*")),
             "notify-keyspace-events" => (&[("KEA", "AKE"), ("", "")], Some("q")),
             "appendfsync" => (&[("always", "always"), ("no", "no")], Some("often")),
             "masteruser" => (&[("a b", "a b")], None),

@@ -61,6 +61,7 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         let keyspace = Keyspace::new(2, Setup::plain(HashSeed(1)));
+        (0..2).for_each(|index| keyspace.lock(index).protect(&[Box::from(*b"1")]));
         keyspace.compression.set_goal(Goal::Compress);
         keyspace.compression.set_room(u64::MAX, u64::MAX, false);
         Self { keyspace, now: START }
@@ -124,14 +125,16 @@ impl Bench {
 
     /// The published figures equal those of the entries.
     fn check_figures(&self) {
-        let (mut bytes, mut compressed) = (0, [0; 3]);
+        let (mut bytes, mut protected_bytes, mut compressed) = (0, 0, [0; 3]);
         self.keyspace.scan(0, usize::MAX, |entry| {
             bytes += entry.footprint();
+            protected_bytes += if entry.key().starts_with(b"1") { entry.footprint() } else { 0 };
             if entry.is_compressed() {
                 let more = [1, entry.footprint(), entry.plain_footprint()];
                 compressed.iter_mut().zip(more).for_each(|(sum, more)| *sum += more as u64);
             }
         });
+        assert_eq!(self.keyspace.protected().bytes, protected_bytes);
         let figures = self.keyspace.compression_figures();
         assert_eq!([figures.keys, figures.bytes, figures.plain_bytes], compressed);
         assert_eq!((self.keyspace.census().bytes, figures.dictionaries > 0), (bytes, figures.keys > 0));

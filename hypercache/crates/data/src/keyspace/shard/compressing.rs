@@ -14,6 +14,7 @@ use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::compressing::selection::Queues;
 use crate::keyspace::shard::noted::Noted;
+use crate::keyspace::shard::protection;
 use crate::value::Value;
 use crate::value::view::ValueRef;
 
@@ -247,6 +248,7 @@ impl Shard {
         entry.share_names(&mut self.shapes, hash);
         entry.set_mark(0);
         let after = Noted::of(entry);
+        protection::note(&mut self.protection, (hash, entry), before, after);
         self.note_size(hash, before, after);
         self.touches.resized(hash, after.bytes);
     }

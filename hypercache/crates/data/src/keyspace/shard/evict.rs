@@ -105,7 +105,7 @@ impl Shard {
     /// Samples up to `count` eviction candidates from a random position and passes each hash and rank to
     /// `found`. Returns their number, excluding keys also reported because their grace period ended. The
     /// search is bounded: if a volatile policy finds no eligible entry, it reports the one that expires
-    /// first.
+    /// first. Only a shard with protected prefixes searches further, until it finds an eligible entry.
     pub fn candidates(
         &mut self,
         policy: Policy,
@@ -118,7 +118,11 @@ impl Shard {
             return 0;
         }
         if policy.order == Order::Deadline {
-            return self.offer_soonest(policy, now, found);
+            let seen = self.offer_soonest(policy, now, &mut found);
+            // If the first key to expire is protected, a sample approximates the order of the others.
+            if seen > 0 || self.protection.is_none() {
+                return seen;
+            }
         }
         // Offer as many new keys as sampled ones. Shards are picked at random, so one per call would drain
         // the queue too slowly.
@@ -138,13 +142,24 @@ impl Shard {
             }
             seen < count
         });
-        if seen == 0 && policy.expiring_only { self.offer_soonest(policy, now, found) } else { seen }
+        if seen == 0 && policy.expiring_only {
+            seen = self.offer_soonest(policy, now, &mut found);
+        }
+        if seen == 0 && self.protection.is_some() {
+            for hash in self.search_unprotected(policy.expiring_only, count) {
+                if let Some(rank) = self.rank_at(hash, policy, now) {
+                    found(hash, rank);
+                    seen += 1;
+                }
+            }
+        }
+        seen
     }
 
     /// How cold a random evictable key is, as a time: earlier is colder. Unlike a rank, this time can be compared
     /// across nodes and moments. No `policy` means that whole sessions are evicted.
     pub fn sample_coldness(
-        &self,
+        &mut self,
         policy: Option<Policy>,
         now: UnixMillis,
         random: u64,
@@ -158,6 +173,10 @@ impl Shard {
             let (_, hash) = self.table.first_due(UnixMillis::MAX)?;
             self.coldness(self.table.find_by(hash, |entry| entry.deadline().is_some())?, policy, now)
         })
+        .or_else(|| {
+            let hash = *self.search_unprotected(policy?.expiring_only, 1).first()?;
+            self.coldness(self.table.find_by(hash, |_| true)?, policy, now)
+        })
     }
 
     fn coldness(&self, entry: &Entry, policy: Option<Policy>, now: UnixMillis) -> Option<UnixMillis> {
@@ -165,7 +184,7 @@ impl Shard {
             let sessions = self.sessions.as_ref()?;
             return Some(now.saturating_sub(sessions.idle(sessions.of_key(entry.key()), now)?));
         };
-        if policy.expiring_only && entry.deadline().is_none() {
+        if !self.is_eligible(entry, policy) {
             return None;
         }
         let idle = u64::from(entry.idle_ticks(now)) * 1000 / u64::from(TICKS_PER_SECOND);
@@ -199,20 +218,32 @@ impl Shard {
 
     /// The eviction rank of the entry with this hash. `None` if it is missing or ineligible.
     pub fn rank_at(&self, hash: u64, policy: Policy, now: UnixMillis) -> Option<Rank> {
-        let entry = self.table.find_by(hash, |entry| !policy.expiring_only || entry.deadline().is_some())?;
+        let entry = self.table.find_by(hash, |entry| self.is_eligible(entry, policy))?;
         self.rank(entry, hash, policy, now)
     }
 
     /// Evicts the entry with this hash. Also returns whether it had already expired.
     pub fn evict(&mut self, hash: u64, policy: Policy, now: UnixMillis) -> Option<(Entry, bool)> {
-        let may_go = |entry: &Entry| !policy.expiring_only || entry.deadline().is_some();
-        let overdue = self.table.find_by(hash, may_go)?.expired(now);
+        let victim = self.table.find_by(hash, |entry| self.is_eligible(entry, policy))?;
+        // A protected key may have the same hash.
+        let (key, overdue) = (self.protection.is_some().then(|| victim.key().to_vec()), victim.expired(now));
+        let may_go = |entry: &Entry| {
+            (!policy.expiring_only || entry.deadline().is_some())
+                && key.as_ref().is_none_or(|key| entry.key() == key)
+        };
         let why = if overdue { Departure::Expired } else { Departure::Evicted };
         Some((self.let_go(hash, why, now, may_go)?, overdue))
     }
 
+    /// Whether `policy` may evict an entry. A protected key that has expired is left to the sweep.
+    #[inline]
+    fn is_eligible(&self, entry: &Entry, policy: Policy) -> bool {
+        (!policy.expiring_only || entry.deadline().is_some())
+            && (self.protection.is_none() || !self.protects(entry.key()))
+    }
+
     fn rank(&self, entry: &Entry, hash: u64, policy: Policy, now: UnixMillis) -> Option<Rank> {
-        if policy.expiring_only && entry.deadline().is_none() {
+        if !self.is_eligible(entry, policy) {
             return None;
         }
         if entry.expired(now) {

@@ -7,6 +7,7 @@ use crate::keyspace::entry::Entry;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::noted::Noted;
+use crate::keyspace::shard::protection;
 use crate::value::Value;
 use crate::value::frozen::Content;
 use crate::value::frozen::string::{FrozenString, StringViews};
@@ -75,6 +76,7 @@ impl Shard {
         let before = Noted::of(entry);
         let result = entry.change(change);
         let after = Noted::of(entry);
+        protection::note(&mut self.protection, (key.hash, entry), before, after);
         self.note_size(key.hash, before, after);
         Some(result)
     }

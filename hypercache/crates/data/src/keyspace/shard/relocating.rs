@@ -4,6 +4,7 @@ use crate::keyspace::entry::Entry;
 use crate::keyspace::relocation::{Extent, IsSparse};
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::noted::Noted;
+use crate::keyspace::shard::protection;
 use crate::value::relocation::{Cursor, Progress, Relocation};
 
 /// Defragmentation counters.
@@ -116,11 +117,9 @@ impl Shard {
             // A copy has no spare capacity.
             if after.bytes != before.bytes {
                 *entry_bytes = *entry_bytes - before.bytes + after.bytes;
-                biggest.note(
-                    hasher.hash(entry.key()),
-                    (before.kind, before.bytes),
-                    (after.kind, after.bytes),
-                );
+                let hash = hasher.hash(entry.key());
+                protection::note(&mut self.protection, (hash, entry), before, after);
+                biggest.note(hash, (before.kind, before.bytes), (after.kind, after.bytes));
             }
         })?;
         cursor.segment += 1;
@@ -135,6 +134,7 @@ impl Shard {
         let progress = entry.change(|value| value.relocate(relocation));
         let after = Noted::of(entry);
         if after.bytes != before.bytes {
+            protection::note(&mut self.protection, (value.hash, entry), before, after);
             self.note_size(value.hash, before, after);
         }
         progress

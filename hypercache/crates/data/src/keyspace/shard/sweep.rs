@@ -2,7 +2,7 @@
 
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::{Entry, UnixMillis};
-use crate::keyspace::shard::{Expiration, Noted, Shard, Swept};
+use crate::keyspace::shard::{Expiration, Noted, Shard, Swept, protection};
 
 /// Fields that have expired from a hash.
 #[derive(Debug)]
@@ -76,6 +76,7 @@ impl Shard {
                 value.as_hash_mut().map_or(0, |hash| hash.remove_due(now, budget, removed.as_mut()))
             });
             let (after, emptied) = (Noted::of(entry), entry.value().is_empty_collection());
+            protection::note(&mut self.protection, (hash, entry), before, after);
             report(entry.key(), Expiration::Fields { emptied });
             if let (Some(names), Some(fields)) = (&mut names, removed) {
                 names.push(ExpiredFields { key: entry.key().to_vec(), fields });

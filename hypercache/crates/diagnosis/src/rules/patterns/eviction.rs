@@ -24,6 +24,9 @@ impl Store<'_> {
         let (profile, left) = (&pattern.profile, pattern.value(Figure::Keys));
         let episode =
             profile.recent(profile.evicting, EVICTED_SECONDS).filter(|_| pattern.role != Role::Cache)?;
+        if crate::rules::protection::covers(self.nodes, pattern) {
+            return None;
+        }
         let is_unsure = pattern.role == Role::Unknown;
         let is_valuable = pattern.text != OTHER
             && (Name::of(&pattern.text).is_valuable()

@@ -11,6 +11,7 @@ use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::role::{Name, Role};
 use crate::rules::patterns::{Store, advice};
+use crate::rules::protection;
 use crate::rules::{Finding, parts_of};
 
 /// Fewer bytes than this are not worth a finding.
@@ -148,7 +149,8 @@ impl Store<'_> {
         parts_of(self.nodes, self.name).any(|part| {
             let used = part.used_bytes as f64;
             let needed = (used + coming) * (1.0 - part.compression.pending_bytes() / used.max(1.0));
-            !part.evicts_any_key && part.limit_bytes.is_some_and(|limit| needed >= limit as f64)
+            (!part.evicts_any_key || protection::covers(self.nodes, pattern))
+                && part.limit_bytes.is_some_and(|limit| needed >= limit as f64)
         })
     }
 
@@ -180,7 +182,8 @@ impl Store<'_> {
     /// Keys without a TTL are a problem if nothing can remove them, and they either grow or crowd a full store.
     pub(super) fn missing_ttl(&self, pattern: &Pattern) -> Option<Finding> {
         let mut parts = parts_of(self.nodes, self.name);
-        let is_evictable = parts.clone().any(|part| part.evicts_any_key);
+        let is_evictable =
+            parts.clone().any(|part| part.evicts_any_key) && !protection::covers(self.nodes, pattern);
         if is_evictable && matches!(pattern.role, Role::Cache | Role::Unknown) {
             return None;
         }

@@ -125,7 +125,7 @@ impl Gauge {
         self.estimator.key(seen.key(), value, seen.deadline().is_some())
     }
 
-    /// The rounded idle time of a key, or none if Redis would never evict it.
+    /// The rounded idle time of a key, or none if the key is protected or Redis would never evict it.
     fn age(&self, seen: Seen<'_>) -> Option<u64> {
         use Eviction::{Lfu, Lru, Random, Session, VolatileLfu, VolatileLru, VolatileRandom, VolatileTtl};
         let is_evictable = match self.policy {
@@ -135,7 +135,7 @@ impl Gauge {
         };
         let idle = u64::from(seen.idle_ticks(self.now));
         let dropped_bits = (u64::BITS - idle.leading_zeros()).saturating_sub(AGE_BITS);
-        is_evictable.then_some(idle >> dropped_bits << dropped_bits)
+        (is_evictable && !seen.is_protected()).then_some(idle >> dropped_bits << dropped_bits)
     }
 }
 

@@ -31,10 +31,10 @@ impl Evictor {
     }
 
     /// Frees memory for a write to these partitions of `store`, on every node that holds one of them. Returns the limit
-    /// that refuses the write, if any.
+    /// that refuses the write, if any. `is_evictable` says whether the store can evict the keys of the write.
     pub fn evict_for_replicas(
         &self,
-        (store, partitions): (&Store, &[Partition]),
+        (store, partitions, is_evictable): (&Store, &[Partition], bool),
         (wanted, arrival): (u64, Arrival),
         now: UnixMillis,
         freed: &mut Freed,
@@ -83,7 +83,7 @@ impl Evictor {
                         self.free_for_write((&layout, holder, store), &load, (wanted, grace), now, freed);
                     sizes = layout.sizes(registry);
                     load = layout.load(holder, &sizes);
-                    if end == End::Nothing && holder.overflows(&load, wanted, store.evicts_any_key()) {
+                    if end == End::Nothing && holder.overflows(&load, wanted, is_evictable) {
                         return Some(reached);
                     }
                 }

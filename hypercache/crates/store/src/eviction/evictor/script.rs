@@ -43,7 +43,7 @@ impl Evictor {
             for (store, _) in shares {
                 for at in (0..store.keyspace().shards()).filter(|at| self.may_evict_from((store, None), *at))
                 {
-                    let quota = (store.keyspace().census_of(at).total_bytes() as f64 * share) as u64;
+                    let quota = (store.keyspace().unprotected_of(at).total_bytes() as f64 * share) as u64;
                     held.with((store.keyspace(), at), Duration::ZERO, |shard| {
                         self.evict_unused((store, at), shard, (quota, is_used), now, freed);
                     });

@@ -22,7 +22,7 @@ enum Step {
     Freed(u64),
     /// No key is evictable.
     Nothing,
-    /// The shards with evictable keys are locked.
+    /// The shards with evictable keys are locked, or the pool had only stale candidates.
     Busy,
 }
 
@@ -86,7 +86,7 @@ impl Evictor {
 
     pub(super) fn shares(&self) -> Shares<'_> {
         let may_evict = self.registry.all().filter(|store| store.may_evict());
-        may_evict.map(|store| (store, store.approximate_bytes(0))).collect()
+        may_evict.map(|store| (store, store.unprotected_bytes())).collect()
     }
 
     /// Evicts one entry from a store that is chosen at random, weighted by size.
@@ -200,7 +200,7 @@ impl Evictor {
         let keyspace = store.keyspace();
         (0..keyspace.shards()).filter_map(move |offset| {
             let at = start.wrapping_add(offset) % keyspace.shards();
-            let census = keyspace.census_of(at);
+            let census = keyspace.unprotected_of(at);
             if census.keys == 0 || expiring_only && census.expiring == 0 {
                 return None;
             }
@@ -210,7 +210,8 @@ impl Evictor {
         })
     }
 
-    /// Fills the pool from uncontended shards. Returns the last shard, still locked, and whether any was contended.
+    /// Fills the pool from uncontended shards. Returns the last shard, still locked, and whether any was contended or had
+    /// a candidate. Stale candidates can keep a new one out of the pool, which does not mean that nothing is evictable.
     fn sample<'a>(
         &self,
         (store, among): (&'a Store, Among<'_>),
@@ -232,7 +233,7 @@ impl Evictor {
                 break;
             }
         }
-        (held, busy)
+        (held, busy || seen > 0)
     }
 
     /// Takes the best candidate that is still evictable, and returns it with its shard locked. `held` is already

@@ -1,8 +1,7 @@
-//! The data that a run starts with: a sample of each data type, any cold keys, and strings up to the fill level.
+//! The data that a run starts with: protected keys, a sample of each data type, any cold keys, and strings up to the fill level.
 
 use hypercache_protocol::resp::frame::Frame;
 
-use crate::checks;
 use crate::cold::ColdKeys;
 use crate::compact_samples::COMPACT_SAMPLES;
 use crate::connection::{Connection, Pipeline, code};
@@ -13,6 +12,7 @@ use crate::run::{Run, ensure};
 use crate::scenario::Scenario;
 use crate::shape::{MB, Shape, Size};
 use crate::strings::{OVERWRITTEN, Strings, chunks};
+use crate::{checks, protected};
 
 /// The room that the fill leaves for the dictionaries and tables of each further database.
 const DATABASE_BYTES: u64 = MB / 2;
@@ -36,6 +36,7 @@ impl Fill {
     pub fn write(run: &Run<'_>) -> Result<Self, String> {
         let (scenario, shape, start) = (run.scenario, &run.scenario.shape, run.now());
         let mut connection = run.connect(run.leader().unwrap_or(0));
+        store(run, &mut connection, &protected::writes(scenario), false)?;
         let mut samples = Vec::new();
         for sample in
             data_types::samples().filter(|sample| sample.is_core || !scenario.has(Trait::NeedsCoreTypes))
@@ -106,6 +107,10 @@ impl Fill {
             Expected::Absent => found == 0,
             Expected::Either => true,
         };
+        let (found, all) = (protected::remaining(scenario, connection)?, protected::count(scenario));
+        ensure(allows(found, all, false), || {
+            format!("{found} of {all} protected keys exist, not {expected:?}")
+        })?;
         for (sample, reply) in &self.samples {
             let key = sample.key;
             let exists = connection.sum(&Pipeline::of([format!("EXISTS {key}")]))?;

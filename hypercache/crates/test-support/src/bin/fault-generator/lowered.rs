@@ -14,7 +14,7 @@ use crate::operations::{Trait, processes};
 use crate::run::{Run, ensure};
 use crate::shape::{MB, default_memory_mb};
 use crate::strings::chunks;
-use crate::{checks, cold, restart};
+use crate::{checks, cold, protected, restart};
 
 const NODE: usize = 0;
 
@@ -36,6 +36,7 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         run.connect(NODE).all_succeed(&reads)
     };
     let (bytes_before, before) = (data_bytes()?, digests()?);
+    let protected_before = protected::remaining(run.scenario, &mut run.connect(NODE))?;
     // A document's TTL can expire or be removed. If the node has evicted it before it reads that, it must exit.
     let _node = if shape.needs_ttls() && run.scenario.has(Trait::Searches) {
         restart_or_raise(run)?
@@ -49,6 +50,10 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         ensure(after == before || after == missing, || format!("{key} remains, but with another value"))?;
     }
     let mut connection = run.connect(NODE);
+    let protected = protected::remaining(run.scenario, &mut connection)?;
+    ensure(protected == protected_before, || {
+        format!("{protected} of {protected_before} protected keys remain")
+    })?;
     // A longer reply would have to reserve memory, which a full node may refuse.
     for numbers in chunks(0..run.load.strings_end(), fill.strings.block()) {
         fill.strings.verify(&mut connection, numbers)?;

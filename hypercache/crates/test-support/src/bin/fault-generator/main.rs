@@ -19,6 +19,7 @@ mod lowered;
 mod nodes;
 mod operations;
 mod options;
+mod protected;
 mod queues;
 mod random;
 mod reads;

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
 use crate::operations::{Trait, scheduled};
+use crate::protected;
 use crate::scenario::Scenario;
 use crate::shape::{MB, Shape, Size};
 
@@ -40,6 +41,11 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
     };
     // Earlier releases do not know the setting.
     let compression = if scenario.shape.compression == "yes" { ", value_compression: yes" } else { "" };
+    let prefixes = if protected::count(scenario) > 0 {
+        format!(", no_evict_prefixes: '{}'", protected::PREFIX)
+    } else {
+        String::new()
+    };
     let is_large = scenario.shape.size == Size::Large;
     let node = if is_large { String::new() } else { format!("memory_limit: {limit_mb}MB") };
     let is_derived = is_large && memory_mb == scenario.shape.default_memory_mb();
@@ -55,7 +61,7 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
          cache: {{max_memory: {max_memory}{compression}}}\n\
          persistence: {{mode: {persistence}, fsync: {fsync}, snapshot_interval: {snapshot_seconds}s, \
          segment_size: {segment_mb}MB, rewrite_min_size: {rewrite_mb}MB{rewrites}}}\n\
-         stores: [{{name: default, eviction: {eviction}}}, {first_stores}{orders}]\n\
+         stores: [{{name: default, eviction: {eviction}{prefixes}}}, {first_stores}{orders}]\n\
          cluster: {{partitions: {partitions}, heartbeat: 250ms, election_timeout: {election_timeout}}}\n\
          security: {{enable_debug_command: local}}\n\
          telemetry: {{log: {{stdout: false, command_log: \"off\"}}}}\n"

@@ -1,0 +1,37 @@
+//! The parameter `no-evict-prefixes`.
+
+use hypercache_cluster::features;
+use hypercache_cluster::metadata::Refused;
+use hypercache_config as config;
+use hypercache_config::NoEvictPrefixes;
+
+use crate::NodeState;
+use crate::config::parameter::{Parameter, settable};
+use crate::config::values::Apply;
+
+pub const NAME: &str = "no-evict-prefixes";
+
+pub const PARAMETERS: &[Parameter] = &[settable("cache.no_evict_prefixes", get, set)];
+
+/// The setting of the numbered databases. Named stores have their own.
+fn get(node: &NodeState) -> String {
+    node.registry.get(0).map(|store| store.rules().no_evict_prefixes.to_string()).unwrap_or_default()
+}
+
+fn set<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
+    let prefixes: NoEvictPrefixes = value.parse()?;
+    let level = node.cluster.as_ref().map(|cluster| cluster.metadata_updates().borrow().feature_level);
+    if !prefixes.is_empty() && level.is_some_and(|level| level < features::NO_EVICT_PREFIXES) {
+        return Err(Refused::ProtectionOutdated.to_string());
+    }
+    let change = move |rules: &mut config::Store| rules.no_evict_prefixes.clone_from(&prefixes);
+    for store in node.registry.databases() {
+        let mut rules = config::Store::clone(&store.rules());
+        change(&mut rules);
+        config::check_store(&rules).map_err(|reason| format!("store {}: {reason}", rules.name))?;
+    }
+    Ok(Box::new(move || {
+        drop(node.registry.alter_databases(change));
+        node.registry.eviction().wake();
+    }))
+}

@@ -1,0 +1,109 @@
+//! Warns when keys that are never evicted take much of a memory limit.
+
+use std::collections::BTreeMap;
+
+use hypercache_config::NoEvictPrefixes;
+use hypercache_config::human::{bytes, count, percent};
+use hypercache_store::prefixes::OTHER;
+use hypercache_store::{Registry, Store};
+use serde::{Deserialize, Serialize};
+
+use crate::evidence::StoreEvidence;
+use crate::kind::Kind;
+use crate::prefixes::Pattern;
+use crate::rules::{Culprit, Finding, Nodes, parts_of};
+
+/// The share of a limit from which protected keys are reported.
+const LIMIT_SHARE_MIN: f64 = 0.5;
+/// A store is reported for the node's limit only if it has this share of the node's protected bytes.
+const STORE_SHARE_MIN: f64 = 0.1;
+
+/// The protected keys of one store on one node.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Protection {
+    /// The store's `no_evict_prefixes`. They are key text, so no finding shows them.
+    pub prefixes: String,
+    pub keys: u64,
+    pub bytes: u64,
+    /// The limit that protected keys fill most, or 0 if there is none.
+    pub limit_bytes: u64,
+    /// The protected bytes that count against that limit, which may include those of other stores.
+    pub counted_bytes: u64,
+}
+
+impl Protection {
+    /// The default if the store evicts nothing anyway.
+    pub(crate) fn of(store: &Store, registry: &Registry) -> Self {
+        if !store.has_protection() || !store.evicts() {
+            return Self::default();
+        }
+        let bytes = store.protected_bytes();
+        let all: u64 = registry.all().filter(|it| it.evicts()).map(Store::protected_bytes).sum();
+        let of_node =
+            (bytes as f64 >= STORE_SHARE_MIN * all as f64).then(|| (all, registry.data_limit_bytes()));
+        let limits = of_node.into_iter().chain([(bytes, store.limit_bytes())]);
+        let (counted_bytes, limit_bytes) = limits
+            .filter(|(_, limit)| ![0, u64::MAX].contains(limit))
+            .max_by(|left, right| share(*left).total_cmp(&share(*right)))
+            .unwrap_or_default();
+        let prefixes = store.rules().no_evict_prefixes.to_string();
+        Self { prefixes, keys: store.keyspace().protected().keys as u64, bytes, limit_bytes, counted_bytes }
+    }
+
+    fn share(&self) -> f64 {
+        share((self.counted_bytes, self.limit_bytes))
+    }
+}
+
+fn share((bytes, limit_bytes): (u64, u64)) -> f64 {
+    bytes as f64 / limit_bytes.max(1) as f64
+}
+
+/// Whether all keys of a pattern have a protected prefix.
+pub(super) fn covers(nodes: &Nodes, pattern: &Pattern) -> bool {
+    let mut all = parts_of(nodes, &pattern.store).filter_map(|it| it.protection.prefixes.parse().ok());
+    pattern.text != OTHER && all.any(|prefixes: NoEvictPrefixes| prefixes.covers(pattern.text.as_bytes()))
+}
+
+/// Reports each store on the node where its protected keys take the largest share.
+pub(super) fn judge(nodes: &Nodes, found: &mut Vec<Finding>) {
+    let parts = nodes.iter().flat_map(|(name, node)| node.stores.iter().map(move |part| (name, node, part)));
+    let mut crowded: Vec<_> = parts.filter(|(.., it)| it.protection.share() >= LIMIT_SHARE_MIN).collect();
+    crowded.sort_by(|left, right| left.2.protection.share().total_cmp(&right.2.protection.share()));
+    let worst: BTreeMap<_, _> = crowded.into_iter().map(|it| (&it.2.name, it)).collect();
+    for (name, node, part) in worst.into_values() {
+        let (culprit, evidence) = (Culprit::Store(part.name.clone()), evidence(name, part));
+        let action = format!(
+            "{}. Or find out with PREFIXES which protected keys grow, and let them expire or be consumed. Remove a \
+             prefix from no-evict-prefixes only if its keys may be lost.",
+            node.remedy(Some(&part.name))
+        );
+        let full = found.iter_mut().find(|it| it.kind == Kind::StoreFull && it.culprit == culprit);
+        let is_full = full.is_some();
+        if let Some(full) = full {
+            full.evidence += " The keys that fill it are protected by no-evict-prefixes.";
+        }
+        let outlook = if is_full {
+            "Nothing else is left to evict, so the store rejects writes with -OOM."
+        } else {
+            "Writes will get -OOM when they fill it."
+        };
+        let (share, evidence) = (part.protection.share().min(1.0), format!("{evidence} {outlook}"));
+        found.push(
+            Finding::warning(Kind::ProtectedMemory, culprit, share, evidence, &action).critical_if(is_full),
+        );
+    }
+}
+
+fn evidence(node: &str, part: &StoreEvidence) -> String {
+    let it = &part.protection;
+    let others = if it.counted_bytes > it.bytes { "With those of other stores, that" } else { "That" };
+    format!(
+        "On {node}, {} keys are protected by no-evict-prefixes, and take {}. {others} is {} of the limit of {}.",
+        count(it.keys as f64),
+        bytes(it.bytes as f64),
+        percent(it.share()),
+        bytes(it.limit_bytes as f64),
+    )
+}

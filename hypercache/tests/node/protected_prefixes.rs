@@ -1,0 +1,310 @@
+//! `no-evict-prefixes`, as clients and operators see it.
+
+use std::ops::Range;
+
+use hypercache_test_support::{
+    Client, Cluster, ClusterBuilder, Outcome, TestNode, node_command, temp_dir, text, wait_for, wait_until,
+    wire,
+};
+use serde_json::{Value, json};
+
+use crate::counting::Metrics;
+
+const MB: u64 = 1 << 20;
+const VALUE_BYTES: usize = 4000;
+/// About 1 MB of values.
+const KEYS_PER_MB: u32 = 250;
+const CACHE: &str = "cache: {max_memory: 4MB, eviction_policy: lru, value_compression: no}";
+
+/// Returns the replies that are not `OK`.
+fn try_write(client: &mut Client, prefix: &str, numbers: Range<u32>) -> Vec<String> {
+    let value = "x".repeat(VALUE_BYTES);
+    let set = |number| text(&client.command_when_served(&["SET", &format!("{prefix}{number}"), &value]));
+    numbers.map(set).filter(|reply| reply != "OK").collect()
+}
+
+#[track_caller]
+fn write(client: &mut Client, prefix: &str, numbers: Range<u32>) {
+    assert_eq!(try_write(client, prefix, numbers).first(), None, "{prefix}");
+}
+
+fn count(client: &mut Client, prefix: &str, numbers: Range<u32>) -> u32 {
+    numbers.map(|number| u32::from(client.text_when_served(&format!("EXISTS {prefix}{number}")) == "1")).sum()
+}
+
+/// Writes three times the limit of `CACHE`, and checks that some of it was evicted.
+#[track_caller]
+fn overflow(client: &mut Client) {
+    write(client, "page:", 0..12 * KEYS_PER_MB);
+    assert!(count(client, "page:", 0..KEYS_PER_MB) < KEYS_PER_MB, "nothing was evicted");
+}
+
+fn store(node: &TestNode, name: &str) -> Value {
+    node.get(&format!("/api/stores/{name}")).json()
+}
+
+fn finding(node: &TestNode, kind: &str) -> Option<Value> {
+    node.get("/api/diagnose").json()["findings"].as_array()?.iter().find(|it| it["kind"] == kind).cloned()
+}
+
+#[test]
+fn the_setting_is_accepted_and_shown_everywhere() {
+    let node = TestNode::configured(
+        "cache: {no_evict_prefixes: ['a b', 'Job:']}\nstores: {own: {no_evict_prefixes: ''}}",
+    );
+    let mut client = node.client();
+    assert!(client.text("CONFIG GET no-evict-prefixes").contains(r"a\x20b Job:"));
+    assert_eq!(store(&node, "own")["no_evict_prefixes"], json!([]));
+    client.query("STORE CREATE made NOEVICTPREFIXES Big:,x; SELECT 9; SET Job:1 v; SET job:1 v");
+    assert_eq!(store(&node, "made")["no_evict_prefixes"], json!(["Big:", "x"]));
+    let info = client.text("STORE INFO 9");
+    assert!(info.contains("Job:") && info.contains("protected-bytes"), "{info}");
+
+    let altered = node.request("PATCH", "/api/stores/made").json(r#"{"no_evict_prefixes": ["c d"]}"#).send();
+    assert_eq!(altered.json()["no_evict_prefixes"], json!([r"c\x20d"]));
+    client.query("SELECT made");
+    client.command(&["SET", "c d1", "v"]);
+    let bytes = store(&node, "made")["protected_bytes"].as_u64().unwrap();
+    assert!(bytes > 0 && client.text("INFO stores").contains(&format!("protected_bytes={bytes}")));
+    wait_until("the gauge is set", || {
+        Metrics::of(&node).sum("store_protected_bytes", &["made"]) == bytes as f64
+    });
+
+    client.query("ACL SETUSER app on nopass +@all ~Job:*; AUTH app any");
+    for command in ["STORE INFO 0", "CONFIG GET *no?evict?prefixes"] {
+        let reply = client.text(command);
+        assert!(reply.contains("Job:") && !reply.contains("x20"), "{command}: {reply}");
+    }
+}
+
+#[test]
+fn redis_conf_takes_several_prefixes() {
+    let directory = temp_dir();
+    let path = directory.path().join("redis.conf");
+    let load = |line: &str| {
+        std::fs::write(&path, line).unwrap();
+        let mut command = node_command(directory.path());
+        TestNode::try_spawn(command.arg("--config").arg(&path))
+    };
+    let node = load(r#"no-evict-prefixes job: "a: b:" 'my\x20key'"#).unwrap();
+    assert!(node.query("CONFIG GET no-evict-prefixes").contains(r"job: a: b: my\x20key"));
+    drop(node);
+    for (line, reason) in
+        [(r#"job: """#, "an empty prefix"), ("job:*", "literal"), ("job: # jobs", "comment")]
+    {
+        let errors = load(&format!("no-evict-prefixes {line}")).err().unwrap();
+        assert!(errors.contains(reason), "{line}: {errors}");
+    }
+}
+
+#[test]
+fn a_session_store_refuses_the_setting_in_either_order() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    client.query("STORE CREATE sessions EVICTION session; STORE CREATE jobs NOEVICTPREFIXES job:");
+    assert_eq!(client.query("SELECT 5; STORE ALTER 5 EVICTION session"), "OK");
+    for command in [
+        "STORE ALTER sessions NOEVICTPREFIXES job:",
+        "STORE ALTER jobs EVICTION session",
+        "STORE CREATE both EVICTION session NOEVICTPREFIXES job:",
+        "CONFIG SET no-evict-prefixes job:",
+    ] {
+        let reply = client.text(command);
+        assert!(
+            reply.contains("no_evict_prefixes: must be empty in a store with session"),
+            "{command}: {reply}"
+        );
+    }
+    assert_eq!(store(&node, "default")["no_evict_prefixes"], json!([]));
+    let directory = temp_dir();
+    let mut command = node_command(directory.path());
+    command.env("HYPERCACHE_EVICTION_POLICY", "session").env("HYPERCACHE_NO_EVICT_PREFIXES", "job:");
+    assert!(TestNode::try_spawn(&mut command).err().unwrap().contains("session eviction"));
+}
+
+#[test]
+fn protection_follows_the_name_and_the_store_of_a_key() {
+    let node = TestNode::configured(CACHE);
+    let mut client = node.client();
+    client.query("SELECT 1; SELECT 2; SELECT 0; CONFIG SET no-evict-prefixes job:");
+    client.run("STORE ALTER 2 NOEVICTPREFIXES other:");
+    client.query(
+        "SELECT 2; SET job:swapped v; SET job:moved v; MOVE job:moved 1; SET other:left v; SWAPDB 0 2",
+    );
+    client.query("SELECT 0; MSET a v b v job:out v job:deleted v; RENAME a job:renamed; COPY b job:copied");
+    client.query("RENAME job:out out; DEL job:deleted; SET job:fleeting v PX 1");
+    let hypercache::resp::frame::Frame::Bulk(payload) = client.run("DUMP b") else { panic!("no payload") };
+    client.command(&[&b"RESTORE"[..], b"job:restored", b"0", &payload]);
+    overflow(&mut client);
+
+    client.run("CONFIG SET maxmemory 1");
+    wait_until("only the protected keys are left", || client.text("DBSIZE") == "4");
+    assert_eq!(client.text("EXISTS job:swapped job:renamed job:copied job:restored"), "4");
+    assert_eq!(client.query("SELECT 1; EXISTS job:moved"), "1");
+}
+
+#[test]
+fn a_finding_warns_before_protected_keys_fill_the_store() {
+    let node = TestNode::configured(CACHE);
+    let mut client = node.client();
+    client.run("CONFIG SET no-evict-prefixes job:");
+    write(&mut client, "job:", 0..KEYS_PER_MB);
+    overflow(&mut client);
+    assert_eq!(finding(&node, "protected-memory"), None);
+
+    write(&mut client, "job:", 0..3 * KEYS_PER_MB);
+    let warning = wait_for("the warning", || finding(&node, "protected-memory"));
+    assert_eq!((&warning["severity"], &warning["culprit"]), (&json!("warning"), &json!("default")));
+
+    let refusals = try_write(&mut client, "job:", 0..5 * KEYS_PER_MB);
+    assert!(!refusals.is_empty() && refusals.iter().all(|reply| reply.starts_with("OOM")), "{refusals:?}");
+    let accepted = 5 * KEYS_PER_MB - refusals.len() as u32;
+    assert_eq!(
+        [count(&mut client, "job:", 0..accepted), count(&mut client, "page:", 0..3000)],
+        [accepted, 0]
+    );
+    wait_until("the refusals are explained", || {
+        finding(&node, "store-full")
+            .is_some_and(|it| it.to_string().contains("protected by no-evict-prefixes"))
+    });
+    client.query("DEL job:0 job:1 job:2");
+    write(&mut client, "page:", 0..100);
+}
+
+#[test]
+fn a_restart_keeps_the_setting_of_a_created_store_and_warns_if_the_configuration_drops_one() {
+    let directory = temp_dir();
+    let start = || TestNode::start_in(&directory, |it| _ = it.env("HYPERCACHE_PERSISTENCE", "aof_only"));
+    let mut node = start();
+    let mut client = node.client();
+    client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
+    client.query("CONFIG SET no-evict-prefixes lost:; SELECT jobs");
+    write(&mut client, "job:", 0..KEYS_PER_MB);
+    overflow(&mut client);
+    node.stop();
+
+    let node = start();
+    let mut client = node.client();
+    client.run("SELECT jobs");
+    overflow(&mut client);
+    assert_eq!(count(&mut client, "job:", 0..KEYS_PER_MB), KEYS_PER_MB);
+    assert!(
+        node.lines("node")
+            .iter()
+            .any(|line| line.to_string().contains("store default had protected prefixes"))
+    );
+}
+
+/// A start under a process limit evicts. A replayed request that derives a protected key from an evicted key cannot.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_start_under_a_lower_limit_keeps_every_protected_key_or_fails() {
+    const PAGES: u32 = 400;
+    let (directory, page) = (temp_dir(), "x".repeat(250_000));
+    let limit = (*crate::memory::IDLE_BYTES + 48 * MB).to_string();
+    let command = |limit: &str| {
+        let mut command = node_command(directory.path());
+        command.args(["--memory-limit", limit]).env("HYPERCACHE_PERSISTENCE", "aof_only");
+        command.env("HYPERCACHE_VALUE_COMPRESSION", "no").env("HYPERCACHE_MAX_MEMORY", "0");
+        command
+    };
+    let start = |limit: &str| {
+        let node = TestNode::spawn(&mut command(limit));
+        node.wait_until_ready();
+        node
+    };
+    let fill = |store: &str, last: &dyn Fn(u32) -> String| {
+        let mut node = start("4GB");
+        let mut client = node.client();
+        client.query(&format!("STORE CREATE {store} EVICTION lru NOEVICTPREFIXES job:; SELECT {store}"));
+        client.run("CONFIG SET auto-aof-rewrite-percentage 0");
+        write(&mut client, "job:", 0..4 * KEYS_PER_MB);
+        for number in 0..PAGES {
+            client.send(wire(&["SET", &format!("page:{number}"), &page]));
+            assert_eq!(text(&client.reply()), "OK");
+        }
+        (0..PAGES).for_each(|number| assert_eq!(client.query(&last(number)), "1"));
+        client.run("WAITAOF 1 0 0");
+        node.kill();
+    };
+    fill("read", &|number| format!("COPY job:{number} page:{number} REPLACE"));
+    let mut node = start(&limit);
+    let mut client = node.client();
+    client.text_when_served("SELECT read");
+    assert_eq!(count(&mut client, "job:", 0..4 * KEYS_PER_MB), 4 * KEYS_PER_MB);
+    assert!(count(&mut client, "page:", 0..PAGES) < PAGES, "nothing was evicted");
+    node.stop();
+
+    // The results are small, so the protected keys would fit.
+    fill("derived", &|number| {
+        format!("RENAME page:{number} job:new:{number}; SET job:new:{number} v; EXISTS job:new:{number}")
+    });
+    let errors = Outcome::of(&mut command(&limit)).failure();
+    assert!(errors.contains("needs about"), "{errors}");
+    let node = start("4GB");
+    let mut client = node.client();
+    client.text_when_served("SELECT derived");
+    assert_eq!(count(&mut client, "job:new:", 0..PAGES), PAGES);
+}
+
+/// Three nodes with three replicas of each key. The prefix is set at runtime.
+fn cluster(options: ClusterBuilder, yaml: &str) -> Cluster {
+    let cluster = options.factor(3).persistence("aof_only").yaml(yaml).start();
+    cluster.wait_until_settled();
+    wait_until("the cluster accepts the setting", || {
+        cluster[1].query("CONFIG SET no-evict-prefixes {job}:") == "OK"
+    });
+    let has_setting = |node: &TestNode| store(node, "default")["no_evict_prefixes"] == json!(["{job}:"]);
+    wait_until("every node has the setting", || cluster.running().all(has_setting));
+    cluster
+}
+
+/// The protected keys take half of the limit, and are all in one partition.
+fn survive_failures(mut cluster: Cluster) {
+    const JOBS: u32 = 2 * KEYS_PER_MB;
+    let leader = cluster.leader_of("default", 0);
+    let other = (leader + 1) % 3;
+    let overflow_and_check = |cluster: &Cluster, stage: &str| {
+        let mut client = cluster[other].client();
+        overflow(&mut client);
+        assert_eq!(count(&mut client, "{job}:", 0..JOBS), JOBS, "{stage}");
+    };
+    overflow(&mut cluster[other].client());
+    write(&mut cluster[other].client(), "{job}:", 0..JOBS);
+    overflow_and_check(&cluster, "through another node");
+
+    cluster.fail_over(leader);
+    overflow_and_check(&cluster, "after a failover");
+
+    cluster.wipe(leader);
+    cluster.start(leader);
+    cluster.wait_until_settled();
+    let has_all = |node: &TestNode| {
+        store(node, "default")["protected_bytes"].as_u64() >= Some(u64::from(JOBS) * VALUE_BYTES as u64)
+    };
+    wait_until("every replica counts the protected keys", || cluster.running().all(has_all));
+
+    cluster.stop_all();
+    cluster.start_all();
+    cluster.wait_until_settled();
+    overflow_and_check(&cluster, "after a restart");
+    assert!(
+        !cluster.any().lines("node").iter().any(|line| line.to_string().contains("had protected prefixes"))
+    );
+}
+
+#[test]
+fn an_unsharded_cluster_keeps_protected_keys() {
+    survive_failures(cluster(Cluster::builder().sharded(false), CACHE));
+}
+
+#[test]
+fn a_sharded_cluster_keeps_protected_keys_at_the_nodes_limit() {
+    survive_failures(cluster(Cluster::builder().sharded(true), CACHE));
+}
+
+#[test]
+fn a_sharded_cluster_keeps_protected_keys_at_the_stores_limit() {
+    let yaml = "stores: {default: {max_memory: 4MB, eviction: lru, value_compression: no}}";
+    survive_failures(cluster(Cluster::builder().sharded(true), yaml));
+}
