@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::counting::Metrics;
 
 const MB: u64 = 1 << 20;
-const VALUE_BYTES: usize = 4000;
+const VALUE_BYTES: usize = 40_000;
 /// About 1 MB of values.
-const KEYS_PER_MB: u32 = 250;
+const KEYS_PER_MB: u32 = 25;
 const CACHE: &str = "cache: {max_memory: 4MB, eviction_policy: lru, value_compression: no}";
 
 /// Returns the replies that are not `OK`.
@@ -160,7 +160,7 @@ fn a_finding_warns_before_protected_keys_fill_the_store() {
     assert!(!refusals.is_empty() && refusals.iter().all(|reply| reply.starts_with("OOM")), "{refusals:?}");
     let accepted = 5 * KEYS_PER_MB - refusals.len() as u32;
     assert_eq!(
-        [count(&mut client, "job:", 0..accepted), count(&mut client, "page:", 0..3000)],
+        [count(&mut client, "job:", 0..accepted), count(&mut client, "page:", 0..12 * KEYS_PER_MB)],
         [accepted, 0]
     );
     wait_until("the refusals are explained", || {
@@ -227,7 +227,7 @@ fn a_start_under_a_lower_limit_keeps_every_protected_key_or_fails() {
         client.run("WAITAOF 1 0 0");
         node.kill();
     };
-    fill("read", &|number| format!("COPY job:{number} page:{number} REPLACE"));
+    fill("read", &|number| format!("COPY job:{} page:{number} REPLACE", number % KEYS_PER_MB));
     let mut node = start(&limit);
     let mut client = node.client();
     client.text_when_served("SELECT read");

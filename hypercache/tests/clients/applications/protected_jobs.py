@@ -21,8 +21,8 @@ from local_cluster import Cluster, Loopback, Node  # noqa: E402
 from resp_client import Connection, Refused  # noqa: E402
 
 PREFIXES = "bull: celery unacked _kombu."
-LIMIT_BYTES = 8 << 20
-PAGE_BYTES = 8 << 10
+LIMIT_BYTES = 4 << 20
+PAGE_BYTES = 32 << 10
 JOBS = 200
 TIMEOUT_SECONDS = 180
 
@@ -47,7 +47,7 @@ def overflow(node: Node, stage: str) -> None:
     with Connection(node.resp) as connection:
         for key in keys:
             connection.ask("SET", key, os.urandom(PAGE_BYTES // 2).hex())
-        evicted = len(keys) - connection.ask("EXISTS", *keys)
+        evicted = len(keys) - int(connection.ask("EXISTS", *keys))
     assert evicted > len(keys) // 2, f"only {evicted} of {len(keys)} unprotected keys were evicted"
     print(f"{stage}: {evicted} of {len(keys)} unprotected keys were evicted", flush=True)
 
@@ -61,7 +61,7 @@ def job_systems(stack: contextlib.ExitStack, libraries: pathlib.Path, node: Node
         stack.callback(added.kill)
         return added
 
-    celery_worker = process("celery-worker", python, "-m", "celery", "--app", "celery_app", "worker")
+    celery_worker = process("celery-worker", python, "-m", "celery", "--app", "celery_app", "worker", "--pool=solo")
     bullmq_worker = process("bullmq-worker", "node", "bullmq_app.js", "worker")
     return [
         JobSystem("Celery", (), process("celery-producer", python, "celery_app.py"), celery_worker),
@@ -118,7 +118,8 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-protected-jobs."))
         store = {"max_memory": LIMIT_BYTES, "value_compression": "no"}
-        settings = {"sharded": False, "replication_factor": 3}
+        # A busy machine must not cost a node its lease, because the node then closes its connections.
+        settings = {"sharded": False, "replication_factor": 3, "election_timeout": "10s"}
         cluster = Cluster(arguments.binary, directory, Loopback(3), {"mode": "aof+snapshot"}, store, settings)
         run(stack, stack.enter_context(cluster), arguments.libraries)
 
