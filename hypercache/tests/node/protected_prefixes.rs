@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use hypercache::resp::frame::Frame;
 use hypercache_test_support::{
-    Client, Cluster, ClusterBuilder, Outcome, TestNode, node_command, temp_dir, text, wait_for, wait_until,
-    wire,
+    Client, Cluster, ClusterBuilder, FREE_PORTS, Outcome, STABLE_LEADERS, TestNode, hypercache, node_command,
+    temp_dir, text, wait_for, wait_until, wire,
 };
 use serde_json::{Value, json};
 
@@ -15,6 +16,15 @@ const VALUE_BYTES: usize = 40_000;
 /// About 1 MB of values.
 const KEYS_PER_MB: u32 = 25;
 const CACHE: &str = "cache: {max_memory: 4MB, eviction_policy: lru, value_compression: no}";
+
+/// Runs commands that are separated by semicolons. None may fail.
+#[track_caller]
+fn run(client: &mut Client, commands: &str) {
+    for command in commands.split(';') {
+        let reply = client.run(command);
+        assert!(!matches!(reply, Frame::Error(_)), "{command}: {}", text(&reply));
+    }
+}
 
 /// Returns the replies that are not `OK`.
 fn try_write(client: &mut Client, prefix: &str, numbers: Range<u32>) -> Vec<String> {
@@ -53,11 +63,11 @@ fn the_setting_is_accepted_and_shown_everywhere() {
         "cache: {no_evict_prefixes: ['a b', 'Job:']}\nstores: {own: {no_evict_prefixes: ''}}",
     );
     let mut client = node.client();
-    assert!(client.text("CONFIG GET no-evict-prefixes").contains(r"a\x20b Job:"));
+    assert!(client.query("CONFIG GET no-evict-prefixes").contains(r"a\x20b Job:"));
     assert_eq!(store(&node, "own")["no_evict_prefixes"], json!([]));
-    client.query("STORE CREATE made NOEVICTPREFIXES Big:,x; SELECT 9; SET Job:1 v; SET job:1 v");
+    run(&mut client, "STORE CREATE made NOEVICTPREFIXES Big:,x; SELECT 9; SET Job:1 v; SET job:1 v");
     assert_eq!(store(&node, "made")["no_evict_prefixes"], json!(["Big:", "x"]));
-    let info = client.text("STORE INFO 9");
+    let info = client.query("STORE INFO 9");
     assert!(info.contains("Job:") && info.contains("protected-bytes"), "{info}");
 
     let altered = node.request("PATCH", "/api/stores/made").json(r#"{"no_evict_prefixes": ["c d"]}"#).send();
@@ -72,7 +82,7 @@ fn the_setting_is_accepted_and_shown_everywhere() {
 
     client.query("ACL SETUSER app on nopass +@all ~Job:*; AUTH app any");
     for command in ["STORE INFO 0", "CONFIG GET *no?evict?prefixes"] {
-        let reply = client.text(command);
+        let reply = client.query(command);
         assert!(reply.contains("Job:") && !reply.contains("x20"), "{command}: {reply}");
     }
 }
@@ -83,8 +93,7 @@ fn redis_conf_takes_several_prefixes() {
     let path = directory.path().join("redis.conf");
     let load = |line: &str| {
         std::fs::write(&path, line).unwrap();
-        let mut command = node_command(directory.path());
-        TestNode::try_spawn(command.arg("--config").arg(&path))
+        TestNode::try_spawn(hypercache(directory.path()).arg(&path).args(FREE_PORTS))
     };
     let node = load(r#"no-evict-prefixes job: "a: b:" 'my\x20key'"#).unwrap();
     assert!(node.query("CONFIG GET no-evict-prefixes").contains(r"job: a: b: my\x20key"));
@@ -101,7 +110,7 @@ fn redis_conf_takes_several_prefixes() {
 fn a_session_store_refuses_the_setting_in_either_order() {
     let node = TestNode::start();
     let mut client = node.client();
-    client.query("STORE CREATE sessions EVICTION session; STORE CREATE jobs NOEVICTPREFIXES job:");
+    run(&mut client, "STORE CREATE sessions EVICTION session; STORE CREATE jobs NOEVICTPREFIXES job:");
     assert_eq!(client.query("SELECT 5; STORE ALTER 5 EVICTION session"), "OK");
     for command in [
         "STORE ALTER sessions NOEVICTPREFIXES job:",
@@ -128,12 +137,16 @@ fn protection_follows_the_name_and_the_store_of_a_key() {
     let mut client = node.client();
     client.query("SELECT 1; SELECT 2; SELECT 0; CONFIG SET no-evict-prefixes job:");
     client.run("STORE ALTER 2 NOEVICTPREFIXES other:");
-    client.query(
+    run(
+        &mut client,
         "SELECT 2; SET job:swapped v; SET job:moved v; MOVE job:moved 1; SET other:left v; SWAPDB 0 2",
     );
-    client.query("SELECT 0; MSET a v b v job:out v job:deleted v; RENAME a job:renamed; COPY b job:copied");
-    client.query("RENAME job:out out; DEL job:deleted; SET job:fleeting v PX 1");
-    let hypercache::resp::frame::Frame::Bulk(payload) = client.run("DUMP b") else { panic!("no payload") };
+    run(
+        &mut client,
+        "SELECT 0; MSET a v b v job:out v job:deleted v; RENAME a job:renamed; COPY b job:copied",
+    );
+    run(&mut client, "RENAME job:out out; DEL job:deleted; SET job:fleeting v PX 1");
+    let Frame::Bulk(payload) = client.run("DUMP b") else { panic!("no payload") };
     client.command(&[&b"RESTORE"[..], b"job:restored", b"0", &payload]);
     overflow(&mut client);
 
@@ -216,7 +229,7 @@ fn a_start_under_a_lower_limit_keeps_every_protected_key_or_fails() {
     let fill = |store: &str, last: &dyn Fn(u32) -> String| {
         let mut node = start("4GB");
         let mut client = node.client();
-        client.query(&format!("STORE CREATE {store} EVICTION lru NOEVICTPREFIXES job:; SELECT {store}"));
+        run(&mut client, &format!("STORE CREATE {store} EVICTION lru NOEVICTPREFIXES job:; SELECT {store}"));
         client.run("CONFIG SET auto-aof-rewrite-percentage 0");
         write(&mut client, "job:", 0..4 * KEYS_PER_MB);
         for number in 0..PAGES {
@@ -249,7 +262,8 @@ fn a_start_under_a_lower_limit_keeps_every_protected_key_or_fails() {
 
 /// Three nodes with three replicas of each key. The prefix is set at runtime.
 fn cluster(options: ClusterBuilder, yaml: &str) -> Cluster {
-    let cluster = options.factor(3).persistence("aof_only").yaml(yaml).start();
+    let cluster =
+        options.factor(3).persistence("aof_only").yaml(&format!("{yaml}\n{STABLE_LEADERS}")).start();
     cluster.wait_until_settled();
     wait_until("the cluster accepts the setting", || {
         cluster[1].query("CONFIG SET no-evict-prefixes {job}:") == "OK"
