@@ -185,27 +185,43 @@ fn a_finding_warns_before_protected_keys_fill_the_store() {
 }
 
 #[test]
-fn a_restart_keeps_the_setting_of_a_created_store_and_warns_if_the_configuration_drops_one() {
+fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
     let directory = temp_dir();
-    let start = || TestNode::start_in(&directory, |it| _ = it.env("HYPERCACHE_PERSISTENCE", "aof_only"));
-    let mut node = start();
+    let start = |prefixes: &str| {
+        TestNode::start_in(&directory, |command| {
+            command.env("HYPERCACHE_PERSISTENCE", "aof_only");
+            command.envs((!prefixes.is_empty()).then_some(("HYPERCACHE_NO_EVICT_PREFIXES", prefixes)));
+        })
+    };
+    let lists = |node: &TestNode| {
+        node.wait_until_ready();
+        ["default", "db3"].map(|name| store(node, name)["no_evict_prefixes"].to_string())
+    };
+    let has_warned =
+        |node: &TestNode| node.lines("node").iter().any(|it| it.to_string().contains("can now be evicted"));
+    let mut node = start("");
     let mut client = node.client();
     client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
-    client.query("CONFIG SET no-evict-prefixes lost:; SELECT jobs");
+    client.query("SELECT 3; SET k v; CONFIG SET no-evict-prefixes set:; SELECT jobs");
     write(&mut client, "job:", 0..KEYS_PER_MB);
     overflow(&mut client);
     node.stop();
 
-    let node = start();
+    let mut node = start("");
+    assert_eq!(lists(&node), [r#"["set:"]"#; 2]);
     let mut client = node.client();
     client.run("SELECT jobs");
     overflow(&mut client);
     assert_eq!(count(&mut client, "job:", 0..KEYS_PER_MB), KEYS_PER_MB);
-    assert!(
-        node.lines("node")
-            .iter()
-            .any(|line| line.to_string().contains("store default had protected prefixes"))
-    );
+    node.stop();
+    assert!(!has_warned(&node));
+
+    for (configured, expected) in [("file:", r#"["file:"]"#), ("file:", r#"["file:"]"#), ("", "[]")] {
+        node = start(configured);
+        assert_eq!(lists(&node), [expected; 2]);
+        node.stop();
+    }
+    assert!(has_warned(&node));
 }
 
 /// A start under a process limit evicts. A replayed request that derives a protected key from an evicted key cannot.
@@ -302,9 +318,6 @@ fn survive_failures(mut cluster: Cluster) {
     cluster.start_all();
     cluster.wait_until_settled();
     overflow_and_check(&cluster, "after a restart");
-    assert!(
-        !cluster.any().lines("node").iter().any(|line| line.to_string().contains("had protected prefixes"))
-    );
 }
 
 #[test]

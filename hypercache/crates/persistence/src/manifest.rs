@@ -43,6 +43,9 @@ pub struct Manifest {
     pub last_number: u64,
     /// The persistent stores.
     pub stores: Vec<StoreEntry>,
+    /// By store name, the protected prefixes that the configuration had at the last start of a standalone node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub configured_prefixes: BTreeMap<String, String>,
 }
 
 /// The persisted state of a store.
@@ -145,7 +148,8 @@ struct Versioned {
 
 impl Manifest {
     pub fn new(log_id: u64, hash_seed: u64) -> Self {
-        Self { format: FORMAT, log_id, hash_seed, last_number: 0, stores: Vec::new() }
+        let (stores, configured_prefixes) = (Vec::new(), BTreeMap::new());
+        Self { format: FORMAT, log_id, hash_seed, last_number: 0, stores, configured_prefixes }
     }
 
     /// Reads a directory's manifest, if it has one. The flag is true if the second copy had to be used.

@@ -11,6 +11,32 @@ use hypercache_telemetry::events::config::ConfigWarned;
 use crate::{OpenParams, RecoveryError};
 
 impl OpenParams<'_> {
+    /// Gives the configured stores of a standalone node the protected prefixes that they had, unless the configured list has
+    /// changed since the last start. Other settings return to the configuration, but that would expose keys to eviction.
+    pub(super) fn restore_protection(&self, manifest: &mut Manifest) {
+        let last_configured = std::mem::take(&mut manifest.configured_prefixes);
+        for store in self.registry.named() {
+            let (name, configured) = (store.name(), store.rules().no_evict_prefixes.clone());
+            let last = parse_prefixes(last_configured.get(&name));
+            if !configured.is_empty() {
+                manifest.configured_prefixes.insert(name.clone(), configured.to_string());
+            }
+            let Some(persisted) = manifest.stores.iter().find(|it| it.name == name) else { continue };
+            let had = parse_prefixes(persisted.rules.get(NO_EVICT_PREFIXES_KEY));
+            let restore = |rules: &mut config::Store| rules.no_evict_prefixes.clone_from(&had);
+            if had == last || configured == last && self.registry.alter(name.as_bytes(), restore).is_ok() {
+                continue;
+            }
+            if !had.all().iter().all(|prefix| configured.covers(prefix)) {
+                let message = format!(
+                    "the configuration of store {name} has changed, and replaces the protected prefixes that a command \
+                     had set; their keys can now be evicted"
+                );
+                ConfigWarned { name: NO_EVICT_PREFIXES_KEY, message: &message }.emit();
+            }
+        }
+    }
+
     /// Creates the stores that a command had created, and those that the configuration no longer names.
     pub(super) fn make_stores(&self, manifest: &Manifest) -> Result<(), RecoveryError> {
         let is_missing = |persisted: &&StoreEntry| self.registry.find_by_name(&persisted.name).is_none();
@@ -30,7 +56,6 @@ impl OpenParams<'_> {
         }
         for persisted in &manifest.stores {
             if let Some(store) = self.registry.find_by_name(&persisted.name) {
-                warn_of_lost_protection(persisted, &store.rules());
                 store.set_disk_id(persisted.number);
                 store.share_as(persisted.shared_as);
                 store.set_indexes(persisted.indexes.clone());
@@ -94,18 +119,8 @@ impl OpenParams<'_> {
     }
 }
 
-/// The configuration overrides what a command has set, so a restart can expose keys to eviction.
-fn warn_of_lost_protection(persisted: &StoreEntry, rules: &config::Store) {
-    let before =
-        persisted.rules.get(NO_EVICT_PREFIXES_KEY).and_then(|text| text.parse::<NoEvictPrefixes>().ok());
-    if before.is_some_and(|before| !before.all().iter().all(|prefix| rules.no_evict_prefixes.covers(prefix)))
-    {
-        let message = format!(
-            "store {} had protected prefixes that the configuration does not have; their keys can now be evicted",
-            rules.name
-        );
-        ConfigWarned { name: NO_EVICT_PREFIXES_KEY, message: &message }.emit();
-    }
+fn parse_prefixes(text: Option<&String>) -> NoEvictPrefixes {
+    text.and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
 fn database_number(persisted: &StoreEntry) -> Option<usize> {
