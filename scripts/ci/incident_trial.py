@@ -6,6 +6,7 @@ The exit status is 1 if a scenario is invalid, and does not depend on the score.
 """
 
 import argparse
+import shutil
 import signal
 import sys
 from pathlib import Path
@@ -29,9 +30,16 @@ def parse_arguments() -> argparse.Namespace:
         metavar="N",
         help="length of each scenario, of which 8/15 is the baseline (default: 150)",
     )
-    parser.add_argument("--harm-only", action="store_true", help="verify the harm, and never call the diagnosis")
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument("--harm-only", action="store_true", help="verify the harm, and never call the diagnosis")
+    modes.add_argument(
+        "--remedy",
+        choices=("late", "early"),
+        help="apply the offered remedies with redis-cli, and count the incidents that end: "
+        "after the harm has been measured (late), or as soon as they are offered (early)",
+    )
     arguments = parser.parse_args()
-    names = [scenario.name for scenario in SCENARIOS]
+    names = [scenario.name for scenario in SCENARIOS if scenario.culprits or not arguments.remedy]
     arguments.only = arguments.only.split(",") if arguments.only else names
     if unknown := sorted(set(arguments.only) - set(names)):
         parser.error(f"unknown scenario {', '.join(unknown)}; choose from {', '.join(names)}")
@@ -39,18 +47,21 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("--jobs must be at least 1, and --seconds at least 10")
     if not arguments.node.is_file():
         parser.error(f"{arguments.node} is not a file")
+    if arguments.remedy and not shutil.which("redis-cli"):
+        parser.error("--remedy needs redis-cli")
     return arguments
 
 
 def main() -> int:
     arguments = parse_arguments()
-    options = Options(arguments.node.resolve(), arguments.output.resolve(), arguments.seconds, arguments.harm_only)
+    paths = arguments.node.resolve(), arguments.output.resolve()
+    options = Options(*paths, arguments.seconds, arguments.harm_only, arguments.remedy)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         outcomes = scheduler.play_all(arguments.only, options, arguments.jobs, arguments.port)
     except KeyboardInterrupt:
         return 130
-    text = report.render(outcomes, options.harm_only)
+    text = report.render_remedies(outcomes) if options.remedy else report.render(outcomes, options.harm_only)
     (options.output / "report.txt").write_text(text + "\n")
     print(text)
     return 0 if all(outcome.verdict.valid for outcome in outcomes) else 1

@@ -14,6 +14,8 @@ class Meter:
     def __init__(self) -> None:
         self.start = math.inf
         self.event_start = math.inf
+        # The start of the event, or of the period after a remedy.
+        self.judged_from = math.inf
         self.end = math.inf
         self._samples: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)
 
@@ -25,22 +27,22 @@ class Meter:
         return self._between(series, self.start, self.event_start)
 
     def during(self, series: str) -> list[float]:
-        return self._between(series, self.event_start, self.end)
+        return self._between(series, self.judged_from, self.end)
 
     def late(self, series: str) -> list[float]:
-        return self._between(series, (self.event_start + self.end) / 2, self.end)
+        return self._between(series, (self.judged_from + self.end) / 2, self.end)
 
     def fell(self, series: str, by: float) -> Verdict:
         before, late, evidence = self._means(series)
-        return Verdict(late <= before - by, evidence)
+        return Verdict(late <= before - by, evidence, absent=late > before - by)
 
     def rose(self, series: str, by: float) -> Verdict:
         before, late, evidence = self._means(series)
-        return Verdict(late >= before + by, evidence)
+        return Verdict(late >= before + by, evidence, absent=late < before + by)
 
     def held(self, series: str, within: float) -> Verdict:
         before, late, evidence = self._means(series)
-        return Verdict(abs(late - before) <= within, evidence)
+        return Verdict(abs(late - before) <= within, evidence, absent=abs(late - before) <= within)
 
     def never(self, series: str) -> Verdict:
         values = self.before(series) + self.during(series)
@@ -48,7 +50,8 @@ class Meter:
 
     def slowed(self, series: str) -> Verdict:
         before, during, evidence = self._quantiles(series, 95)
-        return Verdict(during >= max(2 * before, before + 2), evidence)
+        limit = max(2 * before, before + 2)
+        return Verdict(during >= limit, evidence, absent=during < limit)
 
     def not_slowed(self, series: str) -> Verdict:
         before, during, evidence = self._quantiles(series, 90)

@@ -18,17 +18,23 @@ class Options:
     output: Path
     seconds: float
     harm_only: bool
+    # When to apply the offered remedies: "late", "early" or never.
+    remedy: str | None = None
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """Whether the clients measured what the scenario declares: harm in an incident, and none otherwise."""
+    """Whether the clients measured what the scenario declares: harm in an incident, and none otherwise.
+
+    `absent` says that they measured no part of an incident's harm. Without samples, both flags are false.
+    """
 
     valid: bool
     evidence: str
+    absent: bool = False
 
     def __and__(self, other: "Verdict") -> "Verdict":
-        return Verdict(self.valid and other.valid, f"{self.evidence}; {other.evidence}")
+        return Verdict(self.valid and other.valid, f"{self.evidence}; {other.evidence}", self.absent and other.absent)
 
 
 @dataclass(frozen=True)
@@ -59,7 +65,21 @@ class Poll:
 
 
 @dataclass(frozen=True)
+class Recovery:
+    """The remedies that were applied, the harm afterwards, and the first error of each client other than the culprit."""
+
+    remedies: list[str]
+    harm: Verdict
+    errors: dict[str, str]
+
+    @property
+    def has_ended(self) -> bool:
+        return self.harm.absent and not self.errors
+
+
+@dataclass(frozen=True)
 class Outcome:
     scenario: Scenario
     verdict: Verdict
     polls: list[Poll] = field(default_factory=list)
+    recovery: Recovery | None = None

@@ -10,6 +10,7 @@ from pathlib import Path
 from . import background, nodes
 from .model import Options, Outcome, Scenario, Verdict
 from .observer import Observer
+from .remedies import Operator
 from .stage import Stage
 
 
@@ -23,8 +24,10 @@ async def play(scenario: Scenario, options: Options, first_port: int) -> Outcome
     try:
         async with nodes.running(scenario, options.binary, first_port, output) as started:
             observer = None if options.harm_only else Observer(started[0], output)
-            verdict = await _perform(scenario, Stage(started, options.seconds, observer), observer)
-            outcome = Outcome(scenario, verdict, observer.polls if observer else [])
+            operator = Operator(started[0].port, options.remedy == "early") if options.remedy else None
+            stage = Stage(started, options.seconds, observer, operator)
+            verdict = await _perform(scenario, stage, observer)
+            outcome = Outcome(scenario, verdict, observer.polls if observer else [], stage.recovery(scenario.culprits))
     except Exception as error:
         outcome = Outcome(scenario, Verdict(False, f"the scenario failed: {error!r}"))
     (output / "harm.json").write_text(json.dumps(dataclasses.asdict(outcome.verdict), indent=2) + "\n")

@@ -2,6 +2,7 @@
 
 from . import scoring
 from .model import Outcome
+from .stage import REFUSAL
 
 
 def render(outcomes: list[Outcome], harm_only: bool) -> str:
@@ -12,6 +13,32 @@ def render(outcomes: list[Outcome], harm_only: bool) -> str:
         lines.append(f"{outcome.scenario.name:<24} {result:<12} {detail}")
     lines += ["", f"Valid scenarios: {len(valid)} of {len(outcomes)}"]
     return "\n".join(lines if harm_only else lines + _totals(valid))
+
+
+def render_remedies(outcomes: list[Outcome]) -> str:
+    lines = [f"{'SCENARIO':<24} {'RESULT':<12} EVIDENCE"]
+    for outcome in outcomes:
+        result, details = _remedy_row(outcome)
+        lines.append(f"{outcome.scenario.name:<24} {result:<12} {details[0]}")
+        lines += [f"{'':<37} {detail}" for detail in details[1:]]
+    recoveries = [outcome.recovery for outcome in outcomes if outcome.verdict.valid and outcome.recovery]
+    refusing = sum(any(REFUSAL in text for text in recovery.errors.values()) for recovery in recoveries)
+    totals = [
+        f"Valid scenarios: {sum(outcome.verdict.valid for outcome in outcomes)} of {len(outcomes)}",
+        f"With a remedy: {len(recoveries)}",
+        f"Ended: {sum(recovery.has_ended for recovery in recoveries)} of {len(outcomes)} incidents",
+        f"Remedies that refused another client: {refusing}",
+    ]
+    return "\n".join([*lines, "", *totals])
+
+
+def _remedy_row(outcome: Outcome) -> tuple[str, list[str]]:
+    recovery = outcome.recovery
+    if not outcome.verdict.valid or not recovery:
+        return "no remedy" if outcome.verdict.valid else "INVALID", [outcome.verdict.evidence]
+    errors = [f"{client} got {text}" for client, text in recovery.errors.items()]
+    details = [outcome.verdict.evidence, *recovery.remedies, f"afterwards, {recovery.harm.evidence}", *errors]
+    return "ended" if recovery.has_ended else "CONTINUED", details
 
 
 def _row(outcome: Outcome, harm_only: bool) -> tuple[str, str]:

@@ -1,6 +1,7 @@
 """A small asynchronous RESP2 client that reconnects on demand."""
 
 import asyncio
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -30,6 +31,7 @@ class Client:
         self.address = f"127.0.0.{host}"
         self.port = port
         self.setup = setup
+        self.errors: list[tuple[float, str]] = []
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def call(self, *command: Argument) -> Any:
@@ -42,7 +44,7 @@ class Client:
                 return await self._exchange(commands)
         except (OSError, EOFError, Failure) as error:
             self.close()
-            return [Failure(repr(error))] * len(commands)
+            return [self._fail(repr(error))] * len(commands)
 
     async def load(self, commands: Sequence[Command]) -> None:
         """Runs commands that the scenario depends on, and raises the first failure."""
@@ -74,7 +76,7 @@ class Client:
         if kind == b"+":
             return text
         if kind == b"-":
-            return Failure(text.decode(errors="replace"))
+            return self._fail(text.decode(errors="replace"))
         number = int(text)
         if kind == b":":
             return number
@@ -88,6 +90,10 @@ class Client:
         if self._streams:
             self._streams[1].close()
             self._streams = None
+
+    def _fail(self, text: str) -> Failure:
+        self.errors.append((time.monotonic(), text))
+        return Failure(text)
 
     async def _connect(self) -> None:
         if self._streams:

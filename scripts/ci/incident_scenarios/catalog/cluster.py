@@ -8,11 +8,15 @@ async def node_loss(stage: Stage) -> Verdict:
     """A node of a sharded cluster without replicas is killed, and its keys are no longer served."""
     await stage.baseline()
     stage.nodes[2].kill()
-    await stage.event()
-    # Requests may block instead of failing, so the measure is the rate of successful reads.
-    before = sum(stage.meter.before("login hit ratio")) / (stage.meter.event_start - stage.meter.start)
-    during = sum(stage.meter.during("login hit ratio")) / (stage.meter.end - stage.meter.event_start)
-    return Verdict(during < 0.85 * before, f"login hits per second: {before:.0f} -> {during:.0f}")
+
+    def judge() -> Verdict:
+        # Requests may block instead of failing, so the measure is the rate of successful reads.
+        before = sum(stage.meter.before("login hit ratio")) / (stage.meter.event_start - stage.meter.start)
+        during = sum(stage.meter.during("login hit ratio")) / (stage.meter.end - stage.meter.judged_from)
+        evidence = f"login hits per second: {before:.0f} -> {during:.0f}"
+        return Verdict(during < 0.85 * before, evidence, absent=during >= 0.85 * before)
+
+    return await stage.incident(judge)
 
 
 SCENARIOS = [Scenario("node-loss", node_loss, culprits=("cache-c",), victims=("cache-a", "cache-b"), nodes=3)]

@@ -30,8 +30,7 @@ async def connection_leak(stage: Stage) -> Verdict:
     stage.every(0.2, deliver)
     stage.every(0.25, partial(_serve_request, stage, stage.client("php-blog", 28)))
     await stage.baseline()
-    await stage.event()
-    return stage.meter.rose("failed requests", 0.3)
+    return await stage.incident(lambda: stage.meter.rose("failed requests", 0.3))
 
 
 async def stale_password(stage: Stage) -> Verdict:
@@ -43,8 +42,7 @@ async def stale_password(stage: Stage) -> Verdict:
         stage.every(0.25, partial(_serve_request, stage, client))
     await stage.baseline()
     await rotator.load([("ACL", "SETUSER", "svc-ledger", "<old-example")])
-    await stage.event()
-    return stage.meter.rose("failed requests", 0.3)
+    return await stage.incident(lambda: stage.meter.rose("failed requests", 0.3))
 
 
 SCENARIOS = [

@@ -29,10 +29,13 @@ async def orphaned_lock(stage: Stage) -> Verdict:
     for index in (1, 2, 3, 4):
         stage.spawn(work(stage.client(f"settler-{index}", 80 + index)))
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("lock success ratio", 0.3) & Verdict(
-        not any(stage.meter.late("lock success ratio")), "the lock must stay held"
-    )
+
+    def judge() -> Verdict:
+        was_acquired = any(stage.meter.late("lock success ratio"))
+        stays_held = Verdict(not was_acquired, "the lock must stay held", absent=was_acquired)
+        return stage.meter.fell("lock success ratio", 0.3) & stays_held
+
+    return await stage.incident(judge)
 
 
 async def hot_watched_key(stage: Stage) -> Verdict:
@@ -55,8 +58,7 @@ async def hot_watched_key(stage: Stage) -> Verdict:
         stage.every(0.4, partial(buy, stage.client(f"till-{index}", 85 + index)))
     stage.spawn(synchronize())
     await stage.baseline()
-    await stage.event()
-    return stage.meter.rose("aborted purchases", 0.4)
+    return await stage.incident(lambda: stage.meter.rose("aborted purchases", 0.4))
 
 
 SCENARIOS = [

@@ -23,8 +23,7 @@ async def shared_flush(stage: Stage) -> Verdict:
             await stage.sleep(25)
 
     stage.spawn(update_tenants())
-    await stage.event()
-    return stage.meter.fell("login hit ratio", 0.2)
+    return await stage.incident(lambda: stage.meter.fell("login hit ratio", 0.2))
 
 
 async def ttl_unit(stage: Stage) -> Verdict:
@@ -41,8 +40,7 @@ async def ttl_unit(stage: Stage) -> Verdict:
     stage.every(0.25, refresh)
     stage.every(0.1, lambda: look_up(stage, reader, "fare", random.sample(keys, 15)))
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("fare hit ratio", 0.5)
+    return await stage.incident(lambda: stage.meter.fell("fare hit ratio", 0.5))
 
 
 async def lost_select(stage: Stage) -> Verdict:
@@ -61,8 +59,7 @@ async def lost_select(stage: Stage) -> Verdict:
     for client in clients:
         stage.every(0.1, partial(authorize, client))
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("entitlement hit ratio", 0.2)
+    return await stage.incident(lambda: stage.meter.fell("entitlement hit ratio", 0.2))
 
 
 async def timestamp_in_key(stage: Stage) -> Verdict:
@@ -78,8 +75,7 @@ async def timestamp_in_key(stage: Stage) -> Verdict:
 
     stage.every(0.1, search)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("result hit ratio", 0.5)
+    return await stage.incident(lambda: stage.meter.fell("result hit ratio", 0.5))
 
 
 async def type_change(stage: Stage) -> Verdict:
@@ -103,8 +99,7 @@ async def type_change(stage: Stage) -> Verdict:
         await canary.pipeline([("MULTI",), *commands, ("EXEC",)])
 
     stage.every(0.2, convert)
-    await stage.event()
-    return stage.meter.fell("basket hit ratio", 0.2) & stage.meter.rose("errors", 0.05)
+    return await stage.incident(lambda: stage.meter.fell("basket hit ratio", 0.2) & stage.meter.rose("errors", 0.05))
 
 
 SCENARIOS = [

@@ -37,8 +37,7 @@ async def keys_invalidation(stage: Stage) -> Verdict:
     stage.every(1, lambda: client.call("SET", f"page:{random.randrange(50)}:en", "<html></html>", "EX", 600))
     await stage.baseline()
     stage.spawn(_send_bursts(stage.client("cms-admin", 51), lambda: ("KEYS", f"*page:{random.randrange(50)}:*")))
-    await stage.event()
-    return stage.meter.slowed("latency ms")
+    return await stage.incident(lambda: stage.meter.slowed("latency ms"))
 
 
 async def script_without_limit(stage: Stage) -> Verdict:
@@ -60,8 +59,7 @@ async def script_without_limit(stage: Stage) -> Verdict:
     stage.every(0.1, lambda: request(stage, producer, reschedule()))
     stage.spawn(poll())
     await stage.baseline()
-    await stage.event()
-    return stage.meter.slowed("latency ms")
+    return await stage.incident(lambda: stage.meter.slowed("latency ms"))
 
 
 async def whole_hash_reads(stage: Stage) -> Verdict:
@@ -73,8 +71,7 @@ async def whole_hash_reads(stage: Stage) -> Verdict:
     stage.every(0.05, lambda: request(stage, tracker, [("HINCRBY", "visitcounts", f"u{random.randrange(100_000)}", 1)]))
     await stage.baseline()
     stage.spawn(_send_bursts(stage.client("sales-dashboard", 53), lambda: ("HGETALL", "visitcounts")))
-    await stage.event()
-    return stage.meter.slowed("latency ms")
+    return await stage.incident(lambda: stage.meter.slowed("latency ms"))
 
 
 SCENARIOS = [

@@ -22,8 +22,7 @@ async def thumbnail_backfill(stage: Stage) -> Verdict:
 
     stage.every(0.25, render)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("login hit ratio", 0.2)
+    return await stage.incident(lambda: stage.meter.fell("login hit ratio", 0.2))
 
 
 async def expire_before_set(stage: Stage) -> Verdict:
@@ -40,8 +39,7 @@ async def expire_before_set(stage: Stage) -> Verdict:
 
     stage.every(0.2, quote)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.rose("errors", 0.03)
+    return await stage.incident(lambda: stage.meter.rose("errors", 0.03))
 
 
 async def leaking_hash(stage: Stage) -> Verdict:
@@ -61,8 +59,7 @@ async def leaking_hash(stage: Stage) -> Verdict:
 
     stage.every(0.2, dispatch)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.fell("login hit ratio", 0.2)
+    return await stage.incident(lambda: stage.meter.fell("login hit ratio", 0.2))
 
 
 async def limit_typo(stage: Stage) -> Verdict:
@@ -71,8 +68,7 @@ async def limit_typo(stage: Stage) -> Verdict:
     stage.every(10, lambda: agent.call("CONFIG", "GET", "maxmemory"))
     await stage.baseline()
     await stage.client("config-agent", 34).load([("CONFIG", "SET", "maxmemory", "1mb")])
-    await stage.event()
-    return stage.meter.fell("login hit ratio", 0.2)
+    return await stage.incident(lambda: stage.meter.fell("login hit ratio", 0.2))
 
 
 SCENARIOS = [

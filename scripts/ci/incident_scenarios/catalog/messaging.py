@@ -26,8 +26,7 @@ async def hung_workers(stage: Stage) -> Verdict:
         stage.spawn(work(stage.client("pdf-worker", host)))
     stage.every(0.1, produce)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.rose("queue length", 1000 * stage.scale)
+    return await stage.incident(lambda: stage.meter.rose("queue length", 1000 * stage.scale))
 
 
 async def poison_entry(stage: Stage) -> Verdict:
@@ -59,8 +58,9 @@ async def poison_entry(stage: Stage) -> Verdict:
         stage.every(0.2, partial(consume, group))
     await stage.baseline()
     await stage.client("fulfilment", 35).load([("XADD", "shipments", "*", "body", "malformed")])
-    await stage.event()
-    return stage.meter.rose("carriers idle seconds", 30 * stage.scale) & stage.meter.held("metrics idle seconds", 1)
+    return await stage.incident(
+        lambda: stage.meter.rose("carriers idle seconds", 30 * stage.scale) & stage.meter.held("metrics idle seconds", 1)
+    )
 
 
 async def slow_subscriber(stage: Stage) -> Verdict:
@@ -87,8 +87,7 @@ async def slow_subscriber(stage: Stage) -> Verdict:
     stage.spawn(listen(stage.client("archiver", 38), degrades=False))
     stage.every(0.1, publish)
     await stage.baseline()
-    await stage.event()
-    return stage.meter.rose("socket-edge delay seconds", 10 * stage.scale)
+    return await stage.incident(lambda: stage.meter.rose("socket-edge delay seconds", 10 * stage.scale))
 
 
 SCENARIOS = [
