@@ -61,6 +61,7 @@ mod redis_conf;
 mod redis_replication;
 mod redis_rs;
 mod released;
+mod remedies;
 mod renamed_commands;
 mod repair;
 #[cfg(target_os = "linux")]

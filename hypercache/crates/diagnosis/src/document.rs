@@ -83,6 +83,13 @@ impl Document {
         Value::Object(self.0.iter().map(|(name, field)| ((*name).to_owned(), field.json())).collect())
     }
 
+    /// Adds a sentence to a text field.
+    pub(super) fn append(&mut self, name: &str, sentence: &str) {
+        if let Some((_, Field::Text(text))) = self.0.iter_mut().find(|(known, _)| *known == name) {
+            text.extend([" ", sentence]);
+        }
+    }
+
     /// Writes the document as a RESP map, with the nodes that it leaves out.
     pub fn write(&self, missing: &[Missing], reply: &mut ReplyWriter) {
         reply.map(self.0.len() + usize::from(!missing.is_empty()));

@@ -6,6 +6,7 @@ use hypercache_client::profiler::command_log::LogKind;
 use hypercache_client::usage::{Account, Owner};
 use hypercache_cluster::map::MemberStatus;
 use hypercache_cluster::next_step::{NextStep, if_understood};
+use hypercache_config::Eviction;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_durability::longest_wait;
 use hypercache_persistence::log::LogState;
@@ -81,6 +82,8 @@ pub(super) struct StoreEvidence {
     pub name: String,
     /// Whether its policy can evict keys that have no TTL.
     pub evicts_any_key: bool,
+    /// Whether `no_evict_prefixes` would have an effect. False from an older build.
+    pub can_protect: bool,
     /// Whether a cluster spreads its keys over the nodes.
     pub is_sharded: bool,
     pub used_bytes: u64,
@@ -241,6 +244,7 @@ impl Diagnoser {
         });
         StoreEvidence {
             evicts_any_key: store.evicts_any_key(),
+            can_protect: store.evicts() && store.eviction() != Eviction::Session,
             is_sharded: self.sources.cluster.is_some() && store.group().is_sharded(),
             used_bytes: census.total_bytes() as u64,
             limit_bytes: (basis != Basis::UsedBytes).then_some(limit),

@@ -11,6 +11,7 @@ use crate::evidence::Evidence;
 use crate::history::entry::Headline;
 use crate::mutes::Mute;
 use crate::prefixes::Pattern;
+use crate::remedies::{Advisor, Remedy, in_force};
 use crate::rules::{Culprit, Finding, Severity};
 use crate::{Diagnoser, Document, Report, Viewer, headline, recording, rules};
 
@@ -43,7 +44,7 @@ pub(super) struct Evaluation {
     pub muted: Vec<Finding>,
     /// What is unusual but does no harm.
     pub notices: Vec<Finding>,
-    patterns: Vec<Pattern>,
+    pub patterns: Vec<Pattern>,
 }
 
 /// Applies the rules, finds the causes, separates the muted findings, and joins the unmuted findings into incidents.
@@ -101,16 +102,22 @@ impl Report for Request {
         };
         let notices = notices.iter().filter(|it| is_visible(it, viewer)).take(NOTICES_MAX);
         let mutes = mutes(survey).iter().filter(|_| viewer.is_unrestricted());
+        // Remedies name clients and keys of any store, and only such a user can apply them.
+        let now = unix_millis();
+        let advisor = viewer.is_unrestricted().then(|| Advisor::new(&survey.replies, &patterns, now));
+        let in_force = advisor.as_ref().map_or(&[][..], |it| &it.rules);
+        let holding = in_force.iter().filter(|it| in_force::is_holding(it)).count();
         Document(vec![
             ("status", Field::Text(status.to_owned())),
-            ("summary", Field::Text(summary(&all, listed.len(), hidden, muted.len()))),
-            ("findings", Field::List(listed.into_iter().map(|it| document(it, viewer)).collect())),
+            ("summary", Field::Text(summary(&all, listed.len(), hidden, muted.len(), holding))),
+            ("findings", Field::List(listed.into_iter().map(|it| document(it, viewer, advisor.as_ref())).collect())),
             ("forecasts", Field::List(rules::forecast::documents(&survey.replies, &patterns, viewer))),
             ("hidden_findings", Field::Count(hidden as u64)),
             ("muted_findings", Field::Count(muted.len() as u64)),
             ("mutes", Field::List(mutes.map(Mute::document).collect())),
             ("shifts", Field::List(shifts.map(shift).collect())),
             ("notices", Field::List(notices.map(|it| notice(it, viewer)).collect())),
+            ("rules", Field::List(in_force.iter().map(|it| in_force::document(it, now)).collect())),
         ])
     }
 }
@@ -136,7 +143,7 @@ fn is_visible(finding: &Finding, viewer: &Viewer) -> bool {
         }
 }
 
-fn summary(all: &[Finding], listed: usize, hidden: usize, muted: usize) -> String {
+fn summary(all: &[Finding], listed: usize, hidden: usize, muted: usize, holding: usize) -> String {
     let critical = all.iter().filter(|finding| finding.severity == Severity::Critical).count();
     let text = match all.len() {
         0 => "Healthy: no problems found".to_owned(),
@@ -148,6 +155,7 @@ fn summary(all: &[Finding], listed: usize, hidden: usize, muted: usize) -> Strin
         (hidden, "hidden by your ACL rules"),
         (all.len().saturating_sub(listed + hidden), "smaller and not listed"),
         (muted, "muted"),
+        (holding, if holding == 1 { "rule holding clients back" } else { "rules holding clients back" }),
     ]) + "."
 }
 
@@ -186,9 +194,13 @@ fn notice(finding: &Finding, viewer: &Viewer) -> Document {
     document
 }
 
-fn document(finding: &Finding, viewer: &Viewer) -> Document {
+fn document(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -> Document {
     let symptoms = finding.symptoms.iter().filter(|symptom| is_visible(symptom, viewer));
     let (mut document, actor) = (brief(finding, viewer), headline::actor(finding).visible(viewer));
+    let (remedy, holder) = (advisor.and_then(|it| it.offer(finding)), advisor.and_then(|it| it.holder(finding)));
+    if let Some(holder) = holder {
+        document.append("headline", &in_force::remark(holder, unix_millis()));
+    }
     document.0.extend([
         ("action", Field::Text(finding.action.clone())),
         ("trace_id", Field::text(finding.trace_id.as_ref())),
@@ -197,6 +209,9 @@ fn document(finding: &Finding, viewer: &Viewer) -> Document {
         ("symptoms", Field::List(symptoms.take(SYMPTOMS_MAX).map(|it| brief(it, viewer)).collect())),
         ("actor", if actor.is_empty() { Field::Null } else { Field::Map(actor.document()) }),
         ("series", Field::List(headline::series(finding, viewer))),
+        ("remedy", Field::text(remedy.as_ref().and_then(Remedy::line))),
+        ("remedy_details", remedy.map_or(Field::Null, |it| Field::Map(it.document()))),
+        ("held_by", Field::text(holder.map(|it| &it.rule.name))),
     ]);
     document
 }

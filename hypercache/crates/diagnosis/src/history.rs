@@ -4,6 +4,7 @@
 //! talks to other nodes; `diagnosis::recording` does both. `docs/reference/history.md` describes the behavior
 //! and the format.
 
+pub mod applied;
 pub mod entry;
 pub mod file;
 pub mod frames;

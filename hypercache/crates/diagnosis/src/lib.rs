@@ -24,6 +24,7 @@ pub mod prefixes;
 mod profile;
 pub mod queues;
 pub mod recording;
+mod remedies;
 mod role;
 mod rules;
 mod temporary;

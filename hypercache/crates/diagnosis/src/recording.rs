@@ -7,6 +7,7 @@ pub mod charts;
 mod disk;
 mod evaluator;
 mod exchange;
+mod remedies;
 mod sampler;
 mod signals;
 pub mod timeline;

@@ -1,6 +1,6 @@
 //! Turns the evidence of all nodes into findings. The thresholds are described in `kind`.
 
-mod attribution;
+pub(super) mod attribution;
 pub(super) mod causes;
 mod clients;
 mod cluster;
@@ -96,6 +96,8 @@ pub(super) struct Finding {
     /// Whether the problem is harmless, because it has always existed or is recovering. A notice leaves the status
     /// healthy.
     pub is_notice: bool,
+    /// Whether the harm is due to what the actor has begun to write: it fills a store, or changes the type of keys.
+    pub is_due_to_writes: bool,
     /// The measure that has risen: a shift's measure, or `Writes` for a queue that receives more than it delivers.
     pub measure: Option<Measure>,
     pub evidence: String,
@@ -120,7 +122,7 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    fn warning(kind: Kind, culprit: Culprit, impact: f64, evidence: String, action: &str) -> Self {
+    pub(super) fn warning(kind: Kind, culprit: Culprit, impact: f64, evidence: String, action: &str) -> Self {
         let action = action.to_owned();
         Self {
             kind,
@@ -131,6 +133,7 @@ impl Finding {
             victim: None,
             claim: String::new(),
             is_notice: false,
+            is_due_to_writes: false,
             measure: None,
             evidence,
             action,
@@ -188,7 +191,7 @@ impl Finding {
 }
 
 /// The names and evidence of the nodes that replied.
-type Nodes = [(String, Evidence)];
+pub(super) type Nodes = [(String, Evidence)];
 
 /// The patterns of all nodes, added up and sorted by store.
 pub(super) fn merged_patterns(nodes: &Nodes) -> Vec<Pattern> {
@@ -248,6 +251,6 @@ fn add(found: &mut Vec<Finding>, new: Finding) {
 }
 
 /// Each node's evidence about one store.
-fn parts_of<'a>(nodes: &'a Nodes, store: &'a str) -> impl Iterator<Item = &'a StoreEvidence> + Clone {
+pub(super) fn parts_of<'a>(nodes: &'a Nodes, store: &'a str) -> impl Iterator<Item = &'a StoreEvidence> + Clone {
     nodes.iter().flat_map(|(_, node)| &node.stores).filter(move |part| part.name == store)
 }

@@ -13,6 +13,9 @@ use hypercache_security::acl::selector::Selector;
 use hypercache_security::acl::users::User;
 use hypercache_store::Registry;
 use hypercache_store::prefixes::OTHER;
+use hypercache_telemetry::ChangeKind;
+
+use crate::history::entry::Change;
 
 /// A user's rules when the request began.
 pub struct Viewer {
@@ -57,6 +60,12 @@ impl Viewer {
 
     pub(super) fn sees_store(&self, store: &str) -> bool {
         self.any(store, |_| true)
+    }
+
+    /// The name of a rule can reveal the culprit of a hidden finding.
+    pub(super) fn sees_change(&self, change: &Change) -> bool {
+        change.store.as_deref().is_none_or(|store| self.sees_store(store))
+            && (*change.kind != *ChangeKind::Rule.name() || self.sees_all_keys())
     }
 
     pub(super) fn sees_key(&self, store: &str, key: &[u8]) -> bool {

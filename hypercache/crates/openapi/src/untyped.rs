@@ -346,6 +346,7 @@ fn diagnosis() -> Value {
     let recorded = object(&[
         ("headline", described("string|null", "Null if an older version has recorded the finding.")),
         ("symptoms", array(symptom.clone())),
+        ("remedies", describe(array(applied_remedy()), "The remedies that were in force during the finding.")),
     ]);
     let finding = object(&[
         headline(),
@@ -354,6 +355,9 @@ fn diagnosis() -> Value {
         ("symptoms", array(merge(object(&[headline()]), &symptom))),
         ("trace_id", of("string|null")),
         ("since", described("integer|null", "When the problem began, in Unix milliseconds.")),
+        ("remedy", described("string|null", "A command that can end the problem, quoted for redis-cli.")),
+        ("remedy_details", remedy_details()),
+        ("held_by", described("string|null", "The client rule that applies to the culprit.")),
     ]);
     let forecast = object(&[
         ("resource", one_of("memory disk")),
@@ -369,10 +373,34 @@ fn diagnosis() -> Value {
         ("forecasts", array(forecast)),
         ("hidden_findings muted_findings", of("integer")),
         ("mutes", array(mute)),
+        ("rules", array(merge(client_rule(), &object(&[("headline", of("string")), ("is_holding", of("boolean"))])))),
         ("notices", describe(array(notice), "What is unusual but does no harm.")),
         ("shifts", array(object(&[("measure summary headline", of("string")), ("since", of("integer"))]))),
     ]);
     json!({ "oneOf": [present, describe(timeline(&merge(recorded, &common)), "With `since`.")] })
+}
+
+/// A remedy as the bodies of the requests that apply and undo it.
+fn remedy_details() -> Value {
+    let rule = nullable(&[
+        ("name", of("string")),
+        ("user client_name host prefix", of("string|null")),
+        ("commands", array(of("string"))),
+        ("action", one_of("deny rate cpu")),
+        ("limit", of("number|null")),
+        ("seconds", of("integer")),
+    ]);
+    let protection = nullable(&[("store", of("string")), ("prefixes previous", array(of("string")))]);
+    nullable(&[("summary", of("string")), ("rule", rule), ("protection", protection)])
+}
+
+fn applied_remedy() -> Value {
+    object(&[
+        ("kind name summary", of("string")),
+        ("applied", of("integer")),
+        ("removed", of("integer|null")),
+        ("outcome", one_of("ended ongoing persisted")),
+    ])
 }
 
 fn comparison() -> Value {

@@ -6,7 +6,7 @@ use crate::comparison::measure;
 use crate::format::{join, list, prefixed, text, when};
 use crate::page::Page;
 
-/// The current problems, and then the forecasts and the harmless changes.
+/// The current problems, and then the rules in force, the forecasts and the harmless changes.
 pub fn findings(report: &Value, now: u64) -> Vec<String> {
     let (mut page, findings) = (Page::answering(&status(report), report), list(&report["findings"]));
     for finding in findings {
@@ -18,6 +18,9 @@ pub fn findings(report: &Value, now: u64) -> Vec<String> {
         all.map(|finding| text(&finding["evidence"])).any(|it| it.starts_with(&text(&forecast["evidence"])))
     };
     let mut notes = Page::default();
+    for rule in list(&report["rules"]) {
+        notes.wrap("[rule] ", &text(&rule["headline"]));
+    }
     for forecast in list(&report["forecasts"]).iter().filter(|forecast| !is_finding(forecast)) {
         notes
             .wrap("[forecast] ", &format!("{}: {}", text(&forecast["culprit"]), text(&forecast["evidence"])));
@@ -72,15 +75,32 @@ pub(crate) fn add_finding(page: &mut Page, finding: &Value, time: &str, now: u64
         String::new()
     };
     let title = if headline.is_empty() { String::new() } else { title };
-    for (label, text) in [
-        ("Action:", text(&finding["action"])),
+    page.wrap(&label("Action:"), &text(&finding["action"]));
+    add_remedies(page, finding);
+    for (name, text) in [
         ("Symptoms:", join(list(&finding["symptoms"]).iter().map(symptom), ", ")),
         ("Cause:", cause),
         ("Evidence:", evidence),
         (if title.is_empty() { "Time:" } else { "Finding:" }, join([title, time.to_owned()], ", ")),
         ("Trace:", text(&finding["trace_id"])),
     ] {
-        page.wrap(&format!("  {label:<10}"), &text);
+        page.wrap(&label(name), &text);
+    }
+}
+
+fn label(name: &str) -> String {
+    format!("  {name:<10}")
+}
+
+/// Adds the remedy that a current finding offers, or those that were applied to a past one.
+fn add_remedies(page: &mut Page, finding: &Value) {
+    if finding["remedy"].is_string() {
+        // The command is not wrapped, so that it can be copied.
+        page.0.push(label("Remedy:") + &text(&finding["remedy"]));
+        page.wrap(&label(""), &text(&finding["remedy_details"]["summary"]));
+    }
+    for remedy in list(&finding["remedies"]) {
+        page.wrap(&label("Remedy:"), &text(&remedy["summary"]));
     }
 }
 

@@ -31,6 +31,22 @@ fn key_report(state: &str, events: &[Value], flushed: &Value) -> Value {
     })
 }
 
+#[test]
+fn a_remedy_is_printed_on_one_line_and_rules_are_listed() {
+    let line = "RULE SET limit-exporter-3fa9 NAME exporter HOST 10.0.0.41 COMMANDS set PREFIX 'a  b:' RATE 2 FOR 1h";
+    let (mut report, shown) = (diagnosis(), |lines: Vec<String>| lines.join("\n"));
+    report["findings"][0]["remedy"] = line.into();
+    report["findings"][0]["remedy_details"] = json!({ "summary": "The rule limits SET." });
+    report["rules"] = json!([{ "headline": "The rule r refuses KEYS for another 5 min." }]);
+    let page = shown(findings(&report, NOW));
+    assert!(page.contains(&format!("\n  Remedy:   {line}\n            The rule limits SET.\n")), "{page}");
+    assert!(page.contains("\n[rule] The rule r refuses KEYS for another 5 min.\n"), "{page}");
+
+    let mut report = diagnosis();
+    report["findings"][0]["remedies"] = json!([{ "summary": "The rule r was set." }]);
+    assert!(shown(timeline(&report, NOW)).contains("\n  Remedy:   The rule r was set.\n"));
+}
+
 fn change() -> Value {
     json!({ "time": NOW - 260_000, "client": "10.0.0.41", "detail": "the first use of this pattern" })
 }

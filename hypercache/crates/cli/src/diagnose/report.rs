@@ -61,6 +61,7 @@ fn details(finding: &Value) -> Vec<(&'static str, String)> {
     let symptom = |it: &Value| ("Symptom", format!("{}. {}", kind_and_culprit(it), text(&it["evidence"])));
     details.extend(list(&finding["symptoms"]).iter().map(symptom));
     details.push(("Action", text(&finding["action"])));
+    details.extend(list(&finding["remedies"]).iter().map(|it| ("Remedy", text(&it["summary"]))));
     details
 }
 
@@ -155,7 +156,7 @@ mod tests {
         let symptom = json!({ "kind": bad, "severity": bad, "store": bad, "culprit": bad, "evidence": bad });
         let mut finding = symptom.clone();
         (finding["action"], finding["cause"], finding["started"]) = (bad.into(), change.clone(), 5000.into());
-        finding["symptoms"] = json!([symptom]);
+        (finding["symptoms"], finding["remedies"]) = (json!([symptom]), json!([{ "summary": bad }]));
         let timeline =
             json!({ "from": 0, "to": 20_000, "summary": bad, "findings": [finding], "changes": [change] });
         let series = json!({ "name": "pattern_keys", "unit": bad, "store": bad, "subject": bad, "values": [1, 2, null, 2] });

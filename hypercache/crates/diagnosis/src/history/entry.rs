@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::history::allocated;
+use crate::history::applied::Applied;
 use crate::kind::Kind;
 
 /// Longer texts are truncated.
@@ -195,6 +196,9 @@ pub struct Incident {
     pub action: Box<str>,
     pub cause: Option<Change>,
     pub symptoms: Vec<Symptom>,
+    /// The oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remedies: Vec<Applied>,
     /// The node that noticed it.
     pub observer: Box<str>,
     /// Whether only nodes without a quorum have seen the problem.
@@ -244,6 +248,7 @@ impl Incident {
             self.culprit = other.culprit.clone();
         }
         other.symptoms.iter().for_each(|symptom| self.add_symptom(symptom.clone()));
+        other.remedies.iter().for_each(|remedy| self.add_remedy(remedy));
     }
 
     pub fn add_symptom(&mut self, symptom: Symptom) {
@@ -325,6 +330,8 @@ impl Entry {
                     + it.cause.as_ref().map_or(0, |cause| heap_bytes(cause.texts()))
                     + allocated(it.symptoms.capacity() * size_of::<Symptom>())
                     + it.symptoms.iter().map(symptom).sum::<usize>()
+                    + allocated(it.remedies.capacity() * size_of::<Applied>())
+                    + it.remedies.iter().map(|it| heap_bytes([&it.kind, &it.name])).sum::<usize>()
             }
         };
         allocated(size_of::<Self>()) + INDEX_BYTES + heap

@@ -11,6 +11,7 @@ use hypercache_store::clock::unix_millis;
 
 use crate::comparison::watch::{Recent, Watch};
 use crate::evidence::Evidence;
+use crate::findings::Evaluation;
 use crate::history::entry::{Incident, Symptom};
 use crate::history::journal::Period;
 use crate::history::tracker::{Round, Tracker};
@@ -18,7 +19,7 @@ use crate::history::{STEP_MS, entry};
 use crate::kind::Kind;
 use crate::recording::exchange::Peers;
 use crate::recording::signals::Active;
-use crate::recording::{stored, subject};
+use crate::recording::{remedies, stored, subject};
 use crate::rules::{Finding, Severity, past};
 use crate::{Diagnoser, comparison, findings, headline};
 
@@ -35,6 +36,7 @@ pub(super) struct Evaluator {
     peers: Peers,
     tracker: Tracker,
     watch: Watch,
+    remedies: remedies::Watch,
     /// The nodes that replied in the last round, each with its run ID if that is known.
     nodes: BTreeMap<String, Option<u64>>,
     /// When `nodes` last changed.
@@ -51,6 +53,7 @@ impl Evaluator {
             peers: Peers::default(),
             tracker: Tracker::default(),
             watch: Watch::default(),
+            remedies: remedies::Watch::default(),
             nodes: BTreeMap::new(),
             disturbed: 0,
             baselines: Vec::new(),
@@ -63,7 +66,7 @@ impl Evaluator {
         let (recording, cluster) = (&diagnoser.sources.recording, diagnoser.sources.cluster.as_deref());
         let Some(runs) = self.elect().await else {
             *recording.active.lock() = None;
-            (self.tracker, self.watch, self.nodes, *recording.recent.lock()) = Default::default();
+            (self.tracker, self.watch, self.remedies, self.nodes, *recording.recent.lock()) = Default::default();
             return false;
         };
         let began = Instant::now();
@@ -77,9 +80,11 @@ impl Evaluator {
         if self.nodes != nodes {
             (self.nodes, self.disturbed) = (nodes, unix_millis());
         }
-        let transitions = self.judge(&survey);
+        let (evaluation, now) = (findings::evaluate(&survey), unix_millis());
+        let transitions = self.judge(&survey, &evaluation, now);
+        let has_changed = self.remedies.advance(recording, &survey, evaluation, now) || !transitions.is_empty();
         transitions.iter().for_each(|incident| diagnoser.report(incident, began.elapsed()));
-        if let Some(cluster) = cluster.filter(|_| !transitions.is_empty()) {
+        if let Some(cluster) = cluster.filter(|_| has_changed) {
             // Replicate the transitions now. Otherwise the next evaluator would log them again.
             self.peers.exchange(recording, cluster, runs.into_keys().collect()).await;
         }
@@ -88,7 +93,7 @@ impl Evaluator {
             survey.missing.is_empty() && survey.replies.iter().all(|(_, it)| it.recent.is_some());
         let recent = if is_complete { self.compare().await } else { None };
         *recording.recent.lock() = recent.unwrap_or_default();
-        !transitions.is_empty()
+        has_changed
     }
 
     /// Compares the present with the recent past, and records the shifts that have begun.
@@ -137,12 +142,11 @@ impl Evaluator {
     }
 
     /// Updates the journal and the gauges. Returns the findings that have started or ended.
-    fn judge(&mut self, survey: &Survey<Evidence>) -> Vec<Incident> {
-        let (recording, now) = (&self.diagnoser.sources.recording, unix_millis());
+    fn judge(&mut self, survey: &Survey<Evidence>, evaluation: &Evaluation, now: UnixMillis) -> Vec<Incident> {
+        let recording = &self.diagnoser.sources.recording;
         for (node, evidence) in &survey.replies {
             recording.note_changes(node, &evidence.changes, now.saturating_sub(3 * STEP_MS));
         }
-        let evaluation = findings::evaluate(survey);
         self.baselines = past::baselines(&evaluation.findings);
         let is_minority_view = survey.replies.len() <= survey.missing.len();
         // Muting a finding does not end its problem.
@@ -156,7 +160,7 @@ impl Evaluator {
             (transitions, journal.open().map(|(_, incident)| incident.clone()).collect::<Vec<_>>())
         });
         let mut active = recording.active.lock();
-        *active = Some(Active::of(&open, &evaluation, active.as_ref(), &self.diagnoser));
+        *active = Some(Active::of(&open, evaluation, active.as_ref(), &self.diagnoser));
         transitions
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::document::Field;
 use crate::findings::counts;
+use crate::history::applied::Applied;
 use crate::history::entry::{Headline, Incident, Subject};
 use crate::history::journal::{Page, Period, Timeline};
 use crate::history::{entry, period};
@@ -52,8 +53,7 @@ impl Report for Request {
     fn document(&self, survey: &Survey<Page>, viewer: &Viewer) -> Document {
         let timeline =
             Timeline::merge(survey.replies.iter().map(|(_, page)| page), self.period, unix_millis());
-        let sees =
-            |change: &entry::Change| change.store.as_deref().is_none_or(|store| viewer.sees_store(store));
+        let sees = |change: &entry::Change| viewer.sees_change(change);
         let is_listed =
             |it: &&Incident| is_visible(&it.culprit, viewer) && it.cause.as_ref().is_none_or(sees);
         let findings: Vec<_> =
@@ -128,6 +128,7 @@ fn finding(incident: &Incident, viewer: &Viewer) -> Document {
     let symptoms = incident.symptoms.iter().filter(|symptom| is_visible(&symptom.culprit, viewer));
     let symptoms = symptoms.map(|it| brief(&it.kind, it.is_critical, &it.culprit, &it.evidence));
     let mut document = brief(&incident.kind, incident.is_critical, &incident.culprit, &incident.evidence);
+    let remedies = incident.remedies.iter().filter(|_| viewer.is_unrestricted());
     let headline = incident.headline.as_ref().map(|it| Headline::end(&it.words(|it| is_visible(it, viewer))));
     document.0.extend([
         ("headline", Field::text(headline)),
@@ -139,6 +140,18 @@ fn finding(incident: &Incident, viewer: &Viewer) -> Document {
         ("symptoms", Field::List(symptoms.collect())),
         ("started", Field::Count(incident.started)),
         ("ended", incident.ended().map_or(Field::Null, Field::Count)),
+        ("remedies", Field::List(remedies.map(|it| remedy(it, incident)).collect())),
     ]);
     document
+}
+
+fn remedy(remedy: &Applied, incident: &Incident) -> Document {
+    Document(vec![
+        ("kind", Field::text(Some(&*remedy.kind))),
+        ("name", Field::text(Some(&*remedy.name))),
+        ("applied", Field::Count(remedy.applied)),
+        ("removed", remedy.removed.map_or(Field::Null, Field::Count)),
+        ("outcome", Field::text(Some(remedy.outcome(incident).word()))),
+        ("summary", Field::Text(remedy.summary(incident))),
+    ])
 }

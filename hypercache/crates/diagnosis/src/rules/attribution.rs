@@ -104,7 +104,7 @@ fn blame_deleter(finding: &mut Finding, deleter: Actor) {
     }
 }
 
-fn produces(it: Labels<'_>) -> bool {
+pub(crate) fn produces(it: Labels<'_>) -> bool {
     ["LPUSH", "RPUSH", "LPUSHX", "RPUSHX", "XADD", "ZADD"].contains(&it.command)
 }
 
@@ -196,6 +196,6 @@ fn blame_new_writer(finding: &mut Finding, past: &Past) {
         finding.claim =
             format!("@who has changed the type of @keys @with @since, which makes {command} fail");
         finding.evidence += &format!(" The keys have a new writer: {who}.");
-        finding.actor = writer;
+        (finding.actor, finding.is_due_to_writes) = (writer, true);
     }
 }

@@ -118,14 +118,14 @@ fn expensive<'a>(owner: &Owner, account: &'a Account, nodes: &Nodes) -> Option<(
         (worst, evidence, format!("blocking other clients for up to {}", duration(longest)))
     };
     let action = match worst.command.as_str() {
-        "KEYS" => "Replace KEYS with SCAN, or deny it with an ACL rule.",
+        "KEYS" => "Replace KEYS with SCAN.",
         "HGETALL" | "HKEYS" | "HVALS" | "SMEMBERS" | "LRANGE" | "ZRANGE" | "XRANGE" => {
             "Read only the elements that are needed, or page through them with a range or a SCAN command."
         }
         _ if worst.script.is_some() => SCRIPT_ACTION,
         "EVAL" | "EVALSHA" | "FCALL" | "EXEC" => "Split the script or transaction into smaller steps.",
         _ => {
-            "Find the arguments with SLOWLOG GET, and give each command less work. CLIENT KILL stops the client."
+            "Find the arguments with SLOWLOG GET, and give each command less work."
         }
     };
     let mut finding =

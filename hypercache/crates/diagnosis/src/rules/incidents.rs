@@ -23,7 +23,7 @@ use crate::rules::shifts::listed;
 use crate::rules::{Culprit, Finding, Nodes, queues};
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 /// A pattern has filled its store if the pattern grew by this share of the store's memory.
 const GAIN_MIN: f64 = 0.15;
@@ -276,7 +276,7 @@ impl Shortage<'_> {
         if !filler.has_grown && cause.is_none() {
             return;
         }
-        lead.since = since;
+        (lead.since, lead.is_due_to_writes) = (since, true);
         let advice = specific.map_or(STOP_WRITES, |it| &it.action);
         lead.action = format!("{advice} If the store is meant to hold this data: {}", harm.action);
         if culprit == harm.culprit || matches!(harm.kind, Kind::StoreFull | Kind::MemoryPressure) {

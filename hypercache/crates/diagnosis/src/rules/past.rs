@@ -55,14 +55,14 @@ impl Past {
     }
 
     /// Compares the present with the last baseline before a time, or else with the oldest one.
-    pub(super) fn since(&self, since: Option<UnixMillis>) -> Option<Pair<'_>> {
+    pub(crate) fn since(&self, since: Option<UnixMillis>) -> Option<Pair<'_>> {
         let before =
             self.baselines.iter().rfind(|(period, _)| since.is_none_or(|it| period.1 <= it + STEP_MS));
         before.or(self.baselines.first()).map(|(_, before)| Pair { before, after: &self.latest })
     }
 
     /// The actor of most of the matching activity: in the last seconds, or else in the last minutes.
-    pub(super) fn main(&self, measure: Measure, matches: impl Fn(Labels<'_>) -> bool) -> Actor {
+    pub(crate) fn main(&self, measure: Measure, matches: impl Fn(Labels<'_>) -> bool) -> Actor {
         let of = |totals: &Totals| {
             let parts = Pair { before: totals, after: totals }.parts(measure);
             Actor::common(parts.iter().filter(|it| matches(it.labels)).map(|it| (it.labels, it.after.least)))

@@ -148,7 +148,7 @@ pub(super) fn is_pattern(labels: Labels<'_>, pattern: &Pattern) -> bool {
 }
 
 /// The pattern that is the culprit, or that matches the culprit's key.
-pub(super) fn listed<'a>(culprit: &Culprit, patterns: &'a [Pattern]) -> Option<&'a Pattern> {
+pub(crate) fn listed<'a>(culprit: &Culprit, patterns: &'a [Pattern]) -> Option<&'a Pattern> {
     match culprit {
         Culprit::Pattern(store, text) => patterns.iter().find(|it| it.store == *store && it.text == *text),
         Culprit::Key(store, key) => pattern_of(patterns, store, key),

@@ -19,7 +19,7 @@ use crate::queues::{Fault, Problem, Queue};
 const HOUR: u64 = 3600;
 
 /// The evidence of a store `s`, and the activity before and after a change.
-struct Scene {
+pub(crate) struct Scene {
     now: UnixMillis,
     nodes: Vec<(String, Evidence)>,
     before: Totals,
@@ -30,7 +30,7 @@ struct Scene {
 
 impl Scene {
     /// Two hosts of `web` use sessions.
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let stores =
             vec![StoreEvidence { name: "s".into(), evicts_any_key: true, ..StoreEvidence::default() }];
         let (nodes, step) = (
@@ -50,7 +50,7 @@ impl Scene {
         scene
     }
 
-    fn node(&mut self) -> &mut Evidence {
+    pub(crate) fn node(&mut self) -> &mut Evidence {
         &mut self.nodes[0].1
     }
 
@@ -59,7 +59,7 @@ impl Scene {
     }
 
     /// Each figure has its total and its rate.
-    fn pattern(&mut self, text: &str, age: u64, figures: &[(Figure, f64, f64)]) -> &mut Pattern {
+    pub(crate) fn pattern(&mut self, text: &str, age: u64, figures: &[(Figure, f64, f64)]) -> &mut Pattern {
         let mut pattern =
             Pattern { store: "s".into(), text: text.into(), seconds: age as f64, ..Pattern::default() };
         pattern.profile.now = self.now;
@@ -71,7 +71,7 @@ impl Scene {
     }
 
     /// A client, its host, a command, a store and a pattern. The rates apply to its commands and to these measures.
-    fn flow(&mut self, names: &str, measures: &[Measure], rates: (f64, f64)) {
+    pub(crate) fn flow(&mut self, names: &str, measures: &[Measure], rates: (f64, f64)) {
         let [client, host, command, store, pattern] = names.split(' ').collect::<Vec<_>>()[..] else {
             panic!("{names}")
         };
@@ -92,7 +92,7 @@ impl Scene {
     }
 
     /// `export:*`, which is this old, has nine tenths of the store, and sessions are evicted.
-    fn export(&mut self, age: u64) {
+    pub(crate) fn export(&mut self, age: u64) {
         let (evicting, writing) = (self.episode(40, 1e4), self.episode(age, 5e3));
         self.node().patterns[0].profile.evicting = evicting;
         let export = self.pattern("export:*", age, &[(Figure::Keys, 5e3, 0.0), (Figure::Memory, 9e6, 0.0)]);
@@ -115,7 +115,7 @@ impl Scene {
     }
 
     /// Three producers of the queue `mail` have these rates after the change.
-    fn queue(&mut self, fault: Fault, consumer: Option<&str>, rates: [f64; 3]) {
+    pub(crate) fn queue(&mut self, fault: Fault, consumer: Option<&str>, rates: [f64; 3]) {
         self.pattern("mail", HOUR, &[(Figure::Pushes, 1e4, 60.0)]);
         for (at, rate) in rates.into_iter().enumerate() {
             self.flow(&format!("api 10.0.1.{at} LPUSH s mail"), &[Measure::Writes], (10.0, rate));
@@ -154,14 +154,14 @@ impl Scene {
         self.flow(&format!("shop 10.0.0.6 SET s {text}"), &[Measure::Writes], (0.0, 90.0));
     }
 
-    fn evaluate(mut self) -> Evaluation {
+    pub(crate) fn survey(mut self) -> Survey<Evidence> {
         let frame = |totals: &Totals, end: u64| totals.frame((end - 15_000, end), SUBJECTS);
         let (latest, baseline) =
             (frame(&self.after, self.now), frame(&self.before, self.ago(self.baseline_age)));
         self.node().recent =
             Some(Recent { shifts: Vec::new(), lately: latest.clone(), latest, baselines: vec![baseline] });
         let replies = serde_json::from_str(&serde_json::to_string(&self.nodes).unwrap()).unwrap();
-        evaluate(&Survey { replies, missing: Vec::new() })
+        Survey { replies, missing: Vec::new() }
     }
 }
 
@@ -170,7 +170,7 @@ type Script = fn(&mut Scene);
 fn evaluation(script: Script) -> Evaluation {
     let mut scene = Scene::new();
     script(&mut scene);
-    scene.evaluate()
+    evaluate(&scene.survey())
 }
 
 /// The headline, with `T` for its time.

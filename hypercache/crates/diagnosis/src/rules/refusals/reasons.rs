@@ -86,7 +86,7 @@ pub(super) const REASONS: &[Reason] = &[
     Reason {
         names: &["wrong_password", "unknown_user", "user_disabled"],
         action: "Correct the client's credentials, or the user's entry in ACL LIST. If you do not know the host, \
-                 block it.",
+                 exclude it in your firewall.",
         ..OTHER
     },
     Reason {

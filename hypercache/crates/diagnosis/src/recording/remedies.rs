@@ -1,0 +1,55 @@
+//! Records in the history which remedies are in force against which findings.
+
+use hypercache_client::rules::Rule;
+use hypercache_cluster::survey::Survey;
+use hypercache_data::keyspace::entry::UnixMillis;
+
+use crate::evidence::Evidence;
+use crate::findings::Evaluation;
+use crate::history::applied::{self, Applied};
+use crate::recording::{Recording, subject};
+use crate::remedies::Advisor;
+use crate::rules::Finding;
+
+/// What the last evaluation saw.
+#[derive(Default)]
+pub(super) struct Watch {
+    /// A remedy can end a finding before the next evaluation.
+    findings: Vec<Finding>,
+    rules: Vec<Rule>,
+}
+
+impl Watch {
+    /// Returns whether the journal has changed.
+    pub(super) fn advance(
+        &mut self,
+        recording: &Recording,
+        survey: &Survey<Evidence>,
+        evaluation: Evaluation,
+        now: UnixMillis,
+    ) -> bool {
+        let Evaluation { mut findings, muted, patterns, .. } = evaluation;
+        findings.extend(muted);
+        let advisor = Advisor::new(&survey.replies, &patterns, now);
+        let mut applied = Vec::new();
+        for finding in findings.iter().chain(&self.findings) {
+            let mut culprit = subject(&finding.culprit);
+            if !recording.history.settings.keeps_keys {
+                culprit.hide_key_text();
+            }
+            let problem = culprit.problem(finding.kind.name());
+            applied.extend(advisor.applied(finding, now).into_iter().map(|it| (problem, it)));
+        }
+        let rules: Vec<_> = advisor.rules.iter().map(|it| it.rule.clone()).collect();
+        let in_force = rules.iter().map(|it| Applied::rule(&it.name, it.since));
+        let in_force: Vec<_> =
+            in_force.chain(advisor.protecting_stores().map(|it| Applied::protection(it, now))).collect();
+        let removal = |remedy: &Applied| {
+            let known = self.rules.iter().find(|it| Applied::rule(&it.name, it.since).is_same(remedy));
+            in_force.iter().all(|it| !it.is_same(remedy)).then(|| known.map_or(now, |it| it.until.min(now)))
+        };
+        let has_changed = recording.history.journal(|journal| applied::record(journal, &applied, removal));
+        *self = Self { findings, rules };
+        has_changed
+    }
+}

@@ -1,0 +1,169 @@
+//! Offers the command that can end a finding, and reports the remedies that are in force. Nothing here applies one.
+
+mod approach;
+pub(crate) mod in_force;
+mod line;
+mod protection;
+mod scope;
+#[cfg(test)]
+mod tests;
+
+use hypercache_client::activity::Measure;
+use hypercache_client::rules::{Action, Conditions, Report, Rule};
+use hypercache_data::keyspace::entry::UnixMillis;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::{Document, client_rules};
+use crate::actor::Actor;
+use crate::comparison::rows::sum;
+use crate::comparison::shift::Pair;
+use crate::document::Field;
+use crate::history::applied::Applied;
+use crate::prefixes::Pattern;
+use crate::remedies::approach::Approach;
+use crate::remedies::protection::Protection;
+use crate::rules::past::Past;
+use crate::rules::{Finding, Nodes};
+
+/// How long an offered rule lasts.
+const RULE_HOURS: u64 = 1;
+/// An expensive client is limited to this percentage of a core, which is below every threshold of its finding.
+const CPU_PERCENT: f64 = 1.0;
+/// A client whose load has risen is limited to its earlier rate, but to no less than this share of its current rate.
+const LOAD_SHARE: f64 = 0.1;
+/// A client that fills a store is limited to this share of its current rate.
+const FILLING_SHARE: f64 = 0.05;
+/// A rate limit is offered only if the client exceeds it by this factor.
+const EXCESS_MIN: f64 = 1.5;
+/// A rule's name includes at most this many characters of the client's name or host.
+const SENDER_CHARACTERS_MAX: usize = 40;
+
+/// A command that an operator can run.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Remedy {
+    Rule(Rule),
+    Protection(Protection),
+}
+
+impl Remedy {
+    /// The command line. None if an argument cannot be quoted.
+    pub(crate) fn line(&self) -> Option<String> {
+        line::join(&self.arguments())
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        match self {
+            Self::Rule(rule) => line::rule_arguments(rule, &format!("{RULE_HOURS}h")),
+            Self::Protection(protection) => protection.arguments(),
+        }
+    }
+
+    /// The same as fields, for a program that applies the remedy over HTTP.
+    pub(crate) fn document(&self) -> Document {
+        let (summary, rule, protection) = match self {
+            Self::Rule(rule) => {
+                let mut fields = client_rules::definition(rule);
+                fields.0.push(("seconds", Field::Count(RULE_HOURS * 3600)));
+                let effect = match rule.action {
+                    Action::Deny => "The client gets errors for these commands.",
+                    Action::Rate(_) | Action::Cpu(_) => "The client is delayed, and gets no error.",
+                };
+                (format!("The rule {}. {effect}", in_force::effect(rule)), Field::Map(fields), Field::Null)
+            }
+            Self::Protection(it) => (it.summary(), Field::Null, Field::Map(it.document())),
+        };
+        Document(vec![("summary", Field::Text(summary)), ("rule", rule), ("protection", protection)])
+    }
+}
+
+/// The evidence from which remedies are chosen.
+pub(crate) struct Advisor<'a> {
+    nodes: &'a Nodes,
+    patterns: &'a [Pattern],
+    past: Past,
+    /// The rules in force, with the counts of all nodes.
+    pub rules: Vec<Report>,
+}
+
+impl<'a> Advisor<'a> {
+    pub(crate) fn new(nodes: &'a Nodes, patterns: &'a [Pattern], now: UnixMillis) -> Self {
+        let rules = client_rules::merge(nodes.iter().flat_map(|(_, node)| &node.rules), now);
+        Self { nodes, patterns, past: Past::of(nodes), rules }
+    }
+
+    /// The remedy for a finding, unless one that is at least as strong is in force.
+    pub(crate) fn offer(&self, finding: &Finding) -> Option<Remedy> {
+        let rule = || self.rule(finding).map(Remedy::Rule).filter(|it| it.line().is_some());
+        let protection = || self.protection(finding).map(Remedy::Protection).filter(|it| it.line().is_some());
+        // A protection affects no client, but it does not help a cache whose keys are evicted too.
+        if protection::harms_cache(finding) { rule().or_else(protection) } else { protection().or_else(rule) }
+    }
+
+    /// The rule that applies to what a finding's culprit does. A rule that refuses is preferred.
+    pub(crate) fn holder(&self, finding: &Finding) -> Option<&Report> {
+        let actor = self.culprit(finding, self.approach(finding)?);
+        let holds = |it: &&Report| !it.rule.dry_run && scope::applies_to(&it.rule.conditions, &actor);
+        self.rules.iter().filter(holds).min_by_key(|it| it.rule.action != Action::Deny)
+    }
+
+    /// The remedies that are in force against a finding, for the history.
+    pub(crate) fn applied(&self, finding: &Finding, now: UnixMillis) -> Vec<Applied> {
+        let rule = self.holder(finding).map(|it| Applied::rule(&it.rule.name, it.rule.since));
+        let protection = self.protecting_store(finding).map(|store| Applied::protection(store, now));
+        rule.into_iter().chain(protection).collect()
+    }
+
+    fn rule(&self, finding: &Finding) -> Option<Rule> {
+        let approach = match (self.approach(finding)?, self.holder(finding)) {
+            (approach, None) => approach,
+            (_, Some(holder)) if holder.rule.action == Action::Deny => return None,
+            (Approach::SlowWrites, Some(holder)) if in_force::is_exceeded(holder) => Approach::StopWrites,
+            (Approach::StopWrites, Some(_)) => Approach::StopWrites,
+            (_, Some(_)) => return None,
+        };
+        let actor = self.culprit(finding, approach);
+        let conditions = self.conditions(finding, &actor, approach)?;
+        let action = match approach {
+            Approach::LimitCpu => Action::Cpu(CPU_PERCENT),
+            Approach::LimitKey(rate) => Action::Rate(rate),
+            Approach::RestoreRate => {
+                let (before, now) = self.rates(finding, &conditions);
+                rate_limit(before.max(now * LOAD_SHARE), now)?
+            }
+            Approach::SlowWrites => {
+                let (_, now) = self.rates(finding, &conditions);
+                rate_limit(now * FILLING_SHARE, now)?
+            }
+            Approach::StopWrites | Approach::StopChanges | Approach::Deny(_) => Action::Deny,
+        };
+        let name = rule_name(&actor, &conditions, action == Action::Deny);
+        let rule = Rule { name, conditions, action, dry_run: false, since: 0, until: RULE_HOURS * 3_600_000 };
+        rule.validate().is_ok().then_some(rule)
+    }
+
+    /// The matching commands per second before a finding began, and now.
+    fn rates(&self, finding: &Finding, conditions: &Conditions) -> (f64, f64) {
+        let rates = |pair: Pair<'_>| sum(&pair.parts(Measure::Commands), |it| scope::matches(conditions, it));
+        let latest = &self.past.latest;
+        let before = self.past.since(finding.since).map_or(0.0, |pair| rates(pair).0);
+        (before, rates(Pair { before: latest, after: latest }).1)
+    }
+}
+
+/// Rounds a limit to one significant digit, so that a remedy changes little between two requests.
+fn rate_limit(limit: f64, current: f64) -> Option<Action> {
+    let unit = 10_f64.powf(limit.max(1.0).log10().floor());
+    let limit = (limit / unit).round().max(1.0) * unit;
+    (current >= limit * EXCESS_MIN).then_some(Action::Rate(limit))
+}
+
+/// Such as `limit-exporter-3fa9`. The name appears in metrics and logs, so it has no key text. The digest keeps rules
+/// with different conditions from replacing each other.
+fn rule_name(actor: &Actor, conditions: &Conditions, refuses: bool) -> String {
+    let sender = [&actor.client, &actor.clients, &actor.host, &actor.user].into_iter().find(|it| !it.is_empty());
+    let letters = sender.map_or("", String::as_str).chars();
+    let letters = letters.filter(|it| it.is_ascii_alphanumeric() || "-_.:".contains(*it));
+    let sender: String = letters.take(SENDER_CHARACTERS_MAX).collect();
+    let digest = xxh3_64(line::condition_arguments(conditions).join("\n").as_bytes()) as u16;
+    format!("{}-{}-{digest:04x}", if refuses { "deny" } else { "limit" }, sender.trim_matches('-'))
+}

@@ -1,0 +1,61 @@
+//! Describes the client rules that are in force.
+
+use hypercache_client::rules::{Action, Conditions, Report, Rule};
+use hypercache_config::human::{count, duration};
+use hypercache_data::keyspace::entry::UnixMillis;
+
+use crate::{Document, client_rules};
+use crate::document::Field;
+use crate::findings::printable;
+
+/// A limit counts as exceeded only after this many commands.
+const MATCHED_MIN: u64 = 20;
+
+/// Whether a rule has refused or delayed a command.
+pub(crate) fn is_holding(Report { rule, counts }: &Report) -> bool {
+    !rule.dry_run && counts.refused + counts.delayed > 0
+}
+
+/// Whether most commands ran above the limit, because their client pipelines them or has many connections.
+pub(super) fn is_exceeded(Report { counts, .. }: &Report) -> bool {
+    counts.matched >= MATCHED_MIN && counts.over_limit * 2 > counts.matched
+}
+
+/// Such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.
+pub(super) fn effect(rule: &Rule) -> String {
+    let Conditions { user, client_name, host, commands, prefix } = &rule.conditions;
+    let mut text =
+        if commands.is_empty() { "commands".to_owned() } else { commands.join(", ").replace('|', " ").to_uppercase() };
+    text.extend(prefix.as_deref().map(|it| format!(" on {}*", printable(it))));
+    text.extend(client_name.as_ref().map(|it| format!(" from {it}")));
+    text.extend(host.as_ref().map(|it| format!(" {} {it}", if client_name.is_some() { "at" } else { "from" })));
+    text.extend(user.as_ref().map(|it| format!(" (user {it})")));
+    match rule.action {
+        Action::Deny => format!("refuses {text}"),
+        Action::Rate(limit) => format!("limits {text} to {} per second", count(limit)),
+        Action::Cpu(limit) => format!("limits {text} to {} % of a core", count(limit)),
+    }
+}
+
+fn time_left(rule: &Rule, now: UnixMillis) -> String {
+    duration(rule.until.saturating_sub(now).div_ceil(1000).max(1) as f64)
+}
+
+/// The sentence that follows the headline of a finding whose culprit a rule selects.
+pub(crate) fn remark(report: &Report, now: UnixMillis) -> String {
+    let verb = if report.rule.action == Action::Deny { "stops" } else { "limits" };
+    format!("A rule {verb} it for another {}.", time_left(&report.rule, now))
+}
+
+pub(crate) fn document(report: &Report, now: UnixMillis) -> Document {
+    let rule = &report.rule;
+    let mut headline = format!("The rule {} {} for another {}.", rule.name, effect(rule), time_left(rule, now));
+    if rule.dry_run {
+        headline += " It is a dry run, and only counts.";
+    } else if is_exceeded(report) {
+        headline += " Most commands still exceed the limit, because a pipeline is delayed by at most 250 ms.";
+    }
+    let mut document = client_rules::document(report, now);
+    document.0.extend([("is_holding", Field::Flag(is_holding(report))), ("headline", Field::Text(headline))]);
+    document
+}

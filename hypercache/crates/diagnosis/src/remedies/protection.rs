@@ -1,0 +1,141 @@
+//! Offers to protect evicted keys with the store setting `no_evict_prefixes`.
+
+use hypercache_client::activity::Measure;
+use hypercache_config::NoEvictPrefixes;
+use hypercache_store::prefixes::Figure;
+
+use crate::Document;
+use crate::document::Field;
+use crate::findings::printable;
+use crate::history::totals::{Dimension, Labels};
+use crate::kind::Kind;
+use crate::prefixes::Pattern;
+use crate::remedies::Advisor;
+use crate::remedies::scope::literal_prefix;
+use crate::rules::shifts::listed;
+use crate::rules::{Finding, parts_of};
+
+/// The protected keys may take at most this share of their store. A finding warns about more.
+const SHARE_MAX: f64 = 0.5;
+
+/// A new value of a store's setting.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Protection {
+    store: String,
+    previous: NoEvictPrefixes,
+    /// The previous prefixes, followed by the added ones.
+    prefixes: NoEvictPrefixes,
+}
+
+impl Protection {
+    /// `CONFIG SET` would also change the other numbered databases, and no named store.
+    pub(super) fn arguments(&self) -> Vec<String> {
+        ["STORE", "ALTER", &self.store, "NOEVICTPREFIXES", &self.prefixes.to_string()].map(str::to_owned).into()
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let added = self.prefixes.all().iter().skip(self.previous.all().len());
+        let patterns: Vec<_> = added.map(|it| format!("{}*", printable(it))).collect();
+        format!(
+            "The store {} stops evicting {}, and evicts other keys instead. TTLs still apply.",
+            self.store,
+            patterns.join(", ")
+        )
+    }
+
+    pub(super) fn document(&self) -> Document {
+        let words = |it: &NoEvictPrefixes| Field::Texts(it.to_string().split_whitespace().map(str::to_owned).collect());
+        Document(vec![
+            ("store", Field::Text(self.store.clone())),
+            ("prefixes", words(&self.prefixes)),
+            ("previous", words(&self.previous)),
+        ])
+    }
+}
+
+/// Whether an incident includes misses, besides lost data.
+pub(super) fn harms_cache(finding: &Finding) -> bool {
+    let lost = |it: &Finding| losses(finding).any(|loss| loss.culprit == it.culprit);
+    finding.symptoms.iter().any(|it| it.kind == Kind::NeedsMemory || it.kind == Kind::PoorHitRatio && !lost(it))
+}
+
+/// The parts of an incident whose culprit is an evicted pattern, other than the pattern that fills the store.
+fn losses(finding: &Finding) -> impl Iterator<Item = &Finding> {
+    let is_filler = |it: &Finding| finding.is_due_to_writes && it.culprit.text() == finding.actor.pattern;
+    let all = std::iter::once(finding).chain(&finding.symptoms);
+    all.filter(move |it| it.kind == Kind::DataEvicted && !is_filler(it))
+}
+
+fn covers(prefixes: &NoEvictPrefixes, pattern: &Pattern) -> bool {
+    prefixes.covers(literal_prefix(&pattern.text).as_bytes())
+}
+
+/// None if the setting cannot have that prefix too.
+fn extended(prefixes: &NoEvictPrefixes, prefix: &str) -> Option<NoEvictPrefixes> {
+    let escaped: String = prefix.bytes().map(|byte| format!("\\x{byte:02x}")).collect();
+    format!("{prefixes} {escaped}").parse().ok().filter(|_| !prefix.is_empty())
+}
+
+impl Advisor<'_> {
+    /// The protected prefixes of a store. None if a node cannot protect its keys, or the nodes disagree.
+    fn protected(&self, store: &str) -> Option<NoEvictPrefixes> {
+        let mut values = parts_of(self.nodes, store).map(|it| it.can_protect.then_some(&it.protection.prefixes));
+        let first = values.next()??;
+        first.parse().ok().filter(|_| values.all(|it| it == Some(first)))
+    }
+
+    fn evicted<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = &'a Pattern> {
+        losses(finding).filter_map(|it| listed(&it.culprit, self.patterns))
+    }
+
+    /// The store that now protects keys which a finding reports as evicted.
+    pub(crate) fn protecting_store<'a>(&'a self, finding: &'a Finding) -> Option<&'a str> {
+        let is_protected = |it: &&Pattern| self.protected(&it.store).is_some_and(|all| covers(&all, it));
+        self.evicted(finding).find(is_protected).map(|it| &*it.store)
+    }
+
+    /// The stores that protect any prefix.
+    pub(crate) fn protecting_stores(&self) -> impl Iterator<Item = &str> {
+        let stores = self.nodes.iter().flat_map(|(_, node)| &node.stores);
+        stores.filter(|it| !it.protection.prefixes.is_empty()).map(|it| &*it.name)
+    }
+
+    pub(super) fn protection(&self, finding: &Finding) -> Option<Protection> {
+        let store = finding.culprit.store()?;
+        let previous = self.protected(store)?;
+        let mut prefixes = previous.clone();
+        for pattern in self.evicted(finding).filter(|it| it.store == store && self.full_size(it) > 0.0) {
+            let more = extended(&prefixes, literal_prefix(&pattern.text));
+            if let Some(more) = more.filter(|it| !covers(&prefixes, pattern) && self.fits(store, it)) {
+                prefixes = more;
+            }
+        }
+        (prefixes != previous).then(|| Protection { store: store.to_owned(), previous, prefixes })
+    }
+
+    /// Whether the keys with these prefixes leave room for others. A store that evicts is as large as it can be.
+    fn fits(&self, store: &str, prefixes: &NoEvictPrefixes) -> bool {
+        let patterns = self.patterns.iter().filter(|it| it.store == store);
+        let overlaps = |pattern: &&Pattern| {
+            let known = literal_prefix(&pattern.text);
+            covers(prefixes, pattern) || !known.is_empty() && prefixes.all().iter().any(|it| it.starts_with(known.as_bytes()))
+        };
+        let protected: f64 = patterns.clone().filter(overlaps).map(|it| self.full_size(it)).sum();
+        protected < SHARE_MAX * patterns.map(|it| it.value(Figure::Memory)).sum::<f64>()
+    }
+
+    /// The bytes that a pattern would take without eviction. 0 if that is not known.
+    fn full_size(&self, pattern: &Pattern) -> f64 {
+        let (memory, keys) = (pattern.value(Figure::Memory), pattern.value(Figure::Keys));
+        let episode = pattern.profile.evicting;
+        // An evicted key that was written again counts once.
+        let all_keys = episode.map_or(keys, |it| {
+            if pattern.profile.is_refilled { it.keys_before } else { it.keys_before.max(keys + it.events) }
+        });
+        let labels = Labels { store: &pattern.store, pattern: &pattern.text, ..Labels::default() };
+        let name = labels.name(Dimension::Pattern);
+        let earlier = self.past.baselines.iter().filter(|_| episode.is_some());
+        let earlier = earlier.map(|(_, it)| it.bounds((Measure::Memory, Dimension::Pattern), &name).least);
+        earlier.fold(memory.max(memory / keys.max(1.0) * all_keys), f64::max)
+    }
+}
