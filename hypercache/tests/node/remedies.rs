@@ -49,7 +49,8 @@ fn check_flush(node: &TestNode, reporter: &TestNode) {
     // Other errors are a finding once they have occurred in five different seconds.
     for _ in 0..7 {
         assert!(culprit.text("FLUSHDB").starts_with("NOPERM"));
-        assert!(culprit.query("MULTI; FLUSHDB; EXEC").contains("EXECABORT"));
+        let replies = ["MULTI", "FLUSHDB", "EXEC"].map(|line| culprit.text(line));
+        assert!(replies[2].starts_with("EXECABORT"), "{replies:?}");
         std::thread::sleep(Duration::from_secs(1));
     }
     assert_eq!([culprit.text("SET k v"), culprit.text("DEL k"), neighbor.text("FLUSHDB")], ["OK", "1", "OK"]);
