@@ -59,7 +59,10 @@ fn check_flush(node: &TestNode, reporter: &TestNode) {
     assert_eq!([&found["remedy"], &found["held_by"]], [&Value::Null, &json!(name)]);
     assert!(found["headline"].as_str().unwrap().contains(". A rule stops it for another 5"), "{found}");
     let report = reporter.get("/api/diagnose").json();
-    assert_eq!([&report["rules"][0]["refused"], &report["rules"][0]["is_holding"]], [&json!(14), &json!(true)]);
+    assert_eq!(
+        [&report["rules"][0]["refused"], &report["rules"][0]["is_holding"]],
+        [&json!(14), &json!(true)]
+    );
     assert!(report["summary"].as_str().unwrap().contains("1 rule holding clients back"), "{report}");
 
     let recorded = || Some(finding(reporter, "?since=1h", "keys-flushed")?["remedies"].get(0)?.clone());
@@ -77,7 +80,8 @@ fn check_protection(node: &TestNode, reporter: &TestNode) {
     let (mut client, value, mut pages) = (node.client(), "x".repeat(8000), 0..);
     wait_until("the store exists", || client.text("SELECT small") == "OK");
     let log_in = |client: &mut Client| {
-        (0..100).for_each(|id| assert_eq!(client.text_when_served(&format!("SET session:{id} v EX 3600")), "OK"));
+        (0..100)
+            .for_each(|id| assert_eq!(client.text_when_served(&format!("SET session:{id} v EX 3600")), "OK"));
     };
     let mut fill = |client: &mut Client, count| {
         let set = |id| assert_eq!(client.text(&format!("SET page:{id} {value} EX 3600")), "OK");

@@ -22,7 +22,7 @@ use hypercache_telemetry::events::rules::{RuleApplied, RuleDeleted, RuleExpired,
 use hypercache_telemetry::{Event, nanoseconds};
 use parking_lot::Mutex;
 pub use report::Request;
-pub(super) use report::{merge, write_metrics};
+pub(super) use report::{definition, document, merge, write_metrics};
 
 use crate::Diagnoser;
 use crate::temporary::{self, ENTRIES_MAX, EditError, Entry, List};

@@ -244,8 +244,7 @@ impl Report for Request {
         }
         // The evaluator gives every node the changes of the others.
         let changes = survey.replies.iter().flat_map(|(_, reply)| &reply.changes);
-        let changes: BTreeSet<_> =
-            changes.filter(|it| viewer.sees_change(it)).collect();
+        let changes: BTreeSet<_> = changes.filter(|it| viewer.sees_change(it)).collect();
         let changes = timeline::merge(&changes.into_iter().collect::<Vec<_>>());
         let latest = &changes[changes.len().saturating_sub(CHANGES_MAX)..];
         Document(vec![

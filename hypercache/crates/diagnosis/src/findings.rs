@@ -104,13 +104,16 @@ impl Report for Request {
         let mutes = mutes(survey).iter().filter(|_| viewer.is_unrestricted());
         // Remedies name clients and keys of any store, and only such a user can apply them.
         let now = unix_millis();
-        let advisor = viewer.is_unrestricted().then(|| Advisor::new(&survey.replies, &patterns, now));
+        let advisor = viewer.is_unrestricted().then(|| Advisor::new(&survey.replies, &patterns));
         let in_force = advisor.as_ref().map_or(&[][..], |it| &it.rules);
         let holding = in_force.iter().filter(|it| in_force::is_holding(it)).count();
         Document(vec![
             ("status", Field::Text(status.to_owned())),
             ("summary", Field::Text(summary(&all, listed.len(), hidden, muted.len(), holding))),
-            ("findings", Field::List(listed.into_iter().map(|it| document(it, viewer, advisor.as_ref())).collect())),
+            (
+                "findings",
+                Field::List(listed.into_iter().map(|it| document(it, viewer, advisor.as_ref())).collect()),
+            ),
             ("forecasts", Field::List(rules::forecast::documents(&survey.replies, &patterns, viewer))),
             ("hidden_findings", Field::Count(hidden as u64)),
             ("muted_findings", Field::Count(muted.len() as u64)),
@@ -197,7 +200,8 @@ fn notice(finding: &Finding, viewer: &Viewer) -> Document {
 fn document(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -> Document {
     let symptoms = finding.symptoms.iter().filter(|symptom| is_visible(symptom, viewer));
     let (mut document, actor) = (brief(finding, viewer), headline::actor(finding).visible(viewer));
-    let (remedy, holder) = (advisor.and_then(|it| it.offer(finding)), advisor.and_then(|it| it.holder(finding)));
+    let (remedy, holder) =
+        (advisor.and_then(|it| it.offer(finding)), advisor.and_then(|it| it.holder(finding)));
     if let Some(holder) = holder {
         document.append("headline", &in_force::remark(holder, unix_millis()));
     }

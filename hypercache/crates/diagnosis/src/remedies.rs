@@ -13,7 +13,6 @@ use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_data::keyspace::entry::UnixMillis;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Document, client_rules};
 use crate::actor::Actor;
 use crate::comparison::rows::sum;
 use crate::comparison::shift::Pair;
@@ -24,6 +23,7 @@ use crate::remedies::approach::Approach;
 use crate::remedies::protection::Protection;
 use crate::rules::past::Past;
 use crate::rules::{Finding, Nodes};
+use crate::{Document, client_rules};
 
 /// How long an offered rule lasts.
 const RULE_HOURS: u64 = 1;
@@ -86,8 +86,8 @@ pub(crate) struct Advisor<'a> {
 }
 
 impl<'a> Advisor<'a> {
-    pub(crate) fn new(nodes: &'a Nodes, patterns: &'a [Pattern], now: UnixMillis) -> Self {
-        let rules = client_rules::merge(nodes.iter().flat_map(|(_, node)| &node.rules), now);
+    pub(crate) fn new(nodes: &'a Nodes, patterns: &'a [Pattern]) -> Self {
+        let rules = client_rules::merge(nodes.iter().flat_map(|(_, node)| &node.rules));
         Self { nodes, patterns, past: Past::of(nodes), rules }
     }
 
@@ -160,7 +160,8 @@ fn rate_limit(limit: f64, current: f64) -> Option<Action> {
 /// Such as `limit-exporter-3fa9`. The name appears in metrics and logs, so it has no key text. The digest keeps rules
 /// with different conditions from replacing each other.
 fn rule_name(actor: &Actor, conditions: &Conditions, refuses: bool) -> String {
-    let sender = [&actor.client, &actor.clients, &actor.host, &actor.user].into_iter().find(|it| !it.is_empty());
+    let sender =
+        [&actor.client, &actor.clients, &actor.host, &actor.user].into_iter().find(|it| !it.is_empty());
     let letters = sender.map_or("", String::as_str).chars();
     let letters = letters.filter(|it| it.is_ascii_alphanumeric() || "-_.:".contains(*it));
     let sender: String = letters.take(SENDER_CHARACTERS_MAX).collect();

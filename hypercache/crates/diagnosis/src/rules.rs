@@ -251,6 +251,9 @@ fn add(found: &mut Vec<Finding>, new: Finding) {
 }
 
 /// Each node's evidence about one store.
-pub(super) fn parts_of<'a>(nodes: &'a Nodes, store: &'a str) -> impl Iterator<Item = &'a StoreEvidence> + Clone {
+pub(super) fn parts_of<'a>(
+    nodes: &'a Nodes,
+    store: &'a str,
+) -> impl Iterator<Item = &'a StoreEvidence> + Clone {
     nodes.iter().flat_map(|(_, node)| &node.stores).filter(move |part| part.name == store)
 }

@@ -346,7 +346,10 @@ fn diagnosis() -> Value {
     let recorded = object(&[
         ("headline", described("string|null", "Null if an older version has recorded the finding.")),
         ("symptoms", array(symptom.clone())),
-        ("remedies", describe(array(applied_remedy()), "The remedies that were in force during the finding.")),
+        (
+            "remedies",
+            describe(array(applied_remedy()), "The remedies that were in force during the finding."),
+        ),
     ]);
     let finding = object(&[
         headline(),
@@ -373,7 +376,13 @@ fn diagnosis() -> Value {
         ("forecasts", array(forecast)),
         ("hidden_findings muted_findings", of("integer")),
         ("mutes", array(mute)),
-        ("rules", array(merge(client_rule(), &object(&[("headline", of("string")), ("is_holding", of("boolean"))])))),
+        (
+            "rules",
+            array(merge(
+                client_rule(),
+                &object(&[("headline", of("string")), ("is_holding", of("boolean"))]),
+            )),
+        ),
         ("notices", describe(array(notice), "What is unusual but does no harm.")),
         ("shifts", array(object(&[("measure summary headline", of("string")), ("since", of("integer"))]))),
     ]);

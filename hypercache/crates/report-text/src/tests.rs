@@ -33,7 +33,8 @@ fn key_report(state: &str, events: &[Value], flushed: &Value) -> Value {
 
 #[test]
 fn a_remedy_is_printed_on_one_line_and_rules_are_listed() {
-    let line = "RULE SET limit-exporter-3fa9 NAME exporter HOST 10.0.0.41 COMMANDS set PREFIX 'a  b:' RATE 2 FOR 1h";
+    let line =
+        "RULE SET limit-exporter-3fa9 NAME exporter HOST 10.0.0.41 COMMANDS set PREFIX 'a  b:' RATE 2 FOR 1h";
     let (mut report, shown) = (diagnosis(), |lines: Vec<String>| lines.join("\n"));
     report["findings"][0]["remedy"] = line.into();
     report["findings"][0]["remedy_details"] = json!({ "summary": "The rule limits SET." });

@@ -161,7 +161,8 @@ impl Conditions {
         self.command_ids().map(drop)
     }
 
-    pub(super) fn network(&self) -> Result<Option<IpNet>, InvalidRule> {
+    /// The addresses that `host` selects.
+    pub fn network(&self) -> Result<Option<IpNet>, InvalidRule> {
         let parse = |host: &String| match host.parse::<IpAddr>() {
             Ok(address) => Ok(address.to_canonical().into()),
             Err(_) => host.parse().map_err(|_| InvalidRule::Host),

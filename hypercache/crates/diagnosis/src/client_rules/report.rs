@@ -1,6 +1,6 @@
 //! The counts of the client rules, for `RULE LIST` and as metrics.
 
-use hypercache_client::rules::{Counts, Report as RuleReport};
+use hypercache_client::rules::{Counts, Report as RuleReport, Rule};
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::clock::unix_millis;
@@ -57,7 +57,8 @@ pub(crate) fn merge<'a>(reports: impl Iterator<Item = &'a RuleReport>) -> Vec<Ru
     rules
 }
 
-fn document(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> Document {
+/// The fields that an offered rule has in common with one in force.
+pub(crate) fn definition(rule: &Rule) -> Document {
     let conditions = &rule.conditions;
     Document(vec![
         ("name", Field::Text(rule.name.clone())),
@@ -68,6 +69,12 @@ fn document(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> Docume
         ("prefix", Field::text(conditions.prefix.as_deref().map(String::from_utf8_lossy))),
         ("action", Field::Text(rule.action.word().to_owned())),
         ("limit", rule.action.limit().map_or(Field::Null, Field::Number)),
+    ])
+}
+
+pub(crate) fn document(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> Document {
+    let mut document = definition(rule);
+    document.0.extend([
         ("dry_run", Field::Flag(rule.dry_run)),
         ("since", Field::Count(rule.since)),
         ("until", Field::Count(rule.until)),
@@ -78,7 +85,8 @@ fn document(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> Docume
         ("delayed", Field::Count(counts.delayed)),
         ("delay_seconds", Field::decimal(counts.delay_micros as f64 / 1e6, 3)),
         ("over_limit", Field::Count(counts.over_limit)),
-    ])
+    ]);
+    document
 }
 
 pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {

@@ -66,7 +66,8 @@ impl Evaluator {
         let (recording, cluster) = (&diagnoser.sources.recording, diagnoser.sources.cluster.as_deref());
         let Some(runs) = self.elect().await else {
             *recording.active.lock() = None;
-            (self.tracker, self.watch, self.remedies, self.nodes, *recording.recent.lock()) = Default::default();
+            (self.tracker, self.watch, self.remedies, self.nodes, *recording.recent.lock()) =
+                Default::default();
             return false;
         };
         let began = Instant::now();
@@ -82,7 +83,8 @@ impl Evaluator {
         }
         let (evaluation, now) = (findings::evaluate(&survey), unix_millis());
         let transitions = self.judge(&survey, &evaluation, now);
-        let has_changed = self.remedies.advance(recording, &survey, evaluation, now) || !transitions.is_empty();
+        let has_changed =
+            self.remedies.advance(recording, &survey, evaluation, now) || !transitions.is_empty();
         transitions.iter().for_each(|incident| diagnoser.report(incident, began.elapsed()));
         if let Some(cluster) = cluster.filter(|_| has_changed) {
             // Replicate the transitions now. Otherwise the next evaluator would log them again.
@@ -142,7 +144,12 @@ impl Evaluator {
     }
 
     /// Updates the journal and the gauges. Returns the findings that have started or ended.
-    fn judge(&mut self, survey: &Survey<Evidence>, evaluation: &Evaluation, now: UnixMillis) -> Vec<Incident> {
+    fn judge(
+        &mut self,
+        survey: &Survey<Evidence>,
+        evaluation: &Evaluation,
+        now: UnixMillis,
+    ) -> Vec<Incident> {
         let recording = &self.diagnoser.sources.recording;
         for (node, evidence) in &survey.replies {
             recording.note_changes(node, &evidence.changes, now.saturating_sub(3 * STEP_MS));

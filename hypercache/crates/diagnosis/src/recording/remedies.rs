@@ -30,7 +30,7 @@ impl Watch {
     ) -> bool {
         let Evaluation { mut findings, muted, patterns, .. } = evaluation;
         findings.extend(muted);
-        let advisor = Advisor::new(&survey.replies, &patterns, now);
+        let advisor = Advisor::new(&survey.replies, &patterns);
         let mut applied = Vec::new();
         for finding in findings.iter().chain(&self.findings) {
             let mut culprit = subject(&finding.culprit);

@@ -85,20 +85,36 @@ impl Advisor<'_> {
             // No condition selects a script. Refusing all scripts would stop the application.
             ExpensiveScript | ScriptFlood => return None,
             // Rules neither refuse nor close connections, and do not end a command that is running.
-            ConnectionChurn | ConnectionLeak | ConnectionsNearLimit | ConnectionsRefused
-            | AuthenticationFailing | ClientsDisconnected | ClientsPaused | MonitorRunning
+            ConnectionChurn
+            | ConnectionLeak
+            | ConnectionsNearLimit
+            | ConnectionsRefused
+            | AuthenticationFailing
+            | ClientsDisconnected
+            | ClientsPaused
+            | MonitorRunning
             | SubscriptionLeak => return None,
             // The culprit does too little, or needs other arguments.
-            QueueStalled | UnacknowledgedEntries | EntriesRedelivered | StuckLock | LocksExpiring
-            | SubscriberLost | SubscriberLagging | WrongStore | SlotImbalance | ImplausibleTtl
-            | SynchronizedExpiry | ValueSizeGrew => return None,
+            QueueStalled
+            | UnacknowledgedEntries
+            | EntriesRedelivered
+            | StuckLock
+            | LocksExpiring
+            | SubscriberLost
+            | SubscriberLagging
+            | WrongStore
+            | SlotImbalance
+            | ImplausibleTtl
+            | SynchronizedExpiry
+            | ValueSizeGrew => return None,
             // The culprit is no client.
             DiskForecast | SlowDisk | SlowReplica | WalFailing | NodeMissing | ClusterFault
             | NamesakeWaiting | RedundancyLost | DataLost | ReplicaDiverged | ValueDamaged
             | FullSyncFailing | SnapshotFailing | BackupFailing | PrimaryLinkDown | MessagesDropped
             | ClockSkewed | CertificateExpiring | CommandsSlow | NodeError => return None,
         };
-        let holds_data = matches!(approach, Approach::SlowWrites | Approach::StopWrites | Approach::StopChanges);
+        let holds_data =
+            matches!(approach, Approach::SlowWrites | Approach::StopWrites | Approach::StopChanges);
         (fits && actor.has_sender() && (!holds_data || self.may_hold_writes(actor))).then_some(approach)
     }
 
@@ -108,7 +124,8 @@ impl Advisor<'_> {
 
     /// A refused write of a job, a lock, a session or a counter does more harm than the memory that it takes.
     fn may_hold_writes(&self, actor: &Actor) -> bool {
-        let is_exempt = |role| matches!(role, Role::Queue | Role::Stream | Role::Lock | Role::Session | Role::Counter);
+        let is_exempt =
+            |role| matches!(role, Role::Queue | Role::Stream | Role::Lock | Role::Session | Role::Counter);
         self.pattern(actor).is_some_and(|it| !is_exempt(it.role))
     }
 

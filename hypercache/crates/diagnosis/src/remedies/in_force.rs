@@ -4,9 +4,9 @@ use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_config::human::{count, duration};
 use hypercache_data::keyspace::entry::UnixMillis;
 
-use crate::{Document, client_rules};
 use crate::document::Field;
 use crate::findings::printable;
+use crate::{Document, client_rules};
 
 /// A limit counts as exceeded only after this many commands.
 const MATCHED_MIN: u64 = 20;
@@ -24,11 +24,16 @@ pub(super) fn is_exceeded(Report { counts, .. }: &Report) -> bool {
 /// Such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.
 pub(super) fn effect(rule: &Rule) -> String {
     let Conditions { user, client_name, host, commands, prefix } = &rule.conditions;
-    let mut text =
-        if commands.is_empty() { "commands".to_owned() } else { commands.join(", ").replace('|', " ").to_uppercase() };
+    let mut text = if commands.is_empty() {
+        "commands".to_owned()
+    } else {
+        commands.join(", ").replace('|', " ").to_uppercase()
+    };
     text.extend(prefix.as_deref().map(|it| format!(" on {}*", printable(it))));
     text.extend(client_name.as_ref().map(|it| format!(" from {it}")));
-    text.extend(host.as_ref().map(|it| format!(" {} {it}", if client_name.is_some() { "at" } else { "from" })));
+    text.extend(
+        host.as_ref().map(|it| format!(" {} {it}", if client_name.is_some() { "at" } else { "from" })),
+    );
     text.extend(user.as_ref().map(|it| format!(" (user {it})")));
     match rule.action {
         Action::Deny => format!("refuses {text}"),
@@ -49,7 +54,8 @@ pub(crate) fn remark(report: &Report, now: UnixMillis) -> String {
 
 pub(crate) fn document(report: &Report, now: UnixMillis) -> Document {
     let rule = &report.rule;
-    let mut headline = format!("The rule {} {} for another {}.", rule.name, effect(rule), time_left(rule, now));
+    let mut headline =
+        format!("The rule {} {} for another {}.", rule.name, effect(rule), time_left(rule, now));
     if rule.dry_run {
         headline += " It is a dry run, and only counts.";
     } else if is_exceeded(report) {

@@ -6,7 +6,8 @@ pub(super) fn condition_arguments(conditions: &Conditions) -> Vec<String> {
     let Conditions { user, client_name, host, commands, prefix } = conditions;
     let commands = Some(commands.join(",")).filter(|it| !it.is_empty());
     let prefix = prefix.as_deref().map(|it| String::from_utf8_lossy(it).into_owned());
-    let all = [("USER", user), ("NAME", client_name), ("HOST", host), ("COMMANDS", &commands), ("PREFIX", &prefix)];
+    let all =
+        [("USER", user), ("NAME", client_name), ("HOST", host), ("COMMANDS", &commands), ("PREFIX", &prefix)];
     all.into_iter().filter_map(|(word, value)| Some([word.to_owned(), value.clone()?])).flatten().collect()
 }
 

@@ -30,7 +30,9 @@ pub(crate) struct Protection {
 impl Protection {
     /// `CONFIG SET` would also change the other numbered databases, and no named store.
     pub(super) fn arguments(&self) -> Vec<String> {
-        ["STORE", "ALTER", &self.store, "NOEVICTPREFIXES", &self.prefixes.to_string()].map(str::to_owned).into()
+        ["STORE", "ALTER", &self.store, "NOEVICTPREFIXES", &self.prefixes.to_string()]
+            .map(str::to_owned)
+            .into()
     }
 
     pub(super) fn summary(&self) -> String {
@@ -44,7 +46,9 @@ impl Protection {
     }
 
     pub(super) fn document(&self) -> Document {
-        let words = |it: &NoEvictPrefixes| Field::Texts(it.to_string().split_whitespace().map(str::to_owned).collect());
+        let words = |it: &NoEvictPrefixes| {
+            Field::Texts(it.to_string().split_whitespace().map(str::to_owned).collect())
+        };
         Document(vec![
             ("store", Field::Text(self.store.clone())),
             ("prefixes", words(&self.prefixes)),
@@ -56,7 +60,10 @@ impl Protection {
 /// Whether an incident includes misses, besides lost data.
 pub(super) fn harms_cache(finding: &Finding) -> bool {
     let lost = |it: &Finding| losses(finding).any(|loss| loss.culprit == it.culprit);
-    finding.symptoms.iter().any(|it| it.kind == Kind::NeedsMemory || it.kind == Kind::PoorHitRatio && !lost(it))
+    finding
+        .symptoms
+        .iter()
+        .any(|it| it.kind == Kind::NeedsMemory || it.kind == Kind::PoorHitRatio && !lost(it))
 }
 
 /// The parts of an incident whose culprit is an evicted pattern, other than the pattern that fills the store.
@@ -79,7 +86,8 @@ fn extended(prefixes: &NoEvictPrefixes, prefix: &str) -> Option<NoEvictPrefixes>
 impl Advisor<'_> {
     /// The protected prefixes of a store. None if a node cannot protect its keys, or the nodes disagree.
     fn protected(&self, store: &str) -> Option<NoEvictPrefixes> {
-        let mut values = parts_of(self.nodes, store).map(|it| it.can_protect.then_some(&it.protection.prefixes));
+        let mut values =
+            parts_of(self.nodes, store).map(|it| it.can_protect.then_some(&it.protection.prefixes));
         let first = values.next()??;
         first.parse().ok().filter(|_| values.all(|it| it == Some(first)))
     }
@@ -118,7 +126,8 @@ impl Advisor<'_> {
         let patterns = self.patterns.iter().filter(|it| it.store == store);
         let overlaps = |pattern: &&Pattern| {
             let known = literal_prefix(&pattern.text);
-            covers(prefixes, pattern) || !known.is_empty() && prefixes.all().iter().any(|it| it.starts_with(known.as_bytes()))
+            covers(prefixes, pattern)
+                || !known.is_empty() && prefixes.all().iter().any(|it| it.starts_with(known.as_bytes()))
         };
         let protected: f64 = patterns.clone().filter(overlaps).map(|it| self.full_size(it)).sum();
         protected < SHARE_MAX * patterns.map(|it| it.value(Figure::Memory)).sum::<f64>()

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use hypercache_client::activity::Measure;
 use hypercache_client::rules::Conditions;
-use hypercache_command::Flags;
+use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
 use hypercache_security::authenticator::DEFAULT_USER;
@@ -42,9 +42,9 @@ impl Advisor<'_> {
         }
         if finding.kind == Kind::ExpensiveClient && !actor.client.is_empty() {
             // The finding has only the host at which the name was last seen.
-            let main = self.past.main(Measure::Cpu, |it| {
-                it.client == actor.client && it.command == finding.actor.command
-            });
+            let main = self
+                .past
+                .main(Measure::Cpu, |it| it.client == actor.client && it.command == finding.actor.command);
             if main.has_sender() {
                 (actor.host, actor.hosts) = (main.host, main.hosts);
             }
@@ -53,7 +53,12 @@ impl Advisor<'_> {
     }
 
     /// None if the evidence does not separate the actor from other clients.
-    pub(super) fn conditions(&self, finding: &Finding, actor: &Actor, approach: Approach) -> Option<Conditions> {
+    pub(super) fn conditions(
+        &self,
+        finding: &Finding,
+        actor: &Actor,
+        approach: Approach,
+    ) -> Option<Conditions> {
         let (commands, prefix) = (self.commands(actor, approach), prefix(finding, actor));
         let mut conditions = Conditions { commands, prefix, ..sender(actor)? };
         let refuses_writes = matches!(approach, Approach::StopWrites | Approach::StopChanges);
@@ -79,7 +84,8 @@ impl Advisor<'_> {
 
     /// The names of the commands to select. Empty if they are not known.
     fn commands(&self, actor: &Actor, approach: Approach) -> Vec<String> {
-        let own = |measure| self.activity(measure).filter(|it| actor.has(*it)).map(|it| rule_name(it.command));
+        let own =
+            |measure| self.activity(measure).filter(|it| actor.has(*it)).map(|it| rule_name(it.command));
         let adds_data =
             |name: &String| table().find(name.as_bytes()).is_some_and(|it| it.spec.flags.has(Flags::DENYOOM));
         let names: BTreeSet<_> = match approach {
@@ -103,7 +109,9 @@ fn sender(actor: &Actor) -> Option<Conditions> {
     let is_exact = |name: &str| name.len() <= NAME_BYTES_MAX && !name.contains(['…', '\\']);
     let client_name = match (actor.client.as_str(), actor.clients.as_str()) {
         ("", "") => None,
-        ("", several) => Some(String::from_utf8(glob::of_prefix(several.strip_suffix('*')?.as_bytes())).ok()?),
+        ("", several) => {
+            Some(String::from_utf8(glob::of_prefix(several.strip_suffix('*')?.as_bytes())).ok()?)
+        }
         (name, _) => {
             let glob = String::from_utf8(glob::of_prefix(name.as_bytes())).ok()?;
             Some(glob.strip_suffix('*')?.to_owned())
@@ -132,7 +140,8 @@ fn prefix(finding: &Finding, actor: &Actor) -> Option<Vec<u8>> {
 }
 
 fn is_culprit(actor: &Actor, it: Labels<'_>) -> bool {
-    let has_name = actor.clients.strip_suffix('*').map_or(it.client == actor.client, |stem| it.client.starts_with(stem));
+    let has_name =
+        actor.clients.strip_suffix('*').map_or(it.client == actor.client, |stem| it.client.starts_with(stem));
     let has_host = match actor.host.as_str() {
         "" => actor.hosts.is_empty() || actor.hosts.iter().any(|host| host == it.host),
         host => host == it.host,

@@ -40,7 +40,7 @@ fn advice(script: Script) -> (String, Option<String>) {
     script(&mut scene);
     let survey = scene.survey();
     let evaluation = evaluate(&survey);
-    let (advisor, finding) = (Advisor::new(&survey.replies, &evaluation.patterns, 0), &evaluation.findings[0]);
+    let (advisor, finding) = (Advisor::new(&survey.replies, &evaluation.patterns), &evaluation.findings[0]);
     (brief(advisor.offer(finding)), advisor.holder(finding).map(|it| it.rule.name.clone()))
 }
 
@@ -71,8 +71,11 @@ fn protectable(scene: &mut Scene, previous: &str) {
 /// The rule `r` selects this client name, and has matched 100 commands.
 fn rule(scene: &mut Scene, name: &str, action: Action, over_limit: u64) {
     let conditions = Conditions { client_name: Some(name.into()), ..Conditions::default() };
-    let rule = Rule { name: "r".into(), conditions, action, dry_run: false, since: 0, until: 1000 };
-    scene.node().rules.push(Report { rule, counts: Counts { matched: 100, over_limit, ..Counts::default() } });
+    let rule = Rule { name: "r".into(), conditions, action, dry_run: false, since: 0, until: u64::MAX };
+    scene
+        .node()
+        .rules
+        .push(Report { rule, counts: Counts { matched: 100, over_limit, ..Counts::default() } });
 }
 
 const SLOW_EXPORT: &str = "NAME exporter HOST 10.0.0.41 COMMANDS set PREFIX export: RATE 3";
@@ -178,12 +181,13 @@ fn offer(kind: Kind, key: &[u8], change: impl FnOnce(&mut Actor)) -> Option<Reme
     (finding.claim, finding.is_due_to_writes, finding.measure) = ("@who".into(), true, Some(Measure::Bytes));
     change(&mut finding.actor);
     let nodes = scene.survey().replies;
-    Advisor::new(&nodes, &merged_patterns(&nodes), 0).offer(&finding)
+    Advisor::new(&nodes, &merged_patterns(&nodes)).offer(&finding)
 }
 
 #[test]
 fn the_reference_lists_every_kind_that_gets_a_rule() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/findings.md"));
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/findings.md"));
     let page = page.unwrap();
     let section = page.split("## Remedies\n").nth(1).unwrap().split("\n## ").next().unwrap();
     let mut offered = 0;
@@ -194,7 +198,11 @@ fn the_reference_lists_every_kind_that_gets_a_rule() {
             assert!(section.lines().any(is_listed), "{kind:?} gets {action}");
             offered += 1;
         }
-        assert_eq!(offer(*kind, b"export:1", |it| (it.client, it.host) = Default::default()), None, "{kind:?}");
+        assert_eq!(
+            offer(*kind, b"export:1", |it| (it.client, it.host) = Default::default()),
+            None,
+            "{kind:?}"
+        );
     }
     assert_eq!(offered, 16);
 }
@@ -211,7 +219,8 @@ fn typed(line: &str) -> Vec<String> {
 fn pasted(line: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     let script = format!(r"printf '%s\n' {line}");
-    let output = Command::new("/bin/sh").args(["-c", &script]).env("PATH", "").current_dir(&directory).output();
+    let output =
+        Command::new("/bin/sh").args(["-c", &script]).env("PATH", "").current_dir(&directory).output();
     String::from_utf8(output.unwrap().stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
@@ -262,7 +271,8 @@ proptest! {
 
 #[test]
 fn the_history_records_whether_a_finding_ended_under_its_remedy() {
-    let history = History::new(Settings { retention: std::time::Duration::from_secs(3600), keeps_keys: true });
+    let history =
+        History::new(Settings { retention: std::time::Duration::from_secs(3600), keeps_keys: true });
     let now = unix_millis();
     let incident = Incident::new("hot-key", Subject::key("s", b"k"), "n1", now);
     let (id, problem) = (Entry::finding(incident.clone()).id(), incident.problem());
@@ -271,7 +281,8 @@ fn the_history_records_whether_a_finding_ended_under_its_remedy() {
             let Entry::Finding(_, it) = &journal.between((0, u64::MAX)).entries[0] else { panic!() };
             it.remedies.iter().map(|remedy| (remedy.outcome(it), remedy.removed)).collect::<Vec<_>>()
         };
-        let seen = |seen, has_ended| Entry::Finding(id, Box::new(Incident { seen, has_ended, ..incident.clone() }));
+        let seen =
+            |seen, has_ended| Entry::Finding(id, Box::new(Incident { seen, has_ended, ..incident.clone() }));
         journal.add(seen(now, false));
         let first = [(problem, Applied::rule("r", now)), (problem + 1, Applied::rule("other", now))];
         assert!(applied::record(journal, &first, |_| None) && !applied::record(journal, &first, |_| None));

@@ -124,9 +124,7 @@ fn expensive<'a>(owner: &Owner, account: &'a Account, nodes: &Nodes) -> Option<(
         }
         _ if worst.script.is_some() => SCRIPT_ACTION,
         "EVAL" | "EVALSHA" | "FCALL" | "EXEC" => "Split the script or transaction into smaller steps.",
-        _ => {
-            "Find the arguments with SLOWLOG GET, and give each command less work."
-        }
+        _ => "Find the arguments with SLOWLOG GET, and give each command less work.",
     };
     let mut finding =
         Finding::warning(Kind::ExpensiveClient, culprit(owner, account.address), cores, evidence, action);
