@@ -80,6 +80,9 @@ fn check_failures(node: &TestNode, reporter: &TestNode) {
         };
         expected.iter().all(is_named).then_some(found)
     });
+    let kills = found.iter().find(|it| it["kind"] == "clients-killed").unwrap();
+    let remedy = kills["remedy"].as_str().unwrap_or_default();
+    assert!(remedy.ends_with("HOST 127.0.0.7 COMMANDS 'client|kill' DENY FOR 1h"), "{kills}");
     let all = Value::from(found).to_string();
     assert!(!all.contains("127.0.0.9") && !all.contains("secret") && !all.contains("NO_SUCH_KEY"), "{all}");
 }

@@ -11,7 +11,7 @@ use crate::remedies::{Advisor, CPU_PERCENT};
 use crate::role::Role;
 use crate::rules::attribution::produces;
 use crate::rules::shifts::listed;
-use crate::rules::{Culprit, Finding};
+use crate::rules::{Culprit, Finding, parts_of};
 
 /// The limit on the commands per second for a hot key, which is a fifth of that finding's threshold.
 const HOT_KEY_RATE: f64 = 100.0;
@@ -64,9 +64,13 @@ impl Advisor<'_> {
             PoorHitRatio | Stampede => (Approach::RestoreRate, self.deletes(actor)),
             MemoryGrowth | MissingTtl | UnreadKeys | MemoryForecast => (Approach::SlowWrites, true),
             BigValue => (Approach::SlowWrites, self.pattern(actor).is_some_and(grows)),
-            DataEvicted | NeedsMemory => (Approach::SlowWrites, finding.is_due_to_writes),
+            DataEvicted | NeedsMemory if !parts_of(self.nodes, &actor.store).any(|it| it.rejects_writes) => {
+                (Approach::SlowWrites, finding.is_due_to_writes)
+            }
             // Even a slow writer would take the memory that expiry frees.
-            StoreFull | MemoryPressure => (Approach::StopWrites, finding.is_due_to_writes),
+            DataEvicted | NeedsMemory | StoreFull | MemoryPressure => {
+                (Approach::StopWrites, finding.is_due_to_writes)
+            }
             HarmfulShift => match finding.measure? {
                 Measure::Cpu => (Approach::LimitCpu, true),
                 Measure::Commands | Measure::Bytes | Measure::Writes => (Approach::RestoreRate, true),
