@@ -112,8 +112,8 @@ impl Advisor<'_> {
             | SynchronizedExpiry
             | ValueSizeGrew => return None,
             // The culprit is no client.
-            DiskForecast | SlowDisk | SlowReplica | WalFailing | NodeMissing | ClusterFault
-            | NamesakeWaiting | RedundancyLost | DataLost | ReplicaDiverged | ValueDamaged
+            ProtectedMemory | DiskForecast | SlowDisk | SlowReplica | WalFailing | NodeMissing
+            | ClusterFault | NamesakeWaiting | RedundancyLost | DataLost | ReplicaDiverged | ValueDamaged
             | FullSyncFailing | SnapshotFailing | BackupFailing | PrimaryLinkDown | MessagesDropped
             | ClockSkewed | CertificateExpiring | CommandsSlow | NodeError => return None,
         };
