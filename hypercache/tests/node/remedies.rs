@@ -91,9 +91,14 @@ fn check_protection(node: &TestNode, reporter: &TestNode) {
         log_in(&mut client);
         std::thread::sleep(Duration::from_secs(2));
         fill(&mut client, 300);
-        finding(reporter, "?since=1h", "data-evicted")?;
-        let line = finding(reporter, "", "data-evicted")?["remedy"].as_str()?.to_owned();
-        line.starts_with("STORE").then_some(line)
+        // The culprit can change from the evicted pattern to the one that fills the store.
+        let (found, timeline) =
+            (finding(reporter, "", "data-evicted")?, reporter.get("/api/diagnose?since=1h").json());
+        let is_open = |it: &Value| {
+            it["kind"] == found["kind"] && it["culprit"] == found["culprit"] && it["ended"].is_null()
+        };
+        let line = found["remedy"].as_str()?.to_owned();
+        (line.starts_with("STORE") && timeline["findings"].as_array()?.iter().any(is_open)).then_some(line)
     });
     assert_eq!(line, "STORE ALTER small NOEVICTPREFIXES 'job: session:'");
     assert_eq!(type_line(reporter, &line), "OK");
