@@ -29,6 +29,7 @@ mod preload;
 mod prepare;
 mod progress;
 mod recording;
+mod remedy;
 mod report;
 mod request;
 mod response;

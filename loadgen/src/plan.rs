@@ -79,6 +79,8 @@ pub struct Phase {
     pub preload_pipeline: usize,
     /// The problem that the phase causes deliberately.
     pub incident: Option<&'static str>,
+    /// Whether a culprit runs beside the workload, and gets the remedy of its finding.
+    pub shows_remedy: bool,
     /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
     pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
@@ -152,7 +154,7 @@ pub fn build_plan(
         refuse(&phase_flags(&args), &reason)?;
         let whole: Duration = drafts.iter().map(|draft| draft.duration).sum();
         if matches!(args.duration, Some(Length::For(time)) if time < whole) {
-            drafts.retain(|draft| !draft.is_pause);
+            drafts.retain(|draft| !draft.is_pause && !draft.shows_remedy);
         }
         if args.http_target.is_empty() {
             drafts.retain(|draft| draft.transport == Transport::Resp);
@@ -315,6 +317,7 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         preload: args.preload.unwrap_or(draft.preload),
         preload_pipeline: draft.preload_pipeline,
         incident: draft.incident,
+        shows_remedy: draft.shows_remedy,
         leftovers: draft.leftovers,
         store: draft.store,
         snapshot: draft.snapshot,
@@ -490,6 +493,8 @@ mod tests {
         assert!(
             pauses(&without) && !pauses(&with) && pauses(&plan("--scenario tour --duration 1h").unwrap())
         );
+        let remedies = |plan: &Plan| plan.phases.iter().filter(|phase| phase.shows_remedy).count();
+        assert_eq!((remedies(&without), remedies(&with)), (1, 0));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::timeline::Point;
 const SPARKLINE_WIDTH: usize = 40;
 
 /// The live display. Hidden unless standard error is a terminal.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Progress {
     enabled: bool,
     quiet: bool,

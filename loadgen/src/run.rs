@@ -16,7 +16,7 @@ use crate::timeline::{Point, Timeline};
 use crate::trace::Tracer;
 use crate::values::Ttl;
 use crate::worker::{Event, Job, Signal};
-use crate::{incident, prepare, semantic, subscriber, timeline, worker};
+use crate::{incident, prepare, remedy, semantic, subscriber, timeline, worker};
 
 /// The interval between progress updates.
 const TICK: Duration = Duration::from_millis(500);
@@ -169,7 +169,9 @@ async fn run_phase(
         let measured_from = start + phase.warmup;
         let mut watched = Timeline::new(measured_from);
         progress.start_phase(phase, measured_from);
+        let remedy = remedy::start(job, progress);
         error = monitor(job, (progress, &mut watched), &signal, &mut events, &mut interrupted).await;
+        drop(remedy);
         if !subscribers.is_empty() {
             tokio::time::sleep(subscriber::DRAIN_TIMEOUT).await;
         }

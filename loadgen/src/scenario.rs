@@ -45,7 +45,7 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     (
         "tour",
-        "ten minutes of varied traffic that exercises the dashboards, with six deliberate incidents for DIAGNOSE \
+        "ten minutes of varied traffic that exercises the dashboards, with seven deliberate incidents for DIAGNOSE \
          to find",
     ),
 ];
@@ -87,6 +87,8 @@ pub struct Draft {
     pub incident: Option<&'static str>,
     /// Whether the phase only lets time pass. A shortened tour leaves it out.
     pub is_pause: bool,
+    /// Whether a culprit runs beside the workload, and gets the remedy of its finding. A shortened tour leaves the phase out.
+    pub shows_remedy: bool,
     /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
     pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
@@ -125,6 +127,7 @@ impl Draft {
             preload_pipeline: PRELOAD_PIPELINE,
             incident: None,
             is_pause: false,
+            shows_remedy: false,
             leftovers: None,
             store: None,
             expected_error: None,

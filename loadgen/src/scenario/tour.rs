@@ -89,13 +89,21 @@ pub fn phases() -> Vec<Draft> {
             .phase("slow-and-large", 20, 0.02)
             .incident("A client runs slow scripts and reads large values"),
         pages().phase("evictions", 15, 0.5).incident("A store is too small for its working set"),
-        pause("recovery-2", 145).incident(RECOVERY),
+        // Long enough for the finding to start, and to end in the history while the culprit still runs.
+        remedy()
+            .phase("remedy", 90, 0.5)
+            .incident("A client runs a script in a loop, until the offered rule limits it"),
+        pause("recovery-2", 55).incident(RECOVERY),
         pause("steady-2", 75),
     ]
 }
 
 fn pause(name: &'static str, seconds: u64) -> Draft {
     Draft { is_pause: true, ..steady().on_shared_keys().phase(name, seconds, 0.5) }
+}
+
+fn remedy() -> Draft {
+    Draft { shows_remedy: true, ..steady().on_shared_keys() }
 }
 
 /// A job that is still queued when the consumers stop would be a stalled queue.
