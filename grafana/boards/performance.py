@@ -19,6 +19,15 @@ def quantiles(histogram, *by, **rest):
 
 SERVICE = quantiles(DURATION, where=OF_COMMAND)
 
+RULE_LABELS = ("rule", "dry_run")
+RULE = "{{rule}}{{mode}}"
+
+
+def by_rule(expression: str) -> str:
+    """The series above zero, with a label that marks a dry run in the legend."""
+    return f'label_replace({expression} > 0, "mode", " (dry run)", "dry_run", "true")'
+
+
 BOARD = board(
     "hc-performance",
     "Performance",
@@ -147,6 +156,34 @@ BOARD = board(
             "By operation; docs/reference/telemetry.md describes each one.",
             {"{{operation}}": quantile(0.99, "hypercache_operation_duration_seconds", "operation")},
             links=[to("persistence")],
+        ),
+    ],
+    "Client rules",
+    [
+        graph(
+            "Commands under client rules",
+            "Per second, by rule. A dry run counts what it would refuse or delay. Over limit: commands that ran although the "
+            "limit was exceeded, because a delay lasts at most 250 ms.",
+            {
+                f"{RULE} {name.replace('_', ' ')}": by_rule(rate(f"hypercache_client_rule_{name}_total", *RULE_LABELS))
+                for name in ("matched", "refused", "delayed", "over_limit")
+            },
+            unit="ops",
+            empty="None reported",
+            links=[to("keyspace"), to("logs")],
+        ),
+        graph(
+            "Delay by client rules",
+            "Seconds of delay per second, which is the mean number of connections that wait. Command latency excludes this delay.",
+            {RULE: by_rule(rate("hypercache_client_rule_delay_seconds_total", *RULE_LABELS))},
+            empty="None reported",
+        ),
+        graph(
+            "Time until a client rule ends",
+            "RULE LIST shows each rule's conditions, and RULE DEL ends it early.",
+            {RULE: by_rule(gauge("hypercache_client_rule_remaining_seconds", *RULE_LABELS, of="max"))},
+            unit="s",
+            empty="None reported",
         ),
     ],
     "Connections, network and Pub/Sub",

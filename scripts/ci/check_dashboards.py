@@ -19,10 +19,10 @@ NAMES = r"(?:hypercache|http_server|process|loadgen|traces|(?:node|cluster|slo):
 METRIC_NAME = re.compile(rf"(?<![\w:\"])({NAMES})(?![\w:(\"])")
 QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')
 # What the load generator's tour does not make move, or not for long enough: alerts, findings, refused connections, a server that fails, what
-# does not grow, what only Tempo makes or gets, and what needs a Redis primary or a consumer group.
+# does not grow, what only Tempo makes or gets, what needs a Redis primary or a consumer group, and remedies.
 BEYOND_THE_TOUR = re.compile(
     r"ALERTS|hypercache_finding|connections_rejected|expired_fields|config_changes|499|deriv\(|traces_|telemetry_(?:spans|export_duration)"
-    r"|primary_(?:lag|sync_progress)|queue_(?:oldest_)?pending"
+    r"|primary_(?:lag|sync_progress)|queue_(?:oldest_)?pending|client_rule_|store_protected_bytes"
 )
 LABEL_VALUES = re.compile(r"^label_values\((?:(?P<selector>.+),\s*)?(?P<label>\w+)\)$", re.S)
 
