@@ -40,7 +40,10 @@ FINDINGS = {
     # With the evictions that follow, its large replies raise the network traffic for long enough to be a shift.
     "slow-and-large": ["expensive-client", "traffic-surge", "harmful-shift"],
     "evictions": ["needs-memory", "poor-hit-ratio"],
+    "remedy": ["expensive-client"],
 }
+# The client that the tour limits with the offered rule.
+LIMITED_CLIENT = "tour-report"
 # The alert that an incident must fire. All others must stay silent, except those for findings.
 ALERTS = {"refusals": ["WritesRefused"]}
 # Marks that covered most of the tour would make it healthy by definition.
@@ -122,9 +125,24 @@ def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], roun
             yield times == rounds, f"{source} showed {causes[mark][0]} for {mark} in {times} of {rounds} rounds"
 
 
-def check(prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], rounds: int) -> bool:
+def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, door: Door, rounds: int) -> Iterable[Result]:
+    """In each round, the finding must end while its rule is in force. The dashboard must show the rule."""
+    history = door.ask(f"/api/diagnose?since={period.start}", timeout=30) or {"findings": []}
+    limited = [finding for finding in history["findings"] if finding["culprit"] == LIMITED_CLIENT]
+    outcomes = [remedy["outcome"] for finding in limited for remedy in finding["remedies"]]
+    yield outcomes == ["ended"] * rounds, f"outcomes of the remedy in the history: {outcomes}"
+    for title in ("Commands under client rules", "Delay by client rules", "Time until a client rule ends"):
+        samples = recorded(prometheus, period, query(panel("performance", title)), "rule")
+        rules = {rule for sample in samples for rule in sample.problems}
+        yield bool(rules), f"panel {title}: {', '.join(rules) or 'empty'}"
+
+
+def check(
+    prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], door: Door, rounds: int
+) -> bool:
     period = range(started, int(time.time()), INTERVAL)
     results = list(judge("DIAGNOSE", diagnoses, FINDINGS, rounds))
+    results += judge_remedy(prometheus, period, door, rounds)
     for source, expression, label, causes, times in (
         ("findings", "hypercache_finding_active > 0", "kind", FINDINGS, rounds),
         ("alerts for findings", 'ALERTS{alertstate="firing",alertname=~"Finding.*"}', "kind", FINDINGS, 0),
@@ -183,7 +201,7 @@ def main() -> int:
         status = loadgen.wait()
         print(f"{'FAIL' if status else 'ok  '}  loadgen exited with status {status}")
         prometheus.next_scrapes()
-        return 0 if check(prometheus, started, diagnoses, options.repeat) and status == 0 else 1
+        return 0 if check(prometheus, started, diagnoses, doors[0], options.repeat) and status == 0 else 1
 
 
 if __name__ == "__main__":
