@@ -78,7 +78,7 @@ each_suite() {
     'The example programs' \
     'scripts/test.sh examples'
   $1 console 3 shared 20m 'release python3 node npm chromium ip openssl' \
-    'A past leak is found and repaired in the console, after a rolling restart' \
+    'A past leak is repaired in the console after a rolling restart, and an expensive client is limited' \
     'scripts/test.sh compat console-drill'
   $1 search-clients 3 shared 20m 'release python3 venv openssl' \
     'RedisVL, LangChain, LangGraph and redis-om on a node, through a non-leader, after a failover and sharded' \

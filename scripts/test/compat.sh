@@ -26,7 +26,7 @@ Suites (default: all):
   cli            redis-cli, redis-benchmark and curl
   cluster        the cluster clients of redis-py, ioredis, node-redis and redis-cli, and curl
   console        the web console in Chromium
-  console-drill  a leak is found and repaired in the console after a rolling restart; runs only if named
+  console-drill  a past leak is repaired, and an expensive client limited, in the console; runs only if named
   search         RedisVL, LangChain, LangGraph and redis-om on a node and on clusters; runs only if named
   migration      live migration from Redis
   hooks          the tracing hooks in deploy/hooks with the OpenTelemetry instrumentations, also against Redis

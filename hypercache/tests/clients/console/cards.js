@@ -86,7 +86,7 @@ module.exports = function cardTests(browser, node) {
   }
 
   it('keeps the charts on the first screen during seven incidents with long texts', async () => {
-    const long = { headline: `${'name'.repeat(40)} ${HEADLINE} ${HEADLINE}`, action: 'Stop these writes. '.repeat(40) };
+    const long = { headline: `${'name'.repeat(40)} ${HEADLINE} ${HEADLINE}`, action: 'Stop these writes. '.repeat(40), remedy: 'RULE SET '.repeat(40) };
     const page = await openOverview(browser, node, DESKTOP, Array.from({ length: 7 }, (_, at) => ({ ...long, culprit: `leak${at}:*` })));
     await reads(page, '#traffic-now', /^\d/);
     for (const chart of ['traffic', 'latency', 'hits', 'memory']) await assertOnScreen(page.locator(`#${chart}-chart`), DESKTOP);

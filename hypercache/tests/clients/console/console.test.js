@@ -13,6 +13,7 @@ const { send } = require('./connection');
 const incidentTests = require('./incidents');
 const keyTests = require('./keys');
 const loadingTests = require('./loading');
+const remedyTests = require('./remedies');
 
 const node = `http://${process.env.COMPAT_HTTP}`;
 const guarded = `http://${process.env.COMPAT_GUARDED_HTTP}`;
@@ -154,6 +155,7 @@ describe('the console', { timeout: 600_000 }, () => {
 
   cardTests(browser, node);
   incidentTests(browser, node);
+  remedyTests(browser, node);
 
   it('is used by keyboard alone', async () => {
     const page = await browser.open(`${node}/#/stores`);

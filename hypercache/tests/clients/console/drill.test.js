@@ -1,14 +1,20 @@
 'use strict';
-// An operator finds a leak that ended before a rolling restart, and repairs it, using only the console.
+// An operator repairs a leak that ended before a rolling restart, and limits an expensive client, using only the console.
 
 const assert = require('node:assert/strict');
+const { mkdtempSync } = require('node:fs');
+const { join } = require('node:path');
 const { test } = require('node:test');
 const { setTimeout: pause } = require('node:timers/promises');
-const { Browser, jobReads, press, reads, runner, screenshot, visit } = require('./browser');
+const { Browser, jobReads, press, reads, runner, screenshot, submit, visit } = require('./browser');
 const { Cluster, until } = require('./cluster');
 const { open, send } = require('./connection');
 
 const LEAK = { pattern: 'export:tmp:*', host: '127.0.0.77', keysPerSecond: 100 };
+/** Its name would break markup, a glob and a command line. */
+const CULPRIT = { name: '<img/src=x>"job*[', host: '127.0.0.78' };
+/** About 3 ms: long enough to be expensive, and short enough for a rule's delay to limit. */
+const SCRIPT = 'local sum = 0 for number = 1, 400000 do sum = sum + number % 7 end';
 const PRODUCTS = 2000;
 const TICK_MS = 100;
 const VIEWPORT = { width: 1440, height: 900 };
@@ -22,9 +28,10 @@ const cacheProduct = (id) => ['SET', `product:${id}`, 'p'.repeat(1500), 'EX', 30
  * @param {number} port
  * @param {string} localAddress
  * @param {() => (string | number)[][]} batch
+ * @param {number} [tickMs]
  * @returns {() => Promise<void>} Stops it.
  */
-function startClient(port, localAddress, batch) {
+function startClient(port, localAddress, batch, tickMs = TICK_MS) {
   let isRunning = true;
   const running = (async () => {
     let client = null;
@@ -36,7 +43,7 @@ function startClient(port, localAddress, batch) {
         client?.close();
         client = null;
       }
-      await pause(TICK_MS);
+      await pause(tickMs);
     }
     client?.close();
   })();
@@ -160,5 +167,45 @@ test('a past leak is found and repaired in the console', { timeout: 900_000 }, a
   await screenshot(page, 'console', false);
   await page.close();
   await photographViews(browser, url);
+  assert.deepEqual(browser.faults, []);
+});
+
+test('an expensive client is limited in the console with the offered remedy', { timeout: 600_000 }, async (context) => {
+  const [cluster, browser] = [new Cluster(process.env.COMPAT_BINARY, mkdtempSync(join(process.env.COMPAT_DIRECTORY, 'remedy-'))), new Browser()];
+  const clients = [];
+  context.after(async () => {
+    await browser.stop();
+    await cluster.stop();
+    await Promise.all(clients.map((stop) => stop()));
+  });
+  await cluster.start();
+  clients.push(...(await startApplications(cluster.nodes.map(({ ports }) => ports.resp))));
+  clients.push(startClient(cluster.nodes[0].ports.resp, CULPRIT.host, () => [['CLIENT', 'SETNAME', CULPRIT.name], ['EVAL', SCRIPT, 0]], 10));
+  await browser.start();
+  // Without the content security policy, markup would take effect if the page inserted any.
+  const page = await browser.open(`${cluster.nodes[2].url}/#/incidents`, { viewport: VIEWPORT, bypassCSP: true });
+  const [current, past] = ['#findings', '#past-findings'].map((list) => page.locator(`${list} > li`).filter({ has: page.locator('[data-fact=culprit]', { hasText: CULPRIT.name }) }));
+  await past.waitFor({ timeout: 120_000 });
+  await reads(page, '#findings .remedy code', /RULE SET \S+ NAME '<img\/src=x>"job\\\*\\\[' .*COMMANDS eval CPU/);
+  await screenshot(page, '5-remedy', false);
+
+  await press(current, 'Remedy…');
+  await press(page, 'Dry run');
+  await reads(page, 'dialog .counts', /^1 connection matches; [1-9][\d,]* of [\d,]+ commands would be delayed/);
+  await screenshot(page, '6-rule-dry-run', false);
+  await submit(page, { Duration: '10m' }, 'Apply');
+  await reads(page, 'dialog .counts', /^1 connection matches; [1-9][\d,]* of [\d,]+ commands? delayed/);
+  await press(page, 'Close');
+
+  await past.getByText('ended with a remedy in force').waitFor({ timeout: 240_000 });
+  await current.waitFor({ state: 'detached' });
+  await reads(page, '#rule-rows', /^[^|]*EVAL from <img\/src=x>[^|]*1 % of a core[^|]*\d minUndo$/);
+  await reads(page, '#changes', 'RULE SET');
+  await screenshot(page, '7-remedy-worked');
+  assert.equal(await page.locator('main img').count(), 0);
+
+  await page.locator('#rule-rows').getByRole('button').click();
+  await page.locator('#rules').waitFor({ state: 'hidden' });
+  await current.getByRole('button', { name: 'Remedy…' }).waitFor({ timeout: 120_000 });
   assert.deepEqual(browser.faults, []);
 });

@@ -15,6 +15,7 @@ import { clearEvents, readEvents, readSlowCommands } from './log.js';
 import { Refusal, ask, heedClock, isSignedIn, signIn, signOut } from './node.js';
 import { readCluster, showDisk, showNextStep, showNode } from './nodes.js';
 import { prefixesRefused, readPrefixes, startPrefixes } from './prefixes.js';
+import { showProtections } from './protections.js';
 import { queuesRefused, readQueues } from './queues.js';
 import { Readings } from './readings.js';
 import { Rounds } from './rounds.js';
@@ -78,6 +79,7 @@ async function readStatistics() {
   showLive(readings.history);
   showStores(stats.stores, stats.memory);
   showCompression(stats.stores, known.recent);
+  showProtections(stats.stores);
 }
 
 /** A user who may not read statistics can still browse keys and run commands. */

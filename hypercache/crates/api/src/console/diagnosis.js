@@ -1,5 +1,6 @@
 // The current findings of DIAGNOSE.
 
+import { showRules } from './client-rules.js';
 import { byId, make, refusal, say, showRows } from './elements.js';
 import { culpritSubject, headlineOf, showFindings } from './finding-list.js';
 import { showForecasts } from './forecasts.js';
@@ -13,7 +14,7 @@ import { NOTHING, dateTime } from './words.js';
 
 /** @typedef {import('./finding-list.js').Finding} Finding */
 /** @typedef {{measure: string, summary: string, headline?: string, since: number}} RecentShift */
-/** @typedef {{status: string, summary: string, findings: Finding[], hidden_findings: number, muted_findings: number, mutes: object[], forecasts: object[], shifts?: RecentShift[], notices?: Finding[]}} Diagnosis */
+/** @typedef {{status: string, summary: string, findings: Finding[], hidden_findings: number, muted_findings: number, mutes: object[], rules?: object[], forecasts: object[], shifts?: RecentShift[], notices?: Finding[]}} Diagnosis */
 
 /** The full cards and all cards that the overview has room for above its charts, on a desktop and on a phone. */
 const OVERVIEW_CARDS = { wide: { full: 1, all: 4 }, narrow: { full: 1, all: 3 } };
@@ -47,6 +48,7 @@ export function showDiagnosis(verdict) {
   showChanges(verdict === null ? {} : (latest ?? {}));
   showForecasts(latest?.forecasts ?? []);
   showMutes(latest?.mutes ?? []);
+  showRules(latest?.rules ?? []);
   say(byId('finding-count'), findings.length > 0 ? String(findings.length) : '');
   byId('finding-count').classList.toggle('critical', findings.some(({ severity }) => severity === 'critical'));
   byId('diagnosis').classList.toggle('no-findings', findings.length === 0);

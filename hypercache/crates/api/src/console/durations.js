@@ -15,3 +15,12 @@ export function parseSeconds(text) {
   if (seconds < 1 || seconds > 100 * 366 * UNIT_SECONDS.d) throw new Error(`The duration must be between 1 second and 100 years. ${DURATION_HINT}`);
   return seconds;
 }
+
+/**
+ * @param {number} seconds
+ * @returns {string} The duration in the largest unit up to days that divides it, which commands also accept.
+ */
+export function formatSeconds(seconds) {
+  const unit = [...'dhms'].find((each) => seconds % UNIT_SECONDS[each] === 0);
+  return `${seconds / UNIT_SECONDS[unit]}${unit}`;
+}

@@ -1,13 +1,16 @@
-// Shows each finding, current or past, as a card: its headline, charts and action. Its evidence and symptoms unfold.
+// Shows each finding, current or past, as a card: its headline, charts, action and remedy. Its evidence and symptoms unfold.
 
+import { undoRule } from './client-rules.js';
 import { button } from './dialogs.js';
 import { make, say, showChildren } from './elements.js';
 import { showIncidentCharts } from './incident-charts.js';
 import { keyLink } from './keys.js';
 import { muteFinding } from './mutes.js';
 import { nodeTime } from './node.js';
+import { openProtectionRemedy } from './protection-remedy.js';
 import { repairPattern } from './repair.js';
 import { link } from './router.js';
+import { RuleRemedy } from './rule-remedy.js';
 import { actorSubjects, linkCommands, linkSubjects, subjectLink } from './subjects.js';
 import { compareParameters } from './time-range.js';
 import { dateTime, duration, kindName, text } from './words.js';
@@ -25,6 +28,10 @@ import { dateTime, duration, kindName, text } from './words.js';
  * @property {import('./incident-charts.js').SeriesName[]} [series]
  * @property {string} evidence
  * @property {string} action
+ * @property {?string} [remedy] A command line.
+ * @property {?{summary: string, rule: ?import('./rule-remedy.js').OfferedRule, protection: ?import('./protection-remedy.js').Protection}} [remedy_details]
+ * @property {?string} [held_by] The name of the rule that limits the culprit.
+ * @property {{outcome: 'ended' | 'ongoing' | 'persisted', summary: string}[]} [remedies] The remedies of a finding of the timeline, oldest first.
  * @property {?string} [trace_id]
  * @property {?Change} [cause]
  * @property {Finding[]} [symptoms]
@@ -41,6 +48,7 @@ const KEY_KINDS = ['hot-key', 'big-value', 'stampede', 'stuck-lock', 'queue-stal
 /** The kinds whose culprit is usually a client or a host. */
 const CLIENT_KINDS = ['expensive-client', 'connection-churn', 'connection-leak', 'clients-killed', 'monitor-running'];
 const HOST = /^(\d+(\.\d+){3}|[\da-f]*:[\da-f]*:[\da-f:]*)$/;
+const OUTCOMES = { ended: 'ended with a remedy in force', ongoing: 'remedy in force', persisted: 'outlasted its remedy' };
 const FACTS = { culprit: 'Culprit', evidence: 'Evidence', cause: 'Began after', symptoms: 'Symptoms', trace: 'Trace ID' };
 
 /**
@@ -122,6 +130,8 @@ function newCard(finding, id) {
   const toggle = button('', () => { toggle.ariaExpanded = String(card.classList.toggle('open')); }, { class: 'small toggle', 'aria-expanded': 'false' });
   const actions = [
     toggle,
+    make('button', { type: 'button', class: 'small primary offer' }, 'Remedy…'),
+    make('button', { type: 'button', class: 'small undo' }, 'Undo rule'),
     isRepairable(finding) ? button('Repair…', () => repairPattern(store, text(culprit)), { class: 'small' }) : '',
     started === undefined ? button('Mute…', () => muteFinding(finding), { class: 'small' }) : '',
     store !== null && KEY_KINDS.includes(kind) ? make('a', { href: keyLink(store, culprit) }, 'Open key') : '',
@@ -131,10 +141,11 @@ function newCard(finding, id) {
   const card = make(
     'li',
     { 'data-finding': id },
-    make('p', { class: 'about' }, make('strong', { class: 'severity' }), ' ', make('span', { class: 'kind' }), ' ', make('span', { class: 'when' })),
+    make('p', { class: 'about' }, make('strong', { class: 'severity' }), ' ', make('span', { class: 'kind' }), ' ', make('span', { class: 'when' }), ' ', make('span', { class: 'outcome' })),
     make('h3'),
     make('div', { class: 'trends' }),
     make('p', { class: 'advice' }, make('strong', {}, 'What to do'), ' ', make('span', { class: 'action' })),
+    make('p', { class: 'remedy' }, make('strong', {}, 'Remedy'), ' ', make('span')),
     make('p', { class: 'actions' }, ...actions),
     make('dl', {}, ...Object.entries(FACTS).map(([name, title]) => make('div', {}, make('dt', {}, title), make('dd', { 'data-fact': name })))),
   );
@@ -171,6 +182,22 @@ function linkedHeadline(finding) {
 }
 
 /**
+ * Shows the remedy that a current finding offers, or the remedies that were applied to a finding of the timeline.
+ * @param {HTMLElement} card
+ * @param {Finding} finding
+ */
+function showRemedy(card, { remedy, remedy_details: details, held_by: heldBy, remedies = [] }) {
+  const part = (selector) => card.querySelector(selector);
+  const content = remedy ? [make('code', {}, remedy)] : [remedies.map(({ summary }) => summary).join(' ')];
+  update(part('.remedy span'), content);
+  part('.remedy').hidden = !remedy && remedies.length === 0;
+  say(part('.outcome'), OUTCOMES[remedies.at(-1)?.outcome] ?? '');
+  const open = ({ summary, rule, protection }) => (rule ? new RuleRemedy(remedy, summary, rule) : openProtectionRemedy(remedy, summary, protection));
+  Object.assign(part('.offer'), { hidden: !remedy, onclick: () => open(details) });
+  Object.assign(part('.undo'), { hidden: !heldBy, onclick: () => undoRule(heldBy) });
+}
+
+/**
  * @param {HTMLElement} card
  * @param {Finding} finding
  */
@@ -187,6 +214,7 @@ function fill(card, finding) {
   update(part('.when'), describePeriod(from, ended));
   update(part('h3'), linkedHeadline(finding));
   update(part('.action'), linkCommands(action, store));
+  showRemedy(card, finding);
   showIncidentCharts(part('.trends'), finding);
   for (const [selector, chosen] of [['.zoom', findingName(finding)], ['.compare', null]]) {
     part(selector).hidden = from === null;

@@ -19,9 +19,9 @@ const ROLES_SHOWN = 5;
 
 /**
  * @param {string} store
- * @returns {Promise<{prefix: string, role: ?string, keys: number}[]>} Empty if the user may not list them.
+ * @returns {Promise<{prefix: string, role: ?string, keys: number, memory_bytes: number}[]>} Empty if the user may not list them.
  */
-async function patternsOf(store) {
+export async function patternsOf(store) {
   const query = new URLSearchParams({ store, by: 'keys', count: 200 });
   return (await ask(`/api/prefixes?${query}`).catch(() => ({ prefixes: [] }))).prefixes;
 }
