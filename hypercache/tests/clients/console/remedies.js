@@ -119,7 +119,7 @@ module.exports = function remedyTests(browser, node) {
     context.after(deleteRules);
     const page = await openIncidents(OFFER);
     await press(page, 'Remedy…');
-    for (const [time, wanted] of [['soon', 'The duration must be'], ['8d', '7 days']]) {
+    for (const [time, wanted] of [['soon', 'The duration must be'], ['8d', 'seven days']]) {
       await submit(page, { Duration: time }, 'Apply');
       await reads(page, 'dialog .problem', wanted);
     }
@@ -136,6 +136,20 @@ module.exports = function remedyTests(browser, node) {
     await press(page, 'Undo deny-job');
     await reads(page, '#rules .refused', 'no quorum');
     assert.equal(await kinds(), RULE.name);
+  });
+
+  it('does not warn about the errors that a rule causes', async () => {
+    const page = await browser.open(`${node}/#/command-line`);
+    const cases = [['deny', false, 0], ['deny', false, 5], ['deny', true, 0], ['cpu', false, 0]];
+    const verdicts = await page.evaluate(async (all) => {
+      const { findings, summary } = await import('/console/verdict.js');
+      return all.map(([action, isDry, others]) => summary(findings({
+        health: null,
+        recent: { commands: 100, failed: 50 + others, errors: { NOPERM: 50, OOM: others } },
+        diagnosis: { status: 'healthy', rules: [{ action, dry_run: isDry }] },
+      })));
+    }, cases);
+    assert.deepEqual(verdicts, ['Healthy', 'Warning', 'Warning', 'Warning']);
   });
 
   it('protects a prefix and undoes that, without changing other prefixes', async (context) => {

@@ -15,7 +15,7 @@ import { clearEvents, readEvents, readSlowCommands } from './log.js';
 import { Refusal, ask, heedClock, isSignedIn, signIn, signOut } from './node.js';
 import { readCluster, showDisk, showNextStep, showNode } from './nodes.js';
 import { prefixesRefused, readPrefixes, startPrefixes } from './prefixes.js';
-import { showProtections } from './protections.js';
+import { protectionsRefused, readProtections } from './protections.js';
 import { queuesRefused, readQueues } from './queues.js';
 import { Readings } from './readings.js';
 import { Rounds } from './rounds.js';
@@ -52,6 +52,7 @@ const rounds = new Rounds(
     { every: withCharts, ask: readHistory, refused: historyRefused },
     { every: whileShown('comparison', 5), ask: readComparison, refused: comparisonRefused },
     { every: whileShown('jobs', 2), ask: readJobs, refused: jobsRefused },
+    { every: whileShown('protections', 5), ask: readProtections, refused: protectionsRefused },
     { every: whileShown('hot-keys', 5), ask: readHotKeys, refused: refusal('hot-keys') },
     { every: whileShown('curve', 5), ask: readCurves, refused: refusal('curve') },
     { every: whileShown('slow', 5), ask: readSlowCommands, refused: refusal('slow') },
@@ -79,7 +80,6 @@ async function readStatistics() {
   showLive(readings.history);
   showStores(stats.stores, stats.memory);
   showCompression(stats.stores, known.recent);
-  showProtections(stats.stores);
 }
 
 /** A user who may not read statistics can still browse keys and run commands. */

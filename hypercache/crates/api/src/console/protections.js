@@ -45,8 +45,8 @@ async function confirmUndo(store, prefix) {
   if (await showForm({ title: 'Undo protection', content, action: 'Allow eviction', destructive: true, submit })) notifyRoute();
 }
 
-/** @param {{name: string, no_evict_prefixes?: string[]}[]} stores */
-export function showProtections(stores) {
+export async function readProtections() {
+  const { stores } = await ask('/api/stores');
   const rows = stores.flatMap(({ name, no_evict_prefixes: prefixes = [] }) => prefixes.map((prefix) => [name, prefix]));
   byId('protections').hidden = rows.length === 0;
   showRows(byId('protection-rows'), rows, (row) => row.join(' '), ([store, prefix]) => [
@@ -54,4 +54,9 @@ export function showProtections(stores) {
     store,
     () => button('Undo…', () => confirmUndo(store, prefix), { class: 'small', 'aria-label': `Undo ${prefix} in ${store}` }),
   ]);
+}
+
+/** @param {?string} reason Why the node refused the request, or null if it did not. */
+export function protectionsRefused(reason) {
+  if (reason !== null) byId('protections').hidden = true;
 }

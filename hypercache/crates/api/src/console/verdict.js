@@ -14,7 +14,7 @@ export function findings({ health, stats, recent, disks = [], diagnosis = null }
     ...ofDiagnosis(diagnosis),
     ...missingNodes({ missing_nodes: missingFromEither(stats, diagnosis) }).map(worthALook),
     ...byNode(nodes.map((each) => [each.node, [...ofHealth(each.health), ...ofMemory(each.process)]])),
-    ...ofTraffic(recent),
+    ...ofTraffic(withoutRefusals(recent, diagnosis)),
     ...byNode(disks.map(([node, disk]) => [node, ofDisk(disk)])),
   ];
   return found.sort((one, other) => other.grave - one.grave);
@@ -70,6 +70,14 @@ function ofMemory(process) {
     default:
       return [];
   }
+}
+
+/** Leaves out the errors that a client rule causes on purpose. DIAGNOSE still reports those that ACL rules cause. */
+function withoutRefusals(recent, diagnosis) {
+  const isRefusing = diagnosis?.rules?.some(({ action, dry_run: isDry }) => action === 'deny' && !isDry);
+  if (recent === null || !isRefusing) return recent;
+  const { NOPERM: refused = 0, ...errors } = recent.errors;
+  return { ...recent, failed: recent.failed - refused, errors };
 }
 
 function ofTraffic(recent) {
