@@ -17,8 +17,8 @@ use crate::worker::Job;
 /// The client name of the culprit.
 const CULPRIT: &str = "tour-report";
 
-/// A script of about 3 ms: long enough to be expensive, and short enough for a rule's delay to limit.
-const SCRIPT: &[u8] = b"local sum = 0 for number = 1, 400000 do sum = sum + number % 7 end return sum";
+/// A script of 3 ms on any machine: long enough to be expensive, and short enough for a rule's delay to limit.
+const SCRIPT: &[u8] = b"local finish = os.clock() + 0.003 repeat until os.clock() > finish";
 
 /// The culprit pauses for this multiple of a script's duration, which leaves it a fifth of a core.
 const PAUSE_FACTOR: u32 = 4;
