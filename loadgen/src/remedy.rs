@@ -20,11 +20,11 @@ const CULPRIT: &str = "tour-report";
 /// A script of 3 ms on any machine: long enough to be expensive, and short enough for a rule's delay to limit.
 const SCRIPT: &[u8] = b"local finish = os.clock() + 0.003 repeat until os.clock() > finish";
 
-/// The culprit pauses for this multiple of a script's duration, which leaves it a fifth of a core.
-const PAUSE_FACTOR: u32 = 4;
+/// The culprit pauses for this multiple of a script's duration, which leaves it a third of a core.
+const PAUSE_FACTOR: u32 = 2;
 
 /// The culprit's longest pause, so that a rule's delay is not multiplied.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// The rule outlasts the phase, but expires before the next round even if the tour is killed.
 const RULE_DURATION: &str = "2m";

@@ -180,7 +180,7 @@ test('an expensive client is limited in the console with the offered remedy', { 
   });
   await cluster.start();
   clients.push(...(await startApplications(cluster.nodes.map(({ ports }) => ports.resp))));
-  clients.push(startClient(cluster.nodes[0].ports.resp, CULPRIT.host, () => [['CLIENT', 'SETNAME', CULPRIT.name], ['EVAL', SCRIPT, 0]], 10));
+  clients.push(startClient(cluster.nodes[0].ports.resp, CULPRIT.host, () => [['CLIENT', 'SETNAME', CULPRIT.name], ['EVAL', SCRIPT, 0]], 3));
   await browser.start();
   // Without the content security policy, markup would take effect if the page inserted any.
   const page = await browser.open(`${cluster.nodes[2].url}/#/incidents`, { viewport: VIEWPORT, bypassCSP: true });
