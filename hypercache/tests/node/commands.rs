@@ -102,3 +102,43 @@ fn no_touch_reads_leave_the_idle_time_unchanged() {
     });
     wait_until("TOUCH has reset the idle time", || silent.text("TOUCH k") == "1" && idle(&mut client) == 0);
 }
+
+#[test]
+fn a_command_on_many_fields_of_a_small_hash_equals_one_command_per_field() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    let name =
+        |number: usize| if number.is_multiple_of(3) { number.to_string() } else { format!("f{number}") };
+    let names = |start: usize, step: usize| (start..330).step_by(step).map(name).collect::<Vec<_>>();
+    let pairs = (0..300).map(|number| format!("{} {}", name(number), name(number + 1))).collect::<Vec<_>>();
+    for key in ["many", "single"] {
+        assert_eq!(client.text(&format!("HSET {key} {}", pairs.join(" "))), "300");
+    }
+    for (command, start, step) in [
+        ("HPEXPIREAT $ 9000000000000", 0, 2),
+        ("HPEXPIREAT $ 8000000000000 LT", 0, 3),
+        ("HPEXPIRETIME $", 0, 1),
+        ("HPERSIST $", 0, 4),
+        ("HGETEX $ PXAT 7000000000000", 1, 3),
+        ("HPEXPIREAT $ 1", 1, 5),
+        ("HGETDEL $", 2, 4),
+        ("HPERSIST $", 0, 1),
+        ("HGETDEL $", 0, 1),
+    ] {
+        let mut fields = names(start, step);
+        fields.reverse();
+        fields.push(name(start));
+        let mut run = |key: &str, fields: &[String]| {
+            let line = format!("{} FIELDS {} {}", command.replace('$', key), fields.len(), fields.join(" "));
+            let hypercache::resp::frame::Frame::Array(replies) = client.run(&line) else { panic!("{line}") };
+            replies
+        };
+        let singly: Vec<_> = fields.chunks(1).flat_map(|field| run("single", field)).collect();
+        assert_eq!(run("many", &fields), singly, "{command}");
+        let deadlines = format!("HPEXPIRETIME $ FIELDS 330 {}", names(0, 1).join(" "));
+        for read in ["HGETALL $", "OBJECT ENCODING $", "EXISTS $", &deadlines] {
+            let [many, single] = ["many", "single"].map(|key| client.run(&read.replace('$', key)));
+            assert_eq!(many, single, "{read:.20} after {command}");
+        }
+    }
+}

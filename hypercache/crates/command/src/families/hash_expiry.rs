@@ -201,9 +201,10 @@ fn reply_deadlines(
 ) -> Outcome {
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     let fields = named_fields(args)?;
+    let hash = hash.map(|hash| hash.for_lookups(fields.len()));
     reply.array(fields.len());
     for field in fields.iter() {
-        reply.integer(match hash.and_then(|hash| hash.pair(field)).map(|pair| pair.deadline) {
+        reply.integer(match hash.as_ref().and_then(|hash| hash.pair(field)).map(|pair| pair.deadline) {
             None => NO_FIELD,
             Some(None) => NO_DEADLINE,
             Some(Some(deadline)) => part(deadline).cast_signed(),
@@ -229,6 +230,7 @@ fn take_fields(cx: &mut Context<'_>, key: &[u8], fields: Args<'_>, reply: &mut R
         return Ok(());
     };
     cx.admit_field_removal(key, fields)?;
+    let hash = hash.for_lookups(fields.len());
     cx.memory()
         .reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(Element::text_len).sum())?;
     reply.array(fields.len());
@@ -258,6 +260,7 @@ fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     if expiry.has_passed(now) {
         return take_fields(cx, key, fields, reply);
     }
+    let hash = hash.for_lookups(fields.len());
     reply.array(fields.len());
     memory.reply(reply, |reply| {
         fields.iter().for_each(|field| reply.optional(hash.get(field), write_element))

@@ -1,5 +1,6 @@
 //! Hashes, with an optional TTL for each field.
 
+mod batch;
 mod fields;
 mod packed;
 mod pair;

@@ -33,13 +33,15 @@ impl Context<'_> {
     ) -> Result<Option<usize>, ReplyError> {
         let (needs_names, mut names) = (self.interest.publishes_fields(), Vec::new());
         let count = self.change_present_collection(key, |hash: &mut Hash| {
-            let changed = fields.iter().filter(|field| change(hash, field));
-            if needs_names {
-                names.extend(changed);
-                names.len()
-            } else {
-                changed.count()
-            }
+            hash.edit_fields(fields.len(), |hash| {
+                let changed = fields.iter().filter(|field| change(hash, field));
+                if needs_names {
+                    names.extend(changed);
+                    names.len()
+                } else {
+                    changed.count()
+                }
+            })
         })?;
         if let Some(count @ 1..) = count {
             self.changed(count);

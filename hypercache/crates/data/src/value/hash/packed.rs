@@ -26,6 +26,15 @@ pub(super) struct Packed {
 }
 
 impl Packed {
+    /// A listpack of `len` fields with these encoded names and values.
+    pub(super) fn of(names: &[u8], values: &[u8], len: usize) -> Self {
+        Self {
+            bytes: Counted::of(&[&length_of(names.len()), names, values], len),
+            shape: None,
+            flags: RESHAPED,
+        }
+    }
+
     /// The encoded names and values.
     #[inline(always)]
     pub(super) fn columns(&self) -> (&[u8], &[u8]) {
