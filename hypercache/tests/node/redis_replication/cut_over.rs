@@ -72,3 +72,24 @@ mod cluster {
         assert_eq!(cluster[joined].client().text_when_served("INCR own"), "2");
     }
 }
+
+#[test]
+fn a_restarted_replica_reports_that_it_has_forgotten_the_password() {
+    let (primary, directory) = (TestNode::start(), temp_dir());
+    assert_eq!(primary.query("CONFIG SET requirepass hunter2"), "OK");
+    let start = || {
+        TestNode::start_in(&directory, |command| {
+            command.args(["--persistence", "aof_only"]);
+        })
+    };
+    let mut node = start();
+    assert_eq!(node.query("CONFIG SET masterauth hunter2"), "OK");
+    super::replica_of(&mut node.client(), primary.resp);
+    wait_until("the link is up", || info(&mut node.client(), "master_link_status") == "up");
+    node.stop();
+    let node = start();
+    let mut client = node.client();
+    wait_until("the reason is reported", || client.text("INFO replication").contains("forgets masterauth"));
+    assert_eq!(client.text("CONFIG SET masterauth hunter2"), "OK");
+    wait_until("the link is up again", || info(&mut client, "master_link_status") == "up");
+}

@@ -269,7 +269,9 @@ impl<'a> Link<'a> {
         self.follower.node.durability.admit_to_any(&self.follower.node.registry)?;
         let server = self.server()?;
         let mut socket = self.handshake(&server, position.as_ref())?;
-        let start = wire::start(&mut socket)?;
+        let start = wire::start(&mut socket).map_err(Problem::from).map_err(|problem| {
+            if server.password.is_none() { problem.without_password() } else { problem }
+        })?;
         attempt.has_full_sync = matches!(start, Start::Full { .. });
         let address = (
             0,

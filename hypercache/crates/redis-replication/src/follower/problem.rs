@@ -46,12 +46,24 @@ impl Problem {
         Self { detail: Some(detail.to_string()), ..self }
     }
 
+    /// Adds the remedy if the primary has asked for a password. The link has none.
+    pub(super) fn without_password(mut self) -> Self {
+        if self.psync_error.as_ref().is_some_and(|error| error.split(' ').next() == Some("NOAUTH")) {
+            self.summary.push_str(NO_PASSWORD);
+        }
+        self
+    }
+
     /// The whole text, on one line.
     pub(super) fn text(&self) -> String {
         let text = self.detail.iter().fold(self.summary.clone(), |text, detail| format!("{text}: {detail}"));
         one_line(&text)
     }
 }
+
+const NO_PASSWORD: &str = " (this node has no password for the primary, and a standalone node forgets masterauth when it \
+                           restarts: run hypercache migrate or CONFIG SET masterauth again, or start the node with \
+                           --replicaof-password-file)";
 
 fn one_line(text: &str) -> String {
     text.chars().map(|it| if it.is_control() { ' ' } else { it }).take(500).collect()
