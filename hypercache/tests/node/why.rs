@@ -150,3 +150,22 @@ fn client_addresses_are_hidden_from_unprivileged_users() {
     assert!(seen.contains("created") && seen.contains("via") && !seen.contains("127.0.0.1"), "{seen}");
     assert!(other.text("WHY other").starts_with("NOPERM "));
 }
+
+#[test]
+fn explaining_a_key_is_no_access_to_it() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    let mut reports = || {
+        for _ in 0..200 {
+            for command in ["WHY explained:1", "OBJECT ENCODING explained:1", "GET requested:1"] {
+                client.run(command);
+            }
+        }
+        ["/api/prefixes", "/api/hotkeys"].map(|path| node.get(path).text())
+    };
+    wait_until("the reads are reported", || {
+        let reports = reports();
+        assert!(!reports.concat().contains("explained:"), "{reports:?}");
+        reports.iter().all(|report| report.contains("requested:"))
+    });
+}

@@ -4,7 +4,7 @@ use hypercache_client::Client;
 use hypercache_client::activity::{Event, Measure, Stream};
 use hypercache_client::profiler::Costs;
 use hypercache_command::key_usage::{KEYS_MAX, Sampled};
-use hypercache_command::spec::Usage;
+use hypercache_command::spec::{ReadKind, Usage};
 use hypercache_command::{Call, Context, key_usage};
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_store::prefixes::Figure;
@@ -44,7 +44,10 @@ pub(super) fn count(context: &Context<'_>, call: &Call<'_>, (client, costs): (&C
     let Some(weight) = ACCESSES.with(|sampler| sampler.weigh(bytes, budget, now)) else { return };
     let writer = Writer { name: client.name_number(), host: client.address.ip() };
     let random = if call.args.len() > KEYS_MAX { rand::rng().random_range(0..usize::MAX) } else { 0 };
-    key_usage::count(context, call, Sampled { weight, bytes, writer, random });
+    // A command that reports on a key must not change the key's statistics.
+    if call.command.read_kind != ReadKind::Statistics {
+        key_usage::count(context, call, Sampled { weight, bytes, writer, random });
+    }
     count_activity(context, call, (client, costs), weight);
 }
 

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use hypercache_command::Call;
+use hypercache_command::spec::ReadKind;
 use hypercache_store::Store;
 use rand::RngExt;
 
@@ -39,7 +40,7 @@ pub(super) fn note(store: &Store, call: &Call<'_>, bytes: usize) {
     draw_interval();
     let positions = || call.command.spec.keys.positions(call.args);
     let count = positions().count();
-    if count == 0 {
+    if count == 0 || call.command.read_kind == ReadKind::Statistics {
         return;
     }
     let chosen = if count == 1 { 0 } else { rand::rng().random_range(0..count) };

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use hypercache_command::spec::{Run, ScriptCommand, SessionCommand};
+use hypercache_command::spec::{ReadKind, Run, ScriptCommand, SessionCommand};
 use hypercache_command::{Call, Command};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::resp::Args;
@@ -84,7 +84,8 @@ impl Costs {
         else {
             return;
         };
-        let Some(store) = registry.selected(session.selected()) else { return };
+        let is_access = call.command.read_kind != ReadKind::Statistics;
+        let Some(store) = registry.selected(session.selected()).filter(|_| is_access) else { return };
         let keys = || call.keys().take(KEYS_MAX);
         let group = keys().count();
         for key in keys() {
