@@ -169,3 +169,10 @@ fn explaining_a_key_is_no_access_to_it() {
         reports.iter().all(|report| report.contains("requested:"))
     });
 }
+
+#[test]
+fn the_command_line_explains_an_empty_key_argument() {
+    let outcome = TestNode::start().cli(&["why", ""]);
+    assert_eq!(outcome.code, Some(1));
+    assert!(outcome.stderr.contains("the key is empty"), "{}", outcome.stderr);
+}

@@ -17,6 +17,9 @@ use crate::process;
 /// The exit status if a report lacks a node, as for `hypercache diagnose`.
 const INCOMPLETE: u8 = 3;
 
+const EMPTY_KEY: &str =
+    "the key is empty. To explain the key with the empty name, send WHY \"\" TEXT with a Redis client";
+
 const WHY_HELP: &str = "Examples:
   hypercache why user:1
   hypercache why --store sessions session:42 --json
@@ -105,6 +108,7 @@ pub struct Rows {
 
 pub fn report(task: &Task) -> ExitCode {
     match task {
+        Task::Why { key, .. } if key.is_empty() => process::fail(EMPTY_KEY),
         Task::Why { key, store, source } => {
             let key = key.as_encoded_bytes();
             let path = format!("/api/why/{}", percent_encode(key, NON_ALPHANUMERIC));
