@@ -214,3 +214,19 @@ fn a_node_accepts_clients_with_any_keepalive_interval() {
     }
     assert_eq!(node.client().text("PING"), "PONG");
 }
+
+#[test]
+fn errors_show_combining_marks_and_escape_invisible_characters() {
+    let directory = hypercache_test_support::temp_dir();
+    let file = directory.path().join("node.yaml");
+    let yaml = "node: { id: \"mu\u{308}ller's\" }\ncluster: { zone: \"a\u{200b}b\" }\n";
+    for (yaml, shown) in [
+        (yaml, "\"mu\u{308}ller's\""),
+        (yaml, r#""a\u{200b}b""#),
+        ("cache: { max_memory: fu\u{308}nf }", "\"fu\u{308}nf\""),
+    ] {
+        std::fs::write(&file, yaml).unwrap();
+        let (code, _, err) = run(cli(&["check-config"]).arg(&file));
+        assert!(code != 0 && err.contains(shown), "{shown}: {err}");
+    }
+}

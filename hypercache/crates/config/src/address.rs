@@ -6,6 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 use super::read::{Names, Read, Reader};
 use super::yaml::{Node, Value};
 
+use crate::notice::in_quotes;
+
 /// The DNS limit on the length of a host name.
 const HOST_BYTES_MAX: usize = 253;
 
@@ -122,7 +124,7 @@ fn resolve(text: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(address) = text.parse() {
         return Ok(vec![address]);
     }
-    let invalid = || format!("{text:?} is not a valid address: {EXPECTED}");
+    let invalid = || format!("{} is not a valid address: {EXPECTED}", in_quotes(text));
     let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
     let port: u16 = port.parse().map_err(|_| invalid())?;
     if host.is_empty() || host == "*" {
@@ -139,7 +141,8 @@ fn resolve(text: &str) -> Result<Vec<SocketAddr>, String> {
     }
     let unresolved = |reason: String| {
         format!(
-            "cannot resolve the host name {host:?} ({reason}): use a name of this machine or an IP address"
+            "cannot resolve the host name {} ({reason}): use a name of this machine or an IP address",
+            in_quotes(host)
         )
     };
     let mut found: Vec<SocketAddr> =

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::Config;
 use super::address::{is_host, overlap};
-use super::notice::{Findings, Notice};
+use super::notice::{Findings, Notice, in_quotes};
 use super::secret::secret;
 use super::units::HumanDuration;
 use crate::sections::cluster::ClusterSection;
@@ -47,18 +47,24 @@ pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings
     let cluster = &config.cluster;
     check_name("cluster.name", &cluster.name, findings);
     if !cluster.zone.is_empty() && !is_name(&cluster.zone) {
-        let message =
-            format!("is {:?}, must be empty or a name of the same form as cluster.name", cluster.zone);
+        let message = format!(
+            "is {}, must be empty or a name of the same form as cluster.name",
+            in_quotes(&cluster.zone)
+        );
         findings.fault("cluster.zone", message);
     }
     if let Some(seed) = cluster.seeds.iter().find(|seed| !is_host_and_port(seed)) {
-        let message = format!("{seed:?} is not valid: expected a host and a port, such as node-2:7946");
+        let message =
+            format!("{} is not valid: expected a host and a port, such as node-2:7946", in_quotes(seed));
         findings.fault("cluster.seeds", message);
     }
     let Announce { host, client_host, .. } = &cluster.announce;
     for (key, host) in [("cluster.announce.host", host), ("cluster.announce.client_host", client_host)] {
         if !host.is_empty() && !is_host(host) {
-            findings.fault(key, format!("{host:?} is not valid: expected a host name or an IP address"));
+            findings.fault(
+                key,
+                format!("{} is not valid: expected a host name or an IP address", in_quotes(host)),
+            );
         }
     }
     partitions(config, findings);
@@ -178,7 +184,7 @@ fn is_host_and_port(text: &str) -> bool {
 pub(super) fn check_name(key: &str, name: &str, findings: &mut Findings) {
     if !is_name(name) {
         let allowed = "letters, digits, `-`, `_` or `.`, starting with a letter or digit";
-        findings.fault(key, format!("is {name:?}, must be 1 to {NAME_BYTES_MAX} {allowed}"));
+        findings.fault(key, format!("is {}, must be 1 to {NAME_BYTES_MAX} {allowed}", in_quotes(name)));
     }
 }
 

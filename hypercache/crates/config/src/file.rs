@@ -4,6 +4,7 @@ use super::read::{Read, Reader, boolean, join, section};
 use super::words::Word;
 use super::yaml::{Node, Value};
 use super::{DEFAULT_STORE, PersistenceChange, PersistenceMode, REPLICATION_FACTORS};
+use crate::notice::in_quotes;
 use crate::sections::stores::StoreChange;
 
 /// `stores`: a list of stores, or a map from name to store.
@@ -41,7 +42,11 @@ impl Read for Stores {
             if let Some(name) = name
                 && let Some(inner) = store.name.replace(name.to_owned()).filter(|inner| inner != name)
             {
-                let message = format!("is {inner:?}, which conflicts with the map key {name:?}; remove it");
+                let message = format!(
+                    "is {}, which conflicts with the map key {}; remove it",
+                    in_quotes(&inner),
+                    in_quotes(name)
+                );
                 reader.refuse(item, &join(&path, "name"), message);
             }
             listed.push(store);

@@ -155,6 +155,12 @@ fn distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
+/// A value for a message. Control and invisible characters are escaped, but combining marks are not, unlike with `{:?}`.
+pub(crate) fn in_quotes(text: &str) -> String {
+    let parts: Vec<_> = text.split('\'').map(|part| part.escape_debug().to_string()).collect();
+    format!("\"{}\"", parts.join("'"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,9 +2,10 @@
 
 use hypercache_protocol::named_enum;
 
-use super::notice::{Findings, Place};
+use super::notice::{Findings, Place, in_quotes};
 pub use super::words::Protocol;
 use super::{Telemetry, TracingMode};
+
 pub use crate::sections::telemetry::Otlp;
 
 #[cfg(test)]
@@ -178,12 +179,12 @@ pub(super) fn validate(telemetry: &Telemetry, findings: &mut Findings) {
             None => {
                 let expected =
                     "expected http://host:port or https://host:port, such as http://localhost:4317";
-                findings.fault(key, format!("{endpoint:?} is not valid: {expected}"));
+                findings.fault(key, format!("{} is not valid: {expected}", in_quotes(endpoint)));
             }
             Some(url) if protocol == Protocol::Grpc && url.has_path() => {
                 findings.fault(
                     key,
-                    format!("{endpoint:?} has a path, which requires the protocol http/protobuf"),
+                    format!("{} has a path, which requires the protocol http/protobuf", in_quotes(endpoint)),
                 );
             }
             Some(url) if protocol == Protocol::Http && !url.uses_http(protocol) => {

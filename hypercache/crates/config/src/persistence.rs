@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::UNIX_EPOCH;
 
 use super::units::HumanDuration;
+use crate::notice::in_quotes;
 use crate::setting::form::Form;
 use crate::{Persistence, PersistenceChange, words};
 
@@ -150,7 +151,7 @@ impl FromStr for RecoverTo {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since.and_then(|since| u64::try_from(since.as_millis()).ok()).map(Self::Time)
         };
-        moment.ok_or_else(|| format!("{text:?} is not a valid recovery point: {MOMENT_EXPECTED}"))
+        moment.ok_or_else(|| format!("{} is not a valid recovery point: {MOMENT_EXPECTED}", in_quotes(text)))
     }
 }
 

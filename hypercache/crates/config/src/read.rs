@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::notice::{Notice, Place, Places, hint};
+use super::notice::{Notice, Place, Places, hint, in_quotes};
 use super::units::{DURATION_EXPECTED, HumanDuration, SIZE_EXPECTED, Size, SizeOrShare};
 use super::words::Word;
 use super::yaml::{Entry, Node, Value};
@@ -92,7 +92,7 @@ impl Reader {
     pub fn expected<T>(&mut self, node: &Node, path: &str, expected: &str) -> Option<T> {
         let message = match &node.value {
             Value::Nothing => format!("has no value: {expected}, or remove the key"),
-            Value::Text(text) => format!("{text:?} is not valid: {expected}"),
+            Value::Text(text) => format!("{} is not valid: {expected}", in_quotes(text)),
             other => format!("{expected}, found {}", other.kind()),
         };
         self.refuse(node, path, message);

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::notice::in_quotes;
 use crate::setting::bound;
 
 /// A number of bytes, written `1GB`, `512MB`, `64KB` or in plain bytes.
@@ -24,14 +25,14 @@ impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a valid size: {SIZE_EXPECTED}");
+        let wrong = || format!("{} is not a valid size: {SIZE_EXPECTED}", in_quotes(text));
         let (number, unit) = Decimal::split(text.trim()).ok_or_else(wrong)?;
         let factor = size_factor(&unit.trim_start().to_ascii_uppercase()).ok_or_else(wrong)?;
         if factor == 1 && !number.is_whole() {
             return Err(wrong());
         }
         let bytes = number.times(factor.into()).and_then(|bytes| bytes.try_into().ok());
-        bytes.map(Self).ok_or_else(|| format!("{text:?} does not fit in 64 bits"))
+        bytes.map(Self).ok_or_else(|| format!("{} does not fit in 64 bits", in_quotes(text)))
     }
 }
 
@@ -81,7 +82,7 @@ impl FromStr for SizeOrShare {
         let percent = digits.trim_end().parse().ok().filter(|percent| *percent <= 100);
         percent
             .map(|percent| if percent == 0 { Self::Size(0) } else { Self::Share(percent) })
-            .ok_or_else(|| format!("{text:?} is not a valid percentage: expected 0% to 100%"))
+            .ok_or_else(|| format!("{} is not a valid percentage: expected 0% to 100%", in_quotes(text)))
     }
 }
 
@@ -143,7 +144,7 @@ impl HumanDuration {
     }
 
     fn parse(text: &str, length_of: fn(&str) -> Option<Duration>, most: u128) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a valid duration: {DURATION_EXPECTED}");
+        let wrong = || format!("{} is not a valid duration: {DURATION_EXPECTED}", in_quotes(text));
         let mut rest = text.trim();
         if rest == "0" {
             return Ok(Self(Duration::ZERO));
@@ -162,7 +163,7 @@ impl HumanDuration {
                 .times(factor)
                 .and_then(|part| nanoseconds.checked_add(part))
                 .filter(|sum| *sum <= most)
-                .ok_or_else(|| format!("{text:?} is longer than 584 years"))?;
+                .ok_or_else(|| format!("{} is longer than 584 years", in_quotes(text)))?;
             rest = after.trim_start();
         }
         Ok(Self::from_nanos(nanoseconds))

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::address::overlap;
 use super::cluster::{NAME_BYTES_MAX, check_name};
-use super::notice::Findings;
+use super::notice::{Findings, in_quotes};
 use super::read::join;
 use super::resolve::PASSWORD_BYTES_MAX;
 use super::units::Size;
@@ -146,8 +146,10 @@ fn stores(config: &Config, unlisted: usize, findings: &mut Findings) {
     match config.stores.iter().position(|store| store.name == DEFAULT_STORE) {
         Some(0) => {}
         Some(index) => {
-            let message =
-                format!("is {DEFAULT_STORE:?}, which must be the first store, because it is database 0");
+            let message = format!(
+                "is {}, which must be the first store, because it is database 0",
+                in_quotes(DEFAULT_STORE)
+            );
             findings.fault(&format!("stores[{}].name", index - unlisted), message);
         }
         None => findings.fault("stores", format!("has no store named `{DEFAULT_STORE}`")),
@@ -162,8 +164,10 @@ fn stores(config: &Config, unlisted: usize, findings: &mut Findings) {
         let path = format!("stores[{listed}]");
         store_rules(store, &config.new_store(String::new()), &path, findings);
         if !names.insert(store.name.as_str()) {
-            findings
-                .fault(&format!("{path}.name"), format!("{:?} is the name of an earlier store", store.name));
+            findings.fault(
+                &format!("{path}.name"),
+                format!("{} is the name of an earlier store", in_quotes(&store.name)),
+            );
         }
         more_than_all(config, store, &path, findings);
     }
@@ -176,7 +180,8 @@ fn store_name(store: &Store, key: &str, findings: &mut Findings) {
         && !name.chars().all(|c| c.is_ascii_digit());
     if !valid {
         let message = format!(
-            "is {name:?}, must be 1 to {NAME_BYTES_MAX} letters, digits, `-` or `_`, and not only digits"
+            "is {}, must be 1 to {NAME_BYTES_MAX} letters, digits, `-` or `_`, and not only digits",
+            in_quotes(name)
         );
         findings.fault(key, message);
     }
@@ -325,7 +330,10 @@ fn log_filter(filter: &str) -> Result<(), String> {
         };
         if !valid {
             let levels = LEVELS.join(", ");
-            return Err(format!("{term:?} is not valid: expected a level ({levels}) or target=level"));
+            return Err(format!(
+                "{} is not valid: expected a level ({levels}) or target=level",
+                in_quotes(term)
+            ));
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ use chrono::{DateTime, Utc};
 use croner::Cron;
 use croner::parser::{CronParser, Year};
 
+use crate::notice::in_quotes;
 use crate::units::HumanDuration;
 
 const EXPECTED: &str = "expected an interval such as 6h, or a cron expression in UTC such as \"30 3 * * *\"";
@@ -58,7 +59,7 @@ impl FromStr for Schedule {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = |reason: &dyn fmt::Display| format!("{text:?} is not valid: {reason}");
+        let invalid = |reason: &dyn fmt::Display| format!("{} is not valid: {reason}", in_quotes(text));
         let times = if text.starts_with('@') || text.split_whitespace().count() >= 5 {
             let parser = CronParser::builder().year(Year::Disallowed).sloppy_ranges(true).build();
             let cron = parser.parse(text).map_err(|error| invalid(&format!("{EXPECTED} ({error})")))?;

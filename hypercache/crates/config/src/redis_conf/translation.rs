@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::environment::Assignment;
-use crate::notice::{Notice, Place, hint};
+use crate::notice::{Notice, Place, hint, in_quotes};
 use crate::redis_conf::table::{Action, Directive};
 use crate::redis_conf::values::{Kind, integer};
 use crate::redis_conf::{DataFiles, table};
@@ -288,7 +288,7 @@ pub(super) fn list(values: &[String]) -> Vec<&str> {
 pub(super) fn user(translation: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
     let (name, rules) = values.split_first().ok_or("has no user name")?;
     if translation.users.iter().any(|user| user.name == *name) {
-        return Err(format!("{name:?} is already defined"));
+        return Err(format!("{} is already defined", in_quotes(name)));
     }
     translation.users.push(User { name: name.clone(), rules: rules.iter().cloned().map(Secret).collect() });
     Ok(())

@@ -1,5 +1,6 @@
 //! The types of values that the configuration keys do not check themselves.
 
+use crate::notice::in_quotes;
 use crate::read::boolean;
 use crate::units::Size;
 use crate::yaml::Value;
@@ -34,7 +35,7 @@ pub const MEMORY: Kind = Kind::Memory(0, i64::MAX);
 impl Kind {
     /// Checks a value, and returns it in its canonical form.
     pub fn check(self, text: &str) -> Result<String, String> {
-        let invalid = |expected: &str| format!("{text:?} is not valid: expected {expected}");
+        let invalid = |expected: &str| format!("{} is not valid: expected {expected}", in_quotes(text));
         match self {
             Self::YesNo => boolean(&Value::Text(text.to_owned()))
                 .map(|is_on| if is_on { "yes" } else { "no" }.to_owned())
@@ -75,8 +76,8 @@ impl Kind {
 pub fn integer(text: &str, least: i64, most: i64) -> Result<i64, String> {
     let number = text.parse().ok().filter(|number| (least..=most).contains(number));
     number.ok_or_else(|| match most {
-        i64::MAX => format!("{text:?} is not valid: expected an integer of at least {least}"),
-        _ => format!("{text:?} is not valid: expected an integer from {least} to {most}"),
+        i64::MAX => format!("{} is not valid: expected an integer of at least {least}", in_quotes(text)),
+        _ => format!("{} is not valid: expected an integer from {least} to {most}", in_quotes(text)),
     })
 }
 
