@@ -127,9 +127,12 @@ impl Router {
         Planner { map, me: self.view.me(), registry: &self.registry }
     }
 
-    /// The number of this node's clients whose blocking command has been forwarded.
+    /// The number of this node's clients whose blocking command has been forwarded. A command that has come back, because
+    /// this node now leads its keys, waits among the local ones and does not count.
     pub fn clients_blocked_elsewhere(&self) -> usize {
-        Arc::strong_count(&self.blocked) - 1
+        let handler = self.handler.get().and_then(Weak::upgrade);
+        let here = handler.zip(self.view.me()).map_or(0, |(handler, me)| handler.busy_sessions_of(me));
+        (Arc::strong_count(&self.blocked) - 1).saturating_sub(here)
     }
 
     /// See `Relay::lost`.

@@ -133,6 +133,11 @@ impl ForwardHandler {
         }
     }
 
+    /// The number of a node's remote sessions that are running a command here.
+    pub(crate) fn busy_sessions_of(&self, node: NodeId) -> usize {
+        self.hosted.count_busy(node)
+    }
+
     /// The runtime for a node's request: the handler thread that read it, or else a fixed thread for that node.
     fn runtime_for(&self, from: NodeId) -> &Handle {
         let here = Handle::try_current().ok().map(|runtime| runtime.id());

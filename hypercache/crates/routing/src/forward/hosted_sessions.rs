@@ -77,6 +77,11 @@ impl HostedSessions {
         }
     }
 
+    /// The number of a node's sessions that are taken out.
+    pub fn count_busy(&self, from: NodeId) -> usize {
+        self.0.lock().iter().filter(|((node, _), entry)| *node == from && entry.session.is_none()).count()
+    }
+
     /// Renews a node's sessions.
     pub fn renew(&self, from: NodeId, remote_sessions: &[u64]) {
         let (now, mut hosted) = (Instant::now(), self.0.lock());
