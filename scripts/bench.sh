@@ -11,8 +11,12 @@ Usage: bench.sh BENCHMARK [--smoke] [--json FILE] [--help] [OPTION ...]
 Builds the programs and runs one benchmark. Other options go to the benchmark's Python script.
 PROFILE selects the Cargo profile (default: release). BINARY and LOADGEN name programs to use instead.
 
-  headline      the README's figures: speed, replicated, the memory part of compression, and memory
-                per key. Takes no options. 12 min; requires what those benchmarks do
+  headline      the README's figures: everyday, speed, replicated, the memory part of compression, and
+                memory per key. Takes no options. 17 min; requires what those benchmarks do
+  everyday      1 KB JSON values with TTLs and the shipped settings, on one node and on three:
+                throughput, CPU time, p99 latency and memory relative to Valkey. --rows ROW ... and
+                --rounds N select a part, and --earlier PROGRAM compares another build. 5 min;
+                requires valkey-server and two CPUs
   speed         SET and GET at pipeline depths 1, 16 and 64: throughput, p99 latency and CPU time
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
                 and --valkey)
@@ -100,7 +104,14 @@ example=
 smoke=(--rounds 1 --requests 20000)
 case $what in
   expiry-storm | hit-ratio | memory-per-key) exec "scripts/bench/$what.sh" "${@:2}" ;;
-  headline) tools+=(redis-cli valkey-server) ;;
+  headline)
+    tools+=(redis-cli valkey-server)
+    example=span_sink
+    ;;
+  everyday)
+    example=span_sink
+    smoke=(--rounds 1 --window 0.2 --keys 5000)
+    ;;
   layouts | loadgen) ;;
   sockets) example=bare_server ;;
   telemetry) example=span_sink ;;
@@ -161,6 +172,7 @@ source scripts/lib/programs.sh
 [ -z "$example" ] || cargo build --quiet --locked --profile "$profile" --example "$example"
 BINARY=$(realpath "$node") LOADGEN=$(realpath "$loadgen")
 export BINARY LOADGEN
+[ "$example" != span_sink ] || export SPAN_SINK=$built/examples/span_sink
 [ "$what" != headline ] || exec scripts/bench/headline.sh "$@"
 if [ "$what" = forwarding ]; then
   source scripts/ci/install-libraries.sh
@@ -174,7 +186,7 @@ if [ "$what" = allocators ]; then
   cargo build --quiet --locked --profile "$profile" -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster | replicated) program=${what}_bench.py options=(--loadgen "$LOADGEN" ${options[@]+"${options[@]}"}) ;;
+  everyday | speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster | replicated) program=${what}_bench.py options=(--loadgen "$LOADGEN" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$built/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$LOADGEN" --bare "$built/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   families | follower | forwarding | growth | idle | json | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
@@ -187,7 +199,7 @@ case $what in
   flames) program=flame_graph.py ;;
 esac
 if [ "$what" = telemetry ]; then
-  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$built/examples/span_sink"; }
+  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$SPAN_SINK"; }
   # shellcheck disable=SC2064 # the process is the one that was started just now
   trap "kill $!" EXIT
   read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"

@@ -13,6 +13,7 @@ measure() { # benchmark, option ...
   python3 "scripts/bench/$1_bench.py" --node "$BINARY" --loadgen "$LOADGEN" "${@:2}"
 }
 "$BINARY" --version
+measure everyday
 measure speed --pin 0/1 --rounds 7 --requests 200000 --redis
 measure replicated --rounds 7 --requests 200000
 measure compression --pin 0/1 --parts memory

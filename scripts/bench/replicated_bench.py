@@ -126,8 +126,8 @@ Samples = dict[tuple[Load, str, str], list[float]]
 
 
 @contextlib.contextmanager
-def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Endpoint]]:
-    """Starts a primary and its replicas, and waits until those are online."""
+def valkey_servers(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Server]]:
+    """Starts a primary and its replicas, and waits until those are online. The primary comes first."""
     replicas = [f"slave{number}" for number in range(factor - 1)]
     program = [*shlex.split(command), "--repl-diskless-sync-delay", "0"]
     servers = {role: Server(VALKEY, program, directory / role, mode="aof_only") for role in ("primary", *replicas)}
@@ -142,11 +142,17 @@ def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator
                 if time.monotonic() > deadline:
                     raise TimeoutError("Valkey's replicas are not online after 60 s")
                 time.sleep(0.05)
+        yield list(servers.values())
+
+
+@contextlib.contextmanager
+def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Endpoint]]:
+    with valkey_servers(command, directory, factor) as servers:
 
         def cpu_seconds() -> float:
-            return sum(server.processor_seconds() for server in servers.values())
+            return sum(server.processor_seconds() for server in servers)
 
-        yield [Endpoint(name, primary.address, cpu_seconds, name == VALKEY_WAIT) for name in (VALKEY, VALKEY_WAIT)]
+        yield [Endpoint(name, servers[0].address, cpu_seconds, name == VALKEY_WAIT) for name in (VALKEY, VALKEY_WAIT)]
 
 
 def cluster_endpoints(cluster: Cluster, factor: int) -> list[Endpoint]:

@@ -39,6 +39,12 @@ def processor_seconds(pid):
     return time.clock_gettime(~pid << 3 | 2) + sum(map(int, children)) / TICKS
 
 
+def status_bytes(pid: int, field: str) -> int:
+    """A size in /proc/PID/status, such as `RssAnon`."""
+    status = pathlib.Path(f"/proc/{pid}/status").read_text()
+    return int(status.split(f"{field}:")[1].split()[0]) * 1024
+
+
 class Server:
     """A server with its files in `folder`. `mode` is one of a node's, `fsync` too; Redis and Valkey get what is nearest to it.
 
@@ -131,8 +137,7 @@ class Server:
 
     def memory(self, field="VmRSS"):
         """Resident bytes; `VmHWM`: the most since `forget_peak`."""
-        status = pathlib.Path(f"/proc/{self.pid}/status").read_text()
-        return int(status.split(f"{field}:")[1].split()[0]) * 1024
+        return status_bytes(self.pid, field)
 
     def forget_peak(self):
         pathlib.Path(f"/proc/{self.pid}/clear_refs").write_text("5")
