@@ -61,7 +61,7 @@ impl Entry {
         self.0.prefetch();
     }
 
-    /// Prefetches a separately allocated value. This has to load the start of the entry.
+    /// Prefetches a string, or the start of another value. This has to load the start of the entry.
     pub(super) fn prefetch_value(&self) {
         self.0.prefetch_own();
     }

@@ -21,7 +21,7 @@ use std::ptr::NonNull;
 use crate::keyspace::entry::layout::shape::{
     ALIGN, HEADER_BYTES, KIND_MAX, Plan, SHORT_DEADLINE_BASE, SHORT_DEADLINE_BYTES, SLOT_AT, Shape, WORD,
 };
-use crate::prefetch::prefetch;
+use crate::prefetch::{prefetch, prefetch_start};
 use crate::value::Value;
 use crate::value::data_type::data_types;
 use crate::value::string::{Str, StrRef};
@@ -156,8 +156,11 @@ impl Piece {
         prefetch::<2>(self.0.as_ptr());
     }
 
-    /// Prefetches a separately allocated value. This has to load the value's address from the piece.
+    /// Prefetches a string, or the start of another value. This has to load the value's address from the piece.
     pub(super) fn prefetch_own(&self) {
+        if let Some(text) = self.fixed_text() {
+            return prefetch_start(text);
+        }
         if let Some(encoded) = self.compressed() {
             // zstd reads its streams backwards, which the CPU does not predict.
             return prefetch::<6>(encoded.as_ptr());
