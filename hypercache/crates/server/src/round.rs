@@ -16,7 +16,9 @@ use hypercache_command::context::{Place, ahead};
 use hypercache_store::Registry;
 
 /// Requests and replies up to this size wait for their round. Larger ones are not worth copying.
-pub(super) const COPIED_BYTES_MAX: usize = 16 * 1024;
+pub(super) const COPIED_BYTES_MAX: usize = 8 * 1024;
+/// A larger buffer is not reused.
+const BUFFER_BYTES_MAX: usize = 16 * 1024;
 /// The total size of the buffers that a thread retains between rounds.
 const SPARE_BYTES_MAX: usize = 256 * 1024;
 /// The capacity of a new buffer. Most single requests and replies fit.
@@ -73,7 +75,7 @@ impl Round {
     /// Returns a buffer to the pool, unless it is too large or the pool is full.
     pub(super) fn give_back(&self, mut buffer: Vec<u8>) {
         let bytes = self.spare_bytes.get() + buffer.capacity();
-        if (BUFFER_BYTES_MIN..=COPIED_BYTES_MAX).contains(&buffer.capacity()) && bytes <= SPARE_BYTES_MAX {
+        if (BUFFER_BYTES_MIN..=BUFFER_BYTES_MAX).contains(&buffer.capacity()) && bytes <= SPARE_BYTES_MAX {
             buffer.clear();
             self.spare.borrow_mut().push(buffer);
             self.spare_bytes.set(bytes);
@@ -165,7 +167,7 @@ mod tests {
     fn the_buffer_pool_is_bounded() {
         let round = Round::default();
         round.give_back(Vec::new());
-        round.give_back(Vec::with_capacity(COPIED_BYTES_MAX + 1));
+        round.give_back(Vec::with_capacity(BUFFER_BYTES_MAX + 1));
         assert!(round.spare.borrow().is_empty());
         (0..1000).for_each(|_| round.give_back(Vec::with_capacity(1024)));
         assert_eq!(round.spare.borrow().iter().map(Vec::capacity).sum::<usize>(), SPARE_BYTES_MAX);
