@@ -27,6 +27,9 @@ pub const COMPRESSED_MAX: usize = 1 << 30;
 /// Smaller frames gain nothing from compression.
 const COMPRESSED_MIN: usize = 64;
 
+/// A smaller frame uses LZ4 instead of zstd, which builds its entropy tables for each frame while the client waits.
+const ZSTD_MIN: usize = 16 << 10;
+
 /// The maximum size of a record's length prefix.
 const LENGTH_MAX: usize = 10;
 
@@ -131,6 +134,7 @@ pub fn seal(
     let raw = bytes.len().saturating_sub(HEADER);
     let mut used = Compression::None;
     if compression != Compression::None && (COMPRESSED_MIN..=COMPRESSED_MAX).contains(&raw) {
+        let compression = if raw < ZSTD_MIN { Compression::Lz4 } else { compression };
         let packed = block::compress(compression, &bytes[HEADER..]);
         if packed.len() < raw {
             bytes.truncate(HEADER);
@@ -239,6 +243,22 @@ mod tests {
         fn arbitrary_bytes_yield_bounded_records(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             let total: usize = Records::new(&bytes).map(|record| record.len() + 1).sum();
             prop_assert!(total <= bytes.len());
+        }
+    }
+
+    #[test]
+    fn only_a_large_frame_uses_zstd() {
+        for (length, setting, used) in [
+            (ZSTD_MIN / 2, Compression::Zstd, Compression::Lz4),
+            (ZSTD_MIN, Compression::Zstd, Compression::Zstd),
+            (ZSTD_MIN, Compression::Lz4, Compression::Lz4),
+            (ZSTD_MIN / 2, Compression::None, Compression::None),
+        ] {
+            let record = vec![b'x'; length];
+            let bytes = frame(std::slice::from_ref(&record), setting);
+            let header = Header::decode(&bytes, 99).unwrap();
+            assert_eq!(header.compression, used, "{length} bytes with {setting:?}");
+            assert!(Records::new(&header.unpack(&bytes[HEADER..], 99).unwrap()).eq([&record[..]]));
         }
     }
 
