@@ -10,13 +10,13 @@ use crate::adaptation::usage::Usage;
 /// Threads are contending for CPUs if their wait time reaches this share of their run time.
 const WAITING: f64 = 0.2;
 /// This share of a CPU justifies another thread. Longer rounds make up for less.
-const WORTH_A_THREAD: f64 = 0.2;
+const WORTH_A_THREAD: f64 = 0.35;
 /// The idle share of a CPU at which waiting threads are badly placed. With more, the machine is not crowded. With less,
 /// other programs would take the time that inactive threads free.
 const WASTED: Range<f64> = 0.15..0.6;
 /// The reduced set of threads is a bottleneck if it runs for the first share of the time, while the second share of a
 /// CPU is idle.
-const SATURATED: (f64, f64) = (0.9, 0.3);
+const SATURATED: (f64, f64) = (0.9, 0.5);
 /// A change needs this many consecutive samples in favor, because the scheduler takes a moment to place the threads.
 /// A load's first sample is enough by itself, because the onset samples have given it that moment.
 const STREAK_MAX: u32 = 2;
@@ -123,6 +123,13 @@ mod tests {
             }
             assert_eq!(changes(&mut policy, CALM_SAMPLES, found)[0], (2, reason));
         }
+    }
+
+    #[test]
+    fn a_client_that_takes_half_a_cpu_leaves_too_little_for_a_second_thread() {
+        let mut policy = Crowding::new(2, 2);
+        assert_eq!(changes(&mut policy, STREAK_MAX, [1.25, 0.55, 0.18]), [(1, "crowded")]);
+        assert_eq!(changes(&mut policy, 100, [0.98, 0.03, 0.4]), []);
     }
 
     #[test]
