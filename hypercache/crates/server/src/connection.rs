@@ -11,6 +11,7 @@ mod sending;
 mod state;
 #[cfg(test)]
 mod tests;
+mod trailing_reads;
 mod waiting;
 
 use std::cell::Cell;
@@ -36,6 +37,7 @@ use crate::connection::gathering::Gathering;
 use crate::connection::invalidations::CachingBatch;
 use crate::connection::measuring::Backlog;
 use crate::connection::state::Closing;
+use crate::connection::trailing_reads::TrailingReads;
 use crate::worker::Buffers;
 use crate::{Shared, round};
 
@@ -97,6 +99,7 @@ where
         parser,
         pending,
         gathering: None,
+        trailing_reads: TrailingReads::default(),
         caching: None,
         backlog: None,
         deferred_batches,
@@ -130,6 +133,7 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if any.
     gathering: Option<Box<Gathering>>,
+    trailing_reads: TrailingReads,
     /// Set from the start of a batch until its replies are ready, if the client receives invalidations.
     caching: Option<CachingBatch>,
     backlog: Option<Box<Backlog>>,
@@ -316,7 +320,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await
             }
             Progress::Waiting => Box::pin(self.wait()).await?,
-            Progress::Gathering => Box::pin(self.gather()).await,
+            Progress::Gathering => {
+                let next = Box::pin(self.gather()).await;
+                poll_fn(|cx| Poll::Ready(self.run_trailing_reads(cx, next))).await
+            }
             Progress::Arrived | Progress::End(_) => progress,
         })
     }
