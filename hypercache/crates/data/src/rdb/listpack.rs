@@ -68,6 +68,12 @@ impl Listpack {
         self.count += 1;
     }
 
+    /// Adds the `count` entries that `write` appends.
+    pub fn push_entries(&mut self, count: usize, write: impl FnOnce(&mut Vec<u8>)) {
+        write(&mut self.written);
+        self.count += count;
+    }
+
     /// Its bytes.
     pub fn finish(self) -> Vec<u8> {
         let Self { mut written, count } = self;
@@ -87,8 +93,7 @@ pub fn write_before<'a>(
 ) -> Vec<u8> {
     let mut listpack = Listpack::with_room(2 * written.len());
     elements.for_each(|element| listpack.push(element));
-    listpack.written.extend_from_slice(written);
-    listpack.count += count;
+    listpack.push_entries(count, |entries| entries.extend_from_slice(written));
     listpack.finish()
 }
 

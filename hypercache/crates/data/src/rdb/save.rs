@@ -116,13 +116,10 @@ fn integers(set: &Set) -> Vec<u8> {
 }
 
 fn write_zset(format: Format, zset: &ZSet, writer: &mut Writer) {
-    if zset.encoding() == "listpack" && format != Format::Redis5 {
+    if let Some(packed) = zset.packed().filter(|_| format != Format::Redis5) {
         writer.byte(kind::ZSET_LISTPACK);
         let mut listpack = Listpack::with_room(2 * zset.heap_bytes());
-        zset.scan(0, usize::MAX, |pair| {
-            listpack.push(pair.member);
-            push_score(&mut listpack, pair.score);
-        });
+        listpack.push_entries(2 * zset.len(), |entries| packed.write_listpack(entries));
         writer.string(&listpack.finish());
         return;
     }
@@ -132,17 +129,6 @@ fn write_zset(format: Format, zset: &ZSet, writer: &mut Writer) {
     for pair in zset.iter().rev() {
         writer.string(&pair.member.bytes());
         writer.double(pair.score);
-    }
-}
-
-/// Appends a score as an integer if possible, otherwise as text that `strtod` reads back.
-fn push_score(listpack: &mut Listpack, score: f64) {
-    let whole = score as i64;
-    // Beyond 2^53 not every integer is a double, and the text with an exponent is as good.
-    if whole as f64 == score && whole.unsigned_abs() < 1 << 53 {
-        listpack.push(Element::Int(whole));
-    } else {
-        listpack.push(Element::Bytes(ryu::Buffer::new().format(score).as_bytes()));
     }
 }
 

@@ -170,6 +170,28 @@ fn every_encoding_round_trips() {
 }
 
 #[test]
+fn a_small_sorted_set_has_the_same_listpack_in_every_format_of_its_scores() {
+    let whole = (0..53).flat_map(|bits| [(1_i64 << bits) - 1, -(1 << bits)]);
+    let whole = whole.map(|number| (number as f64, number.to_string()));
+    let others =
+        [(0.25, "0.25"), (1e-9, "1e-9"), (2_f64.powi(53), "9007199254740992.0"), (f64::INFINITY, "inf")];
+    for (score, text) in whole.chain(others.map(|(score, text)| (score, text.to_owned()))) {
+        // The lower score widens the format that both share.
+        for (lower, lower_text) in [(score, &*text), (-5000.5, "-5000.5"), (f64::NEG_INFINITY, "-inf")] {
+            if lower > score {
+                continue;
+            }
+            let mut expected = Writer::new();
+            expected.byte(kind::ZSET_LISTPACK);
+            let elements = ["a", lower_text, "b", &text].map(|text| Element::new(text.as_bytes()));
+            expected.string(&listpack::write(elements.into_iter(), 0));
+            let value = zset(&[("a", lower), ("b", score)], &Limits::DEFAULT);
+            assert_eq!(written(&value), expected.into_bytes(), "{lower} and {score}");
+        }
+    }
+}
+
+#[test]
 fn a_round_trip_preserves_the_encoding() {
     let cases = [
         (list(&["a"; 3], &NARROW), "listpack"),

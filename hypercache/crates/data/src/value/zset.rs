@@ -226,6 +226,14 @@ impl ZSet {
         }
     }
 
+    /// The compact encoding, if the sorted set has it.
+    pub(crate) fn packed(&self) -> Option<&Packed> {
+        match &self.0 {
+            Form::Packed(packed) => Some(packed),
+            Form::Large(_) => None,
+        }
+    }
+
     fn make_large(&mut self) {
         if let Form::Packed(packed) = &self.0 {
             let mut large = Box::new(Large::new());

@@ -3,7 +3,7 @@
 //! An entry is an encoding byte, the string or integer, and a trailing length for reverse traversal
 //! (<https://github.com/antirez/listpack/blob/master/listpack.md>).
 
-use crate::value::element::Element;
+use crate::value::element::{Element, compact};
 use crate::value::varint;
 
 const SHORT_TEXT: u8 = 0x80;
@@ -14,6 +14,9 @@ const INT_16: u8 = 0xf1;
 const INT_24: u8 = 0xf2;
 const INT_32: u8 = 0xf3;
 const INT_64: u8 = 0xf4;
+
+/// `transcode` converts an entry of up to this size with one fixed-size copy.
+const SMALL_ENTRY_BYTES: usize = 32;
 
 impl Element<'_> {
     /// The size of the entry that `write` appends.
@@ -59,6 +62,24 @@ impl Element<'_> {
             let more = if group + 1 == groups { 0 } else { 0x80 };
             put(&[(length >> (7 * group)) as u8 & 0x7f | more]);
         }
+    }
+}
+
+/// Consumes the first element in the `compact` encoding, and appends its entry to `entries`.
+#[inline(always)]
+pub(in crate::value) fn transcode(rest: &mut &[u8], entries: &mut Vec<u8>) {
+    // Both encodings of a short text are a byte with its length, and then the text.
+    if let Some(chunk @ &[length, ..]) = rest.first_chunk::<SMALL_ENTRY_BYTES>()
+        && usize::from(length) + 2 <= SMALL_ENTRY_BYTES
+    {
+        let (start, end) = (entries.len(), 1 + usize::from(length));
+        entries.extend_from_slice(chunk);
+        let entry = &mut entries[start..];
+        (entry[0], entry[end]) = (SHORT_TEXT | length, 1 + length);
+        entries.truncate(start + end + 1);
+        *rest = &rest[end..];
+    } else {
+        compact::take(rest).element().write(entries);
     }
 }
 
@@ -149,6 +170,22 @@ fn first(bytes: &[u8]) -> (Element<'_>, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn transcoding_gives_the_entry_of_every_kind_of_element() {
+        let others = ["0", "-1", "70000", "0123456789abcdef", "123e4567-e89b-12d3-a456-426614174000"];
+        for text in (0..300).map(|len| "x".repeat(len)).chain(others.map(str::to_owned)) {
+            for following in 0..=SMALL_ENTRY_BYTES {
+                let (mut encoded, mut entries, mut expected) = (Vec::new(), vec![7], vec![7]);
+                compact::Encoded::of(text.as_bytes()).write(&mut encoded);
+                encoded.resize(encoded.len() + following, 0xee);
+                let mut rest = &encoded[..];
+                transcode(&mut rest, &mut entries);
+                Element::new(text.as_bytes()).write(&mut expected);
+                assert_eq!((entries, rest.len()), (expected, following), "{text}");
+            }
+        }
+    }
 
     #[test]
     fn entries_have_listpack_sizes_and_round_trip() {

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use crate::value::counted::Counted;
-use crate::value::element::Element;
 use crate::value::element::compact::{self, Encoded};
+use crate::value::element::{Element, listpack};
 use crate::value::zset::Pair;
 use crate::value::zset::scores::Format;
 
@@ -54,6 +54,15 @@ impl Packed {
             member: compact::take(&mut rest).element(),
             score: format.read(scores, rank),
         })
+    }
+
+    /// Appends the listpack entries of each member and its score to `entries`.
+    pub(crate) fn write_listpack(&self, entries: &mut Vec<u8>) {
+        let ((mut members, scores), format) = (self.columns(), self.format);
+        for score in scores.chunks_exact(format.width()) {
+            listpack::transcode(&mut members, entries);
+            format.write_listpack(score, entries);
+        }
     }
 
     /// The pairs of these ranks, each below `len`.

@@ -1,5 +1,6 @@
 //! The format that all scores of a small sorted set share.
 
+use crate::value::element::Element;
 use crate::value::element::compact::{read_signed, signed_width};
 
 /// Scores with up to three decimal places, such as prices, are stored as multiples of the inverse of this.
@@ -63,5 +64,26 @@ impl Format {
     #[inline(always)]
     pub(super) fn read(self, scores: &[u8], rank: usize) -> f64 {
         self.decode(read_signed(&scores[rank * self.width()..][..self.width()]))
+    }
+
+    /// Appends the listpack entry of an encoded score to `entries`.
+    #[inline(always)]
+    pub(super) fn write_listpack(self, score: &[u8], entries: &mut Vec<u8>) {
+        match (self, read_signed(score)) {
+            // Every integer of up to six bytes is a double.
+            (Self::Whole(..=6), whole) => Element::Int(whole).write(entries),
+            (_, bits) => write_score(self.decode(bits), entries),
+        }
+    }
+}
+
+/// Appends a score as an integer if possible, otherwise as text that `strtod` reads back.
+fn write_score(score: f64, entries: &mut Vec<u8>) {
+    let whole = score as i64;
+    // Beyond 2^53 not every integer is a double, and the text with an exponent is as good.
+    if whole as f64 == score && whole.unsigned_abs() < 1 << 53 {
+        Element::Int(whole).write(entries);
+    } else {
+        Element::Bytes(ryu::Buffer::new().format(score).as_bytes()).write(entries);
     }
 }
