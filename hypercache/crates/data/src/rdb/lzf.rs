@@ -8,6 +8,8 @@ use crate::rdb::Malformed;
 
 const LITERALS_MAX: usize = 32;
 const FEW_LITERALS: usize = 16;
+/// The bytes behind the compressed text that a fixed-size copy can overwrite.
+const SPARE_BYTES: usize = FEW_LITERALS;
 const DISTANCE_MAX: usize = 1 << 13;
 const REPEAT_MIN: usize = 3;
 const REPEAT_MAX: usize = 264;
@@ -77,16 +79,17 @@ pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let bits = (usize::BITS - text.len().leading_zeros()).clamp(TABLE_BITS_MIN, TABLE_BITS_MAX);
     // Maps the hash of three bytes to their last position.
     let mut seen = vec![0_u32; 1 << bits];
-    let (mut bytes, mut literals) = (Vec::with_capacity(bytes_max.min(text.len())), 0);
-    while bytes.len() <= bytes_max
-        && let Some((at, before)) = next_repetition(text, literals, &mut seen, bits)
-    {
-        push_literals(&mut bytes, &text[literals..], at - literals);
-        let repeat = in_common(&text[at..text.len().min(at + REPEAT_MAX)], &text[before..]);
-        push_repetition(&mut bytes, repeat, at - before);
+    let longest = text.len() + text.len().div_ceil(LITERALS_MAX);
+    let mut bytes = vec![0; bytes_max.min(longest) + SPARE_BYTES];
+    let (mut free, mut literals) = (&mut bytes[..], 0);
+    while let Some((at, before)) = next_repetition(text, literals, &mut seen, bits) {
+        let repeat = repeat_length(&text[at..], &text[before..]);
+        free = put_literals(free, &text[literals..], at - literals)?;
+        free = put_repetition(free, repeat, at - before)?;
         literals = at + repeat;
     }
-    push_literals(&mut bytes, &text[literals..], text.len() - literals);
+    let unused = put_literals(free, &text[literals..], text.len() - literals)?.len();
+    bytes.truncate(bytes.len() - unused);
     (bytes.len() <= bytes_max).then_some(bytes)
 }
 
@@ -106,41 +109,53 @@ fn next_repetition(text: &[u8], start: usize, seen: &mut [u32], bits: u32) -> Op
     None
 }
 
-/// The length of the common prefix.
-fn in_common(one: &[u8], other: &[u8]) -> usize {
+/// The length of the common prefix, up to `REPEAT_MAX`, which is a multiple of 8.
+#[inline(always)]
+fn repeat_length(one: &[u8], other: &[u8]) -> usize {
     let mut same = 0;
-    for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
+    while let (Some(one), Some(other)) = (one[same..].first_chunk(), other[same..].first_chunk()) {
         let different = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
-        same += different.trailing_zeros() as usize / 8;
         if different != 0 {
-            return same;
+            return same + different.trailing_zeros() as usize / 8;
+        }
+        same += 8;
+        if same >= REPEAT_MAX {
+            return REPEAT_MAX;
         }
     }
     same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
 }
 
-/// Appends the first `count` bytes of `rest` as they are.
+/// Writes the first `count` bytes of `rest` as they are. Returns the space that is left, or `None` if they do not fit.
 #[inline(always)]
-fn push_literals(bytes: &mut Vec<u8>, rest: &[u8], count: usize) {
-    // A fixed-size copy followed by a truncation avoids a call to `memcpy`.
+fn put_literals<'a>(mut free: &'a mut [u8], rest: &[u8], count: usize) -> Option<&'a mut [u8]> {
+    // A fixed-size copy avoids a call to `memcpy`.
     if let (1..=FEW_LITERALS, Some(few)) = (count, rest.first_chunk::<FEW_LITERALS>()) {
-        bytes.push(count as u8 - 1);
-        bytes.extend_from_slice(few);
-        return bytes.truncate(bytes.len() - FEW_LITERALS + count);
+        let place = free.get_mut(..=FEW_LITERALS)?;
+        place[0] = count as u8 - 1;
+        place[1..].copy_from_slice(few);
+        return Some(&mut free[1 + count..]);
     }
     for literals in rest[..count].chunks(LITERALS_MAX) {
-        bytes.push(literals.len() as u8 - 1);
-        bytes.extend_from_slice(literals);
+        let place;
+        (place, free) = free.split_at_mut_checked(1 + literals.len())?;
+        place[0] = literals.len() as u8 - 1;
+        place[1..].copy_from_slice(literals);
     }
+    Some(free)
 }
 
-fn push_repetition(bytes: &mut Vec<u8>, repeat: usize, distance: usize) {
-    let (length, distance) = (repeat - 2, distance - 1);
-    let high = (distance >> 8) as u8;
+/// As `put_literals`, for a back reference.
+#[inline(always)]
+fn put_repetition(free: &mut [u8], repeat: usize, distance: usize) -> Option<&mut [u8]> {
+    let (length, [low, high, ..]) = (repeat - 2, (distance - 1).to_le_bytes());
+    let place = free.first_chunk_mut()?;
     if length < 7 {
-        bytes.extend_from_slice(&[(length as u8) << 5 | high, distance as u8]);
+        *place = [(length as u8) << 5 | high, low, 0];
+        Some(&mut free[2..])
     } else {
-        bytes.extend_from_slice(&[7 << 5 | high, (length - 7) as u8, distance as u8]);
+        *place = [7 << 5 | high, (length - 7) as u8, low];
+        Some(&mut free[3..])
     }
 }
 
@@ -155,6 +170,22 @@ mod tests {
         assert_eq!(decompress(b"\x00a\xe0\x10\x00", 26).unwrap(), b"a".repeat(26));
         assert_eq!(compress(&b"a".repeat(26), 22).unwrap(), b"\x00a\xe0\x10\x00");
         assert_eq!(compress(b"abcdefghijklmnopqrstuvwxyz", 22), None);
+    }
+
+    #[test]
+    fn runs_of_every_length_use_the_longest_references() {
+        for len in REPEAT_MIN..3 * REPEAT_MAX {
+            let text = b"a".repeat(1 + len);
+            let last = match len % REPEAT_MAX {
+                0 => 0,
+                literals @ ..REPEAT_MIN => 1 + literals,
+                REPEAT_MIN..9 => 2,
+                _ => 3,
+            };
+            let bytes = compress(&text, usize::MAX).unwrap();
+            assert_eq!(bytes.len(), 2 + 3 * (len / REPEAT_MAX) + last, "{len}");
+            assert_eq!(decompress(&bytes, text.len()), Ok(text));
+        }
     }
 
     #[test]
@@ -179,6 +210,16 @@ mod tests {
         ) {
             let text: Vec<u8> = parts.iter().flat_map(|(part, times)| part.repeat(*times)).collect();
             let bytes = compress(&text, 2 * text.len() + 1).unwrap();
+            prop_assert_eq!(decompress(&bytes, text.len()), Ok(text));
+        }
+
+        #[test]
+        fn the_limit_is_exact(
+            text in (1..=255_u8).prop_flat_map(|highest| prop::collection::vec(0..=highest, 1..600)),
+        ) {
+            let bytes = compress(&text, usize::MAX).unwrap();
+            prop_assert_eq!(compress(&text, bytes.len() - 1), None);
+            prop_assert_eq!(&compress(&text, bytes.len()).unwrap(), &bytes);
             prop_assert_eq!(decompress(&bytes, text.len()), Ok(text));
         }
 
