@@ -13,8 +13,8 @@ const { open, send } = require('./connection');
 const LEAK = { pattern: 'export:tmp:*', host: '127.0.0.77', keysPerSecond: 100 };
 /** Its name would break markup, a glob and a command line. */
 const CULPRIT = { name: '<img/src=x>"job*[', host: '127.0.0.78' };
-/** It takes 3 ms on any machine: long enough to be expensive, and short enough for a rule's delay to limit. */
-const SCRIPT = 'local finish = os.clock() + 0.003 repeat until os.clock() > finish';
+/** It takes 9 ms on any machine: long enough to be expensive, and short enough for a rule's delay to limit. */
+const SCRIPT = 'local finish = os.clock() + 0.009 repeat until os.clock() > finish';
 const PRODUCTS = 2000;
 const TICK_MS = 100;
 const VIEWPORT = { width: 1440, height: 900 };
