@@ -55,6 +55,7 @@ fn scopes(page: &mut String) {
             Target::Setting(Some(key)) => format!("`{key}`"),
             Target::Setting(None) => "The built-in default".to_owned(),
             Target::Eviction => of_databases("eviction"),
+            Target::NoEvictPrefixes => of_databases("no_evict_prefixes"),
             Target::ValueCompression => of_databases("value_compression"),
             Target::Persistence => of_databases("persistence"),
         };

@@ -10,6 +10,8 @@ mod tests;
 
 use hypercache_client::activity::Measure;
 use hypercache_client::rules::{Action, Conditions, Report, Rule};
+use hypercache_command::spec::Flags;
+use hypercache_command::table::table;
 use hypercache_data::keyspace::entry::UnixMillis;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -119,6 +121,11 @@ impl<'a> Advisor<'a> {
             (_, Some(holder)) if holder.rule.action == Action::Deny => return None,
             (Approach::SlowWrites, Some(holder)) if in_force::is_exceeded(holder) => Approach::StopWrites,
             (Approach::StopWrites, Some(_)) => Approach::StopWrites,
+            (Approach::LimitCpu, Some(holder))
+                if in_force::has_failed(holder) && is_read(&finding.actor.command) =>
+            {
+                Approach::StopReads
+            }
             (_, Some(_)) => return None,
         };
         let actor = self.culprit(finding, approach);
@@ -134,7 +141,9 @@ impl<'a> Advisor<'a> {
                 let (_, now) = self.rates(finding, &conditions);
                 rate_limit(now * FILLING_SHARE, now)?
             }
-            Approach::StopWrites | Approach::StopChanges | Approach::Deny(_) => Action::Deny,
+            Approach::StopReads | Approach::StopWrites | Approach::StopChanges | Approach::Deny(_) => {
+                Action::Deny
+            }
         };
         let name = rule_name(&actor, &conditions, action == Action::Deny);
         let rule = Rule { name, conditions, action, dry_run: false, since: 0, until: RULE_HOURS * 3_600_000 };
@@ -148,6 +157,11 @@ impl<'a> Advisor<'a> {
         let before = self.past.since(finding.since).map_or(0.0, |pair| rates(pair).0);
         (before, rates(Pair { before: latest, after: latest }).1)
     }
+}
+
+/// Whether a command only reads, so that refusing it leaves no work half done.
+fn is_read(command: &str) -> bool {
+    table().find(command.as_bytes()).is_some_and(|it| it.spec.flags.has(Flags::READONLY))
 }
 
 /// Rounds a limit to one significant digit, so that a remedy changes little between two requests.

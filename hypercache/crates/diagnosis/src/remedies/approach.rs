@@ -24,6 +24,8 @@ const GROWTH_BYTES_MIN: f64 = 35_000.0;
 pub(super) enum Approach {
     /// Limits the CPU time of the culprit's command.
     LimitCpu,
+    /// Refuses that command, after the limit has failed to end the finding.
+    StopReads,
     /// Limits the culprit's command on one key to this rate.
     LimitKey(f64),
     /// Limits the culprit's command to the rate that it had before the finding.

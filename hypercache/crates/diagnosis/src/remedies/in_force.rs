@@ -3,6 +3,7 @@
 use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_config::human::{count, duration};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_store::clock::unix_millis;
 
 use crate::document::Field;
 use crate::findings::printable;
@@ -10,6 +11,8 @@ use crate::{Document, client_rules};
 
 /// A limit counts as exceeded only after this many commands.
 const MATCHED_MIN: u64 = 20;
+/// A finding can outlast its cause by this time, because its rates are averages.
+const SETTLING_MS: u64 = 30_000;
 
 /// Whether a rule has refused or delayed a command.
 pub(crate) fn is_holding(Report { rule, counts }: &Report) -> bool {
@@ -19,6 +22,11 @@ pub(crate) fn is_holding(Report { rule, counts }: &Report) -> bool {
 /// Whether most commands ran above the limit, because their client pipelines them or has many connections.
 pub(super) fn is_exceeded(Report { counts, .. }: &Report) -> bool {
     counts.matched >= MATCHED_MIN && counts.over_limit * 2 > counts.matched
+}
+
+/// Whether a limit is exceeded, and has been in force for long enough to end a finding if it could.
+pub(super) fn has_failed(report: &Report) -> bool {
+    is_exceeded(report) && unix_millis().saturating_sub(report.rule.since) >= SETTLING_MS
 }
 
 /// Such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.

@@ -63,7 +63,7 @@ impl Advisor<'_> {
         let mut conditions = Conditions { commands, prefix, ..sender(actor)? };
         let refuses_writes = matches!(approach, Approach::StopWrites | Approach::StopChanges);
         let needs_prefix = refuses_writes || matches!(approach, Approach::SlowWrites | Approach::LimitKey(_));
-        let is_refusal = refuses_writes || matches!(approach, Approach::Deny(_));
+        let is_refusal = refuses_writes || matches!(approach, Approach::StopReads | Approach::Deny(_));
         // Other clients may share a host or the start of a name without appearing in the evidence.
         let is_vague = actor.client.is_empty()
             && (conditions.commands.is_empty() && conditions.prefix.is_none()

@@ -168,6 +168,15 @@ fn a_rule_in_force_replaces_the_offer_unless_it_fails() {
         it.node().rules[0].rule.dry_run = true;
     };
     assert_eq!(advice(dry_run), (SLOW_EXPORT.to_owned(), None));
+
+    fn limited_keys(scene: &mut Scene, over_limit: u64, since: u64) {
+        keys(scene, "cms");
+        rule(scene, "cms", Action::Cpu(1.0), over_limit);
+        scene.node().rules[0].rule.since = since;
+    }
+    assert_eq!(advice(|it| limited_keys(it, 90, 0)), held("NAME cms HOST 10.0.0.51 COMMANDS keys DENY"));
+    assert_eq!(advice(|it| limited_keys(it, 0, 0)), held(""));
+    assert_eq!(advice(|it| limited_keys(it, 90, u64::MAX - 1)), held(""), "the limit is too new to judge");
 }
 
 /// The remedy of a finding about a key of `export:*`, whose actor writes that pattern.
