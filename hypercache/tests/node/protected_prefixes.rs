@@ -309,9 +309,8 @@ fn survive_failures(mut cluster: Cluster) {
     cluster.wipe(leader);
     cluster.start(leader);
     cluster.wait_until_settled();
-    let has_all = |node: &TestNode| {
-        store(node, "default")["protected_bytes"].as_u64() >= Some(u64::from(JOBS) * VALUE_BYTES as u64)
-    };
+    // A replica that is nearly full compresses values, so their bytes vary.
+    let has_all = |node: &TestNode| node.query("STORE INFO 0").contains(&format!("protected-keys\n{JOBS}\n"));
     wait_until("every replica counts the protected keys", || cluster.running().all(has_all));
 
     cluster.stop_all();

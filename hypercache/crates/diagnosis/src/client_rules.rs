@@ -133,7 +133,9 @@ impl Diagnoser {
 
     /// Returns whether the rule has existed. It blocks as `set_rule` does.
     pub fn delete_rule(&self, name: &str, user: &str, client: SocketAddr) -> Result<bool, RuleError> {
-        self.edit_rules(name, None, || RuleDeleted { name, user, client }.emit())
+        let rules = self.rule_store.list.current(self.sources.cluster.as_deref());
+        let dry_run = rules.iter().any(|rule| rule.name == name && rule.dry_run);
+        self.edit_rules(name, None, || RuleDeleted { name, dry_run, user, client }.emit())
     }
 
     fn edit_rules(&self, name: &str, new: Option<&Rule>, audit: impl FnOnce()) -> Result<bool, RuleError> {

@@ -47,7 +47,7 @@ change_kinds! {
     Membership "membership" "A node was admitted, returned or changed its status.";
     Start "start" "A node started.";
     Bulk "bulk" "A `BULK` job started, other than a dry run.";
-    Rule "rule" "A client rule was set, other than a dry run, or was deleted or has expired.";
+    Rule "rule" "A client rule other than a dry run was set, was deleted or has expired.";
     Shift "shift" "A total [moved to another level](comparison.md#continuous-comparison). It is never a cause.";
     NewClient "new-client" "A client's first connection. It appears only as a cause.";
     NewPattern "new-pattern" "A pattern's first use. It appears only as a cause.";

@@ -30,10 +30,13 @@ events! {
     INFO Audit ["configuration"] ["change"] success "rule.deleted" "client rule deleted"
     RuleDeleted<'a> {
         name: &'a str as "hypercache.rule.name",
+        dry_run: bool as "hypercache.rule.dry_run",
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
     }
-    changes |it| ChangeKind::Rule.of(it.name, &format!("RULE DEL {}", it.name)).by(it.client, None, it.user);
+    changes |it| (!it.dry_run).then(|| {
+        ChangeKind::Rule.of(it.name, &format!("RULE DEL {}", it.name)).by(it.client, None, it.user)
+    });
 
     INFO Audit ["configuration"] ["change"] success "rule.expired" "client rule expired"
     RuleExpired<'a> {
