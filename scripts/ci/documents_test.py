@@ -2,19 +2,27 @@
 """Runs the commands in the documentation, in order, in a fresh checkout.
 
 One shell per page runs the code blocks marked `sh`. Every command must succeed. A `text` block that
-follows must match the output; an ellipsis (…) matches anything. HTML comments before a block change
-how it is run:
+follows must match the output, apart from white space; an ellipsis (…) matches anything. HTML comments
+before an `sh` block change how it is run:
 
   <!-- test: runs on -->            the last line starts a server, which runs until the next server or the end of the page
+  <!-- test: in the background -->  the block is one command, which runs until the server stops
   <!-- test: with COMMAND -->       first start this server, which the page assumes
   <!-- test: before, COMMAND -->    first run this command, which the page assumes
   <!-- test: stopped -->            first stop the server
   <!-- test: left out, REASON -->   do not run the block, and print the reason
 
+Comments before a `text` block change how it is compared:
+
+  <!-- test: figures vary -->       any number, size or duration matches any other
+  <!-- test: eventually -->         repeat the commands until their output matches, as the page tells the reader to
+
 A command for redis-cli in running text, such as `redis-cli -p 8080 CONFIG SET timeout 300`, is run like a block.
 
 The pages run in their own network and PID namespaces, so their ports are free and no process
-outlives them. The existing debug build stands in for the release build.
+outlives them. BINARY and LOADGEN name the programs; the default is the debug build. The pages with
+the quick start's incident need a release build, because a rule cannot slow a client enough to end
+the incident on a debug build.
 """
 
 import argparse
@@ -38,6 +46,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in sorted((ROOT / "docs").glob("**/*.md")) if "```sh" in page.read_text())]
 MARK = re.compile(r"<!-- test: (.*) -->")
 INLINE = re.compile(r"`(redis-cli (?:-\w \d+ )*[A-Z]+\b[^`]*)`")
+FIGURE = re.compile(r"just now|<?\d+(?:[.,]\d+)*(?: (?:[µm]?s|min|h|[KMG]?B)\b)?(?: ago)?")
 LIMIT = 120
 # In a terminal redis-cli shows types, and here errors end it; the same for curl.
 STAND_INS = {
@@ -88,7 +97,7 @@ class Shell:
     """What a reader types into, and the server in the other terminal."""
 
     def __init__(self, folder, environment):
-        self.folder, self.server = folder, None
+        self.folder, self.server, self.background = folder, None, []
         options = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         self.process = subprocess.Popen(["bash"], cwd=folder, env=environment, **options)
         self.run("set -e -o pipefail")
@@ -121,6 +130,10 @@ class Shell:
 
     def stop(self):
         """As Ctrl-C does."""
+        while self.background:
+            client = self.background.pop()
+            os.kill(client, signal.SIGTERM)
+            self.run(f"wait {client} || true")
         if self.server:
             os.kill(self.server, signal.SIGINT)
             told, ended = self.run(f"wait {self.server}")
@@ -138,6 +151,10 @@ class Shell:
                 told, succeeded = self.run("\n".join(first))
                 if succeeded:
                     return self.serve(server)
+            elif mark == "in the background":
+                told, _ = self.run(f"(exec {block.text}) >background.out 2>&1 & echo $!")
+                self.background.append(int(told))
+                return None, True
             elif mark == "stopped":
                 self.stop()
             elif mark.startswith("with "):
@@ -151,9 +168,29 @@ class Shell:
         return self.run(block.text)
 
 
-def differs(expected, printed):
-    pattern = ".*".join(re.escape(part) for part in expected.strip().split("…"))
-    return re.fullmatch(pattern, printed.strip(), re.DOTALL) is None
+def differs(expected: Block, printed: str) -> bool:
+    """Whether the output contradicts a `text` block."""
+    if unknown := set(expected.marks) - {"figures vary", "eventually"}:
+        raise ValueError(f"line {expected.line}: unknown test comment {unknown.pop()!r}")
+
+    def normalize(text: str) -> str:
+        text = " ".join(text.split())
+        return (FIGURE.sub("0", text) if "figures vary" in expected.marks else text).replace(" ", "")
+
+    pattern = ".*".join(re.escape(part) for part in normalize(expected.text).split("…"))
+    return re.fullmatch(pattern, normalize(printed)) is None
+
+
+def mismatch(shell: Shell, commands: Block, expected: Block, printed: str) -> str | None:
+    """Returns the last output of the commands if it contradicts the `text` block."""
+    deadline = time.monotonic() + (LIMIT if "eventually" in expected.marks else 0)
+    succeeded = True
+    while succeeded and differs(expected, printed):
+        if time.monotonic() >= deadline:
+            return printed
+        time.sleep(1)
+        printed, succeeded = shell.run(commands.text)
+    return None if succeeded else printed
 
 
 def follow(page, folder, environment):
@@ -161,23 +198,25 @@ def follow(page, folder, environment):
     shell = Shell(folder, environment)
     done, fault = run_blocks(page, folder, shell)
     # The server of a page that has failed would keep its ports.
-    if shell.server:
+    for process in filter(None, [shell.server, *shell.background]):
         with contextlib.suppress(ProcessLookupError):
-            os.kill(shell.server, signal.SIGKILL)
+            os.kill(process, signal.SIGKILL)
     return done, fault
 
 
 def run_blocks(page, folder, shell):
-    printed, done = "", 0
+    commands, printed, done = None, None, 0
     for block in blocks((folder / page).read_text()):
-        if block.kind == "text" and printed is not None and differs(block.text, printed):
-            return done, f"{page}:{block.line}: expected output:\n{block.text}\nactual output:\n{printed}"
+        if block.kind == "text" and printed is not None:
+            if (actual := mismatch(shell, commands, block, printed)) is not None:
+                return done, f"{page}:{block.line}: expected output:\n{block.text}\nactual output:\n{actual}"
         if block.kind != "sh":
             printed = None
         elif any(mark.startswith("left out, ") for mark in block.marks):
             print(f"left out: commands at {page}:{block.line}: {block.marks[0].removeprefix('left out, ')}")
             printed = None
         else:
+            commands = block
             printed, succeeded = shell.do(block)
             if not succeeded:
                 return done, f"{page}:{block.line}: a command failed\n{block.text}\n{printed}"

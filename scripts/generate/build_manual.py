@@ -46,7 +46,7 @@ def with_site_links(page: Path, pages: dict[Path, Path]) -> str:
 
 def summary(index: str) -> str:
     """Converts the index to mdBook's SUMMARY.md."""
-    lines = ["# Summary", "", "[Contents](index.md)"]
+    lines = ["# Summary", "", "[Introduction](index.md)"]
     for line in index.splitlines():
         if line.startswith("## "):
             lines += ["", line[1:], ""]
