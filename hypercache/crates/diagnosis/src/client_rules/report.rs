@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::document::Field;
 use crate::{Diagnoser, Document, Report, Viewer};
 
+/// Selects one of the counts.
+type Figure = fn(Counts) -> f64;
+
 /// The arguments of `RULE LIST`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Request {}
@@ -99,7 +102,7 @@ pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
     };
     let remaining = labelled().map(|(labels, it)| (labels, it.rule.until.saturating_sub(now) as f64 / 1e3));
     page.metric(costs::RULE_REMAINING.info(), remaining);
-    let counters: [(_, fn(Counts) -> f64); 5] = [
+    let counters: [(_, Figure); 5] = [
         (costs::RULE_MATCHED.info(), |counts| counts.matched as f64),
         (costs::RULE_REFUSED.info(), |counts| counts.refused as f64),
         (costs::RULE_DELAYED.info(), |counts| counts.delayed as f64),

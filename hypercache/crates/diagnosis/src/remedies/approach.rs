@@ -42,7 +42,6 @@ pub(super) enum Approach {
 
 impl Advisor<'_> {
     /// None if no rule can end the finding.
-    #[allow(clippy::enum_glob_use, reason = "the match lists every kind")]
     pub(super) fn approach(&self, finding: &Finding) -> Option<Approach> {
         use Kind::*;
         let Finding { kind, actor, .. } = finding;

@@ -15,7 +15,7 @@ use crate::remedies::scope::literal_prefix;
 use crate::rules::shifts::listed;
 use crate::rules::{Finding, parts_of};
 
-/// The protected keys may take at most this share of their store. A finding warns about more.
+/// The keys that cannot be evicted may take at most this share of their store. A finding warns about more.
 const SHARE_MAX: f64 = 0.5;
 
 /// A new value of a store's setting.
@@ -121,16 +121,24 @@ impl Advisor<'_> {
         (prefixes != previous).then(|| Protection { store: store.to_owned(), previous, prefixes })
     }
 
-    /// Whether the keys with these prefixes leave room for others. A store that evicts is as large as it can be.
+    /// Whether the keys with these prefixes leave enough other keys to evict. A store that evicts is as large as it can be.
     fn fits(&self, store: &str, prefixes: &NoEvictPrefixes) -> bool {
         let patterns = self.patterns.iter().filter(|it| it.store == store);
-        let overlaps = |pattern: &&Pattern| {
+        let overlaps = |pattern: &Pattern| {
             let known = literal_prefix(&pattern.text);
             covers(prefixes, pattern)
                 || !known.is_empty() && prefixes.all().iter().any(|it| it.starts_with(known.as_bytes()))
         };
-        let protected: f64 = patterns.clone().filter(overlaps).map(|it| self.full_size(it)).sum();
-        protected < SHARE_MAX * patterns.map(|it| it.value(Figure::Memory)).sum::<f64>()
+        let needs_ttl = parts_of(self.nodes, store).any(|it| !it.evicts_any_key);
+        let unevictable = |it: &Pattern| match () {
+            () if overlaps(it) => self.full_size(it),
+            () if needs_ttl => {
+                it.value(Figure::Memory) * it.value(Figure::KeysWithoutTtl) / it.value(Figure::Keys).max(1.0)
+            }
+            () => 0.0,
+        };
+        patterns.clone().map(unevictable).sum::<f64>()
+            < SHARE_MAX * patterns.map(|it| it.value(Figure::Memory)).sum::<f64>()
     }
 
     /// The bytes that a pattern would take without eviction. 0 if that is not known.

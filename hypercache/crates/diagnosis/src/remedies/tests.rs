@@ -135,6 +135,15 @@ const REMEDIES: &[(Script, &str)] = &[
     (|it| protectable(it, r"job: a\x20b"), r"STORE ALTER s NOEVICTPREFIXES 'job: a\x20b session:'"),
     // The setting has no room for another prefix.
     (|it| protectable(it, "a b c d f g h i j k l m n o p q"), SLOW_EXPORT),
+    // The policy cannot evict the export instead, because it has no TTL.
+    (
+        |it| {
+            protectable(it, "");
+            it.node().stores[0].evicts_any_key = false;
+            it.node().patterns[1].figures[Figure::KeysWithoutTtl].value = 5e3;
+        },
+        SLOW_EXPORT,
+    ),
     // Without eviction, the sessions would take most of the store.
     (
         |it| {
