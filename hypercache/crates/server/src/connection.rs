@@ -11,7 +11,6 @@ mod sending;
 mod state;
 #[cfg(test)]
 mod tests;
-mod trailing_reads;
 mod waiting;
 
 use std::cell::Cell;
@@ -37,7 +36,6 @@ use crate::connection::gathering::Gathering;
 use crate::connection::invalidations::CachingBatch;
 use crate::connection::measuring::Backlog;
 use crate::connection::state::Closing;
-use crate::connection::trailing_reads::TrailingReads;
 use crate::worker::Buffers;
 use crate::{Shared, round};
 
@@ -99,7 +97,6 @@ where
         parser,
         pending,
         gathering: None,
-        trailing_reads: TrailingReads::default(),
         caching: None,
         backlog: None,
         deferred_batches,
@@ -133,7 +130,6 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if any.
     gathering: Option<Box<Gathering>>,
-    trailing_reads: TrailingReads,
     /// Set from the start of a batch until its replies are ready, if the client receives invalidations.
     caching: Option<CachingBatch>,
     backlog: Option<Box<Backlog>>,
@@ -321,10 +317,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await
             }
             Progress::Waiting => Box::pin(self.wait()).await?,
-            Progress::Gathering => {
-                let next = Box::pin(self.gather()).await;
-                poll_fn(|cx| Poll::Ready(self.run_trailing_reads(cx, next))).await
-            }
+            Progress::Gathering => Box::pin(self.gather()).await,
             Progress::Arrived | Progress::End(_) => progress,
         })
     }

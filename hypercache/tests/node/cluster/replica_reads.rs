@@ -97,26 +97,6 @@ fn a_replica_answers_like_its_leader() {
 }
 
 #[test]
-fn the_reads_after_a_pipelines_last_write_see_it_at_the_replica() {
-    let cluster = builder().start();
-    let replica = &cluster[roles(&cluster)[1]];
-    let commands = ["INCR n", "GET n", "INCR n", "GET n", "GET n", "GET n"].map(String::from);
-    let (mut client, mut count) = (replica.client(), 0);
-    let mut check_replies = || {
-        let expected = [1, 1, 2, 2, 2, 2].map(|added| (count + added).to_string());
-        assert_eq!(pipeline(&mut client, &commands), expected);
-        count += 2;
-    };
-    // Every read follows a write of its pipeline.
-    wait_until("the replica serves the last reads", || {
-        (0..8).for_each(|_| check_replies());
-        served(replica) > 0.0
-    });
-    assert_eq!(replica.query("CONFIG SET replica-reads no"), "OK");
-    (0..20).for_each(|_| check_replies());
-}
-
-#[test]
 fn reads_at_a_replica_count_at_the_leader() {
     let cluster = builder().start();
     let [leader, replica, _] = roles(&cluster).map(|node| &cluster[node]);

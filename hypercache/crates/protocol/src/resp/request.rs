@@ -175,12 +175,6 @@ impl Parser {
         buffer.len() - self.start - self.finished.unwrap_or(0)
     }
 
-    /// The buffered bytes after the last returned command.
-    #[inline]
-    pub fn rest<'a>(&self, buffer: &'a [u8]) -> &'a [u8] {
-        &buffer[buffer.len() - self.unread(buffer)..]
-    }
-
     /// Like `unread`, but includes the last returned command.
     pub fn buffered_bytes(&self, buffer: &[u8]) -> usize {
         buffer.len() - self.start

@@ -13,8 +13,6 @@ use crate::relay::{Publication, Relay};
 
 /// The initial capacity, which holds the replies to a short pipeline of writes.
 const BYTES_RESERVED: usize = 512;
-/// The capacity once replies follow the first `BYTES_RESERVED`, so that a pipeline of reads does not copy its answer at each doubling.
-const BYTES_GROWN: usize = 16 << 10;
 /// A batch with transactions ends once its answer has this size, so that each transaction can use nearly the whole
 /// `memory::AnswerLimit`.
 const BYTES_BEFORE_TRANSACTION_MAX: usize = 1 << 20;
@@ -46,9 +44,6 @@ impl BatchAnswer {
     /// Adds an outcome.
     #[inline]
     pub fn push(&mut self, outcome: &Outcome<&[u8]>) {
-        if self.outcomes.len() >= BYTES_RESERVED {
-            self.outcomes.reserve(BYTES_GROWN.saturating_sub(self.outcomes.len()));
-        }
         if self.reports {
             std::mem::take(&mut self.command).write(&mut self.outcomes);
         }

@@ -79,16 +79,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 answer(executor, &call, &mut self.session, reply)
             };
             match flow {
-                Flow::Later
-                    if self.trailing_reads.follow(
-                        command,
-                        self.parser.rest(input),
-                        shared,
-                        &self.session,
-                    ) =>
-                {
-                    break Progress::Run;
-                }
                 Flow::Continue | Flow::Later => {}
                 Flow::Hold => {
                     self.parser.rewind();

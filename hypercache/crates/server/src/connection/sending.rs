@@ -19,7 +19,7 @@ use crate::connection::end_reason::EndReason;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Writes as much of the replies as the socket accepts, and buffers the remainder. Writes nothing if the replies
-    /// must wait for a commit, for invalidations, for trailing reads, or for the thread's other connections to run (see `round`).
+    /// must wait for a commit, for invalidations, or for the thread's other connections to run (see `round`).
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
         let mut reply = buffers.reply.borrow_mut();
@@ -41,7 +41,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         // The replies were ready when the last command ended.
         let ready = self.session.timer.last();
-        let waits = self.awaited.is_some() || self.caching.is_some() || self.trailing_reads.are_due;
+        let waits = self.awaited.is_some() || self.caching.is_some();
         self.yields = !waits && buffers.round.holds(reply.len());
         // New replies must not overtake buffered replies.
         let goes_now = !waits && !self.yields && self.unsent.is_empty();

@@ -121,11 +121,6 @@ impl<'a> KeysAhead<'a> {
         self.next().flatten().filter(|_| self.rest.is_empty())
     }
 
-    /// Whether the whole buffer has been scanned.
-    pub fn is_at_end(&self) -> bool {
-        self.rest.is_empty()
-    }
-
     /// Consumes the next header line and returns its number.
     #[inline(always)]
     fn number(&mut self, mark: u8) -> Option<usize> {
