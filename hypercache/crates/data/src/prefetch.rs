@@ -10,11 +10,14 @@ const CACHE_LINE: usize = 64;
 /// The most that `prefetch_start` loads. Beyond it, the CPU's own prefetcher follows a copy.
 const START_BYTES_MAX: usize = 2048;
 
-/// Prefetches the start of a string that is about to be copied.
+/// Prefetches the start of a string that is about to be copied. A short string is skipped, because it has arrived with its
+/// entry.
 #[inline(always)]
 pub fn prefetch_start(bytes: &[u8]) {
-    let start = &bytes[..bytes.len().min(START_BYTES_MAX)];
-    start.iter().step_by(CACHE_LINE).chain(start.last()).for_each(|byte| prefetch::<1>(byte));
+    if bytes.len() > CACHE_LINE {
+        let start = &bytes[..bytes.len().min(START_BYTES_MAX)];
+        start.iter().step_by(CACHE_LINE).chain(start.last()).for_each(|byte| prefetch::<1>(byte));
+    }
 }
 
 /// Prefetches a whole value, but not what it points to.
