@@ -66,7 +66,7 @@ class Poll:
 
 @dataclass(frozen=True)
 class Recovery:
-    """The remedies that were applied, the harm afterwards, and the first error of each client other than the culprit."""
+    """The applied remedies, the harm afterwards, and the first error of each client other than the culprit."""
 
     remedies: list[str]
     harm: Verdict

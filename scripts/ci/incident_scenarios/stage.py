@@ -16,7 +16,7 @@ from .resp import Client, Command, Failure
 
 BASELINE_SECONDS = 80.0
 EVENT_SECONDS = 70.0
-# After a remedy, the clients get this long to refill their caches. The harm is then measured for the length of an event.
+# After a remedy, the clients get this long to refill their caches. The harm is then measured for as long as an event.
 SETTLING_SECONDS = 70.0
 REFUSAL = "NOPERM"
 

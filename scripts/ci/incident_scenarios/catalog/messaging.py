@@ -59,7 +59,9 @@ async def poison_entry(stage: Stage) -> Verdict:
     await stage.baseline()
     await stage.client("fulfilment", 35).load([("XADD", "shipments", "*", "body", "malformed")])
     return await stage.incident(
-        lambda: stage.meter.rose("carriers idle seconds", 30 * stage.scale) & stage.meter.held("metrics idle seconds", 1)
+        lambda: (
+            stage.meter.rose("carriers idle seconds", 30 * stage.scale) & stage.meter.held("metrics idle seconds", 1)
+        )
     )
 
 
