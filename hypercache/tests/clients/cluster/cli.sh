@@ -44,8 +44,9 @@ for ((number = 0; number < 12; number++)); do
   expect "-c GET" "$number" cli "$COMPAT_CLUSTER" -c GET "cli:$number"
 done
 moved=0
-for ((number = 0; number < 12; number++)); do
-  [[ $(cli "$COMPAT_CLUSTER" GET "cli:$number") != MOVED* ]] || moved=$((moved + 1))
+# One key from each sixteenth of the slots, so that no placement gives them all to one node.
+for key in k2 k41 k12 k23 k3 k40 k13 k22 k0 k43 k10 k21 k1 k42 k11 k20; do
+  [[ $(cli "$COMPAT_CLUSTER" GET "$key") != MOVED* ]] || moved=$((moved + 1))
 done
 expect "without -c some keys are elsewhere" "[1-9]*" echo "$moved"
 
