@@ -52,7 +52,6 @@ const RULE: &[Spec] = &[
 fn set(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
     require_access(cx)?;
     let rule = parse(args)?;
-    rule.validate().map_err(|error| refusal(&error.into()))?;
     let (node, editor) = (cx.node, Editor::of(cx.session));
     if rule
         .conditions

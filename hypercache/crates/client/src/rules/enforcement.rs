@@ -109,7 +109,8 @@ impl ClientRules {
         }
         let mut rules = if state.is_exempt || is_sentinel_port { Vec::new() } else { self.active() };
         rules.retain(|active| active.applies_to(client));
-        if rules.is_empty() {
+        // `has_input_ended` must outlive the rule that caused the delay.
+        if rules.is_empty() && !state.limited.as_ref().is_some_and(|limited| limited.has_input_ended) {
             (state.checked, state.limited) = (generation, None);
             return;
         }
@@ -270,7 +271,7 @@ impl Limited {
     }
 
     fn note(&mut self, call: &Call<'_>, cause: &ActiveRule, delay: Duration) {
-        self.effects.retain(|(position, _)| *position < call.position);
+        self.effects.truncate(self.effects.partition_point(|(position, _)| *position < call.position));
         let effect = RuleEffect { name: cause.rule.name.as_str().into(), delay_ns: nanoseconds(delay) };
         self.effects.push((call.position, effect));
     }

@@ -251,6 +251,9 @@ fn a_client_that_has_left_during_a_delay_writes_but_does_not_wait_for_an_element
     assert_eq!(bench.check("BLPOP q 0"), Verdict::Run);
     bench.session.rules.note_end_of_input();
     assert_eq!([bench.check("SET k v"), bench.check("BLPOP q 0")], [Verdict::Run, Verdict::Close]);
+    bench.rules.replace(Vec::new());
+    assert_eq!([bench.check("SET k v"), bench.check("BLPOP q 0")], [Verdict::Run, Verdict::Close]);
+    assert!(bench.rules.may_concern(&bench.session));
 }
 
 #[test]
