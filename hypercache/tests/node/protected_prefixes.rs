@@ -85,6 +85,16 @@ fn the_setting_is_accepted_and_shown_everywhere() {
         let reply = client.query(command);
         assert!(reply.contains("Job:") && !reply.contains("x20"), "{command}: {reply}");
     }
+    for command in [
+        "STORE ALTER 0 NOEVICTPREFIXES Job:",
+        "CONFIG SET NO-EVICT-PREFIXES Job:",
+        "CONFIG UNSET no-evict-prefixes",
+    ] {
+        let reply = client.query(command);
+        assert!(reply.contains("may not read"), "{command}: {reply}");
+    }
+    assert_eq!(store(&node, "default")["no_evict_prefixes"], json!([r"a\x20b", "Job:"]));
+    run(&mut client, "STORE ALTER 0 TTL 1h; STORE ALTER own NOEVICTPREFIXES Job:");
 }
 
 #[test]

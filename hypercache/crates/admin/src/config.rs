@@ -5,7 +5,7 @@ mod databases;
 pub mod derived;
 pub mod eviction;
 pub(super) mod initial;
-mod no_evict;
+pub(super) mod no_evict;
 mod parameter;
 mod parameters;
 mod persistence;
@@ -406,6 +406,10 @@ fn unset_parameters(
 /// Applies all of the changes or none. `shared` has the changes that a cluster applies on all nodes.
 fn change(pairs: &[Pair<'_>], shared: Values, editor: &Editor, node: &NodeState) -> Result<(), Refused> {
     let (user, client) = (editor.user.as_str(), editor.address);
+    if shared.contains_key(no_evict::NAME) {
+        let check = |store| no_evict::check_replaceable(store, editor, node);
+        node.registry.databases().try_for_each(check).map_err(|why| Refused::value(no_evict::NAME, why))?;
+    }
     let mut changes = prepare(pairs, node)?;
     let encryption = prepare_tls(&changes, node)?;
     let mut sets_max_memory = shared.get(derived::MAX_MEMORY).map(Option::is_some);

@@ -23,9 +23,10 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::{StoreAltered, StoreChangeRefused, StoreCreated, StoreDropped};
 use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};
 
-use crate::config::compression;
 use crate::config::values::memory;
+use crate::config::{compression, no_evict};
 use crate::handler::ok;
+use crate::shared_state::Editor;
 use crate::{Context, Handler, NodeState, Outcome};
 
 pub const COMMANDS: &[Spec] = &[Spec::container("STORE", Group::Server, STORE)
@@ -105,6 +106,13 @@ enum Operation {
 
 /// Commits a change to the cluster metadata, or applies it directly on a standalone node.
 fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if operation == Operation::Alter
+        && rules(args).is_ok_and(|(change, _)| change.no_evict_prefixes.is_some())
+        && let Some(store) = cx.node.registry.find(&args[2])
+    {
+        let checked = no_evict::check_replaceable(store, &Editor::of(cx.session), cx.node);
+        log_refusal(checked.map_err(|reason| ReplyError::new("NOPERM", reason)), args, cx.session)?;
+    }
     if let Some(cluster) = &cx.node.cluster {
         return clustered::run(operation, cx, Arc::clone(cluster), reply);
     }

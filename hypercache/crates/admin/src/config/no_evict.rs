@@ -1,17 +1,34 @@
 //! The parameter `no-evict-prefixes`.
 
+use std::sync::Arc;
+
+use hypercache_client::identity::Identity;
 use hypercache_cluster::features;
 use hypercache_cluster::metadata::Refused;
 use hypercache_config as config;
 use hypercache_config::NoEvictPrefixes;
+use hypercache_diagnosis::Viewer;
+use hypercache_store::Store;
 
 use crate::NodeState;
 use crate::config::parameter::{Parameter, settable};
 use crate::config::values::Apply;
+use crate::shared_state::Editor;
 
 pub const NAME: &str = "no-evict-prefixes";
 
 pub const PARAMETERS: &[Parameter] = &[settable("cache.no_evict_prefixes", get, set)];
+
+/// Refuses to replace a list that the user sees only in part, because the new list would lack the hidden prefixes.
+pub fn check_replaceable(store: &Store, editor: &Editor, node: &NodeState) -> Result<(), &'static str> {
+    let user = Arc::new(Identity::new(&editor.user));
+    let prefixes = store.rules().no_evict_prefixes.to_string();
+    if Viewer::new(&node.authenticator, Some(&user), &node.registry).prefixes(&prefixes) == prefixes {
+        Ok(())
+    } else {
+        Err("no-evict-prefixes protects keys that this user may not read, so the user cannot replace it")
+    }
+}
 
 /// The setting of the numbered databases. Named stores have their own.
 fn get(node: &NodeState) -> String {
