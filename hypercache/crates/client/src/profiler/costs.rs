@@ -71,7 +71,8 @@ impl Costs {
     #[inline(never)]
     fn count(&self, call: &Call<'_>, session: &Session, measured: Measured, ran_here: bool) {
         let (registry, now, ns) = (self.registry.get(), session.now(), measured.execution_ns);
-        let budget = registry.map_or(0, |registry| registry.prefix_settings().samples());
+        let (settings, unshared) = (registry.map(|registry| registry.prefix_settings()), 0.into());
+        let budget = settings.map_or((0, &unshared), |settings| (settings.samples(), &settings.executions));
         let weight = EXECUTIONS.with(|sampler| sampler.weigh(ns, budget, now));
         if CPU_MARK.get().0 != now && !session.in_script && !session.in_transaction {
             cpu_ns_since_mark(now);

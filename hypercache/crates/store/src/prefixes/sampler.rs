@@ -4,11 +4,13 @@
 //! event is sampled if a point of a Poisson process falls into it. Frequent events and large events therefore get half
 //! of the samples each, and an event that is not sampled costs one subtraction.
 //!
-//! With a budget of K, a thread counts its first K events exactly, and then samples its n-th with probability K / n.
-//! That holds the relative error of the totals constant. So that recent rates stay useful, the probability never falls
-//! below K / 200 samples per second, nor below `PROBABILITY_MIN`.
+//! With a budget of K, the first K events are counted exactly, and the n-th is then sampled with probability K / n.
+//! That holds the relative error of the totals constant. The threads of a node can share n. So that recent rates stay
+//! useful, a thread's probability never falls below K / 200 samples per second, nor below `PROBABILITY_MIN`.
 
 use std::cell::Cell;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::split_mix;
@@ -69,16 +71,16 @@ impl Sampler {
         left < 0
     }
 
-    /// The weight of an event, if it is sampled.
+    /// The weight of an event, if it is sampled. The thread has the whole budget.
     #[inline]
     pub fn sample(&self, amount: u64, budget: u64, now: UnixMillis) -> Option<f64> {
-        if self.is_due(amount) { self.weigh(amount, budget, now) } else { None }
+        if self.is_due(amount) { self.weigh(amount, (budget, &AtomicU64::new(0)), now) } else { None }
     }
 
     /// Returns the inverse of the probability that this event was sampled, and draws the next point. A budget of 0
-    /// disables sampling.
+    /// disables sampling. `shared` counts the events of all threads that share the budget.
     #[cold]
-    pub fn weigh(&self, amount: u64, budget: u64, now: UnixMillis) -> Option<f64> {
+    pub fn weigh(&self, amount: u64, (budget, shared): (u64, &AtomicU64), now: UnixMillis) -> Option<f64> {
         let mut state = self.state.get();
         if budget == 0 {
             self.left.set(DISABLED_DISTANCE);
@@ -90,7 +92,8 @@ impl Sampler {
         }
         let length = self.base.get() as f64 + amount as f64;
         let weight = if state.spacing > 0.0 { -1.0 / (-length / state.spacing).exp_m1() } else { 1.0 };
-        let probability = state.count(amount as f64, weight, budget as f64, now / 1000);
+        let shared = shared.fetch_add(weight as u64, Relaxed) as f64;
+        let probability = state.count(amount as f64, weight, (budget as f64, shared), now / 1000);
         let base = state.mean_amount.ceil().max(1.0);
         state.spacing = (base + state.mean_amount) * (1.0 / probability - 1.0);
         let left = if state.spacing > 0.0 { -state.spacing * state.uniform().ln() } else { 0.0 };
@@ -103,7 +106,7 @@ impl Sampler {
 
 impl State {
     /// Counts a sample, and returns the probability for the next events.
-    fn count(&mut self, amount: f64, weight: f64, budget: f64, second: u64) -> f64 {
+    fn count(&mut self, amount: f64, weight: f64, (budget, shared): (f64, f64), second: u64) -> f64 {
         self.events += weight;
         self.mean_amount += (amount - self.mean_amount) * (weight / self.events.min(MEAN_EVENTS)).min(1.0);
         if second != self.second {
@@ -112,7 +115,7 @@ impl State {
         }
         self.recent[0] += weight;
         let rate = self.recent[0].max(self.recent[1]);
-        (budget / self.events).max(budget / 200.0 / rate).clamp(PROBABILITY_MIN, 1.0)
+        (budget / self.events.max(shared)).max(budget / 200.0 / rate).clamp(PROBABILITY_MIN, 1.0)
     }
 
     /// A random number in (0, 1].
@@ -151,6 +154,25 @@ mod tests {
             assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
             assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
         }
+        assert!(samples < 1_000_000, "{samples}");
+    }
+
+    #[test]
+    fn threads_that_share_a_budget_take_as_few_samples_as_one_thread() {
+        let (samplers, mut random) = ([1, 2, 3, 4].map(Sampler::seeded), 2);
+        let (shared, mut exact, mut estimate, mut samples) = (AtomicU64::new(0), 0.0, Estimate::default(), 0);
+        for (number, sampler) in (0..5_000_000).zip(samplers.iter().cycle()) {
+            let (class, amount) = event(&mut random);
+            let counted = if class == 0 { amount as f64 } else { 0.0 };
+            exact += counted;
+            if sampler.is_due(amount) {
+                let budget = (crate::prefixes::Settings::SAMPLES, &shared);
+                estimate.add(counted, sampler.weigh(amount, budget, number / 1000).unwrap(), 1);
+                samples += 1;
+            }
+        }
+        assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
+        assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
         assert!(samples < 1_000_000, "{samples}");
     }
 

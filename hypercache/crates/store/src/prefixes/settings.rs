@@ -15,6 +15,10 @@ pub struct Settings {
     roles: ArcSwap<Vec<(Box<str>, Role)>>,
     patterns_max: AtomicUsize,
     samples: AtomicU64,
+    /// The accesses of all threads, which share one budget.
+    pub accesses: AtomicU64,
+    /// The executions of all threads, which share one budget.
+    pub executions: AtomicU64,
     /// Changes with `pinned` and `patterns_max`; never 0.
     version: AtomicU64,
 }
@@ -26,6 +30,8 @@ impl Default for Settings {
             roles: ArcSwap::default(),
             patterns_max: 64.into(),
             samples: Self::SAMPLES.into(),
+            accesses: 0.into(),
+            executions: 0.into(),
             version: 1.into(),
         }
     }
