@@ -14,6 +14,10 @@ const WORTH_A_THREAD: f64 = 0.35;
 /// The idle share of a CPU at which waiting threads are badly placed. With more, the machine is not crowded. With less,
 /// other programs would take the time that inactive threads free.
 const WASTED: Range<f64> = 0.15..0.6;
+/// If all threads together run for less than this share of a CPU, one thread is tried even though no CPU is idle.
+const FITS_ONE_THREAD: f64 = 0.85;
+/// A reduced set of threads that still waits must keep this share of the run time that all threads had.
+const KEPT: f64 = 0.8;
 /// The reduced set of threads is a bottleneck if it runs for the first share of the time, while the second share of a
 /// CPU is idle.
 const SATURATED: (f64, f64) = (0.9, 0.5);
@@ -35,7 +39,9 @@ pub(super) struct Crowding {
     cpus: usize,
     /// The number of active threads, or none if all are active.
     fewer: Option<usize>,
-    /// Samples since that last changed.
+    /// The run time of all threads before the reduction.
+    running_before: f64,
+    /// Samples since the number of active threads last changed.
     samples: u32,
     backoff: u32,
     streak: u32,
@@ -64,19 +70,22 @@ impl Crowding {
         let (idle, waits) = (usage.idle?, usage.waiting >= WAITING * usage.running);
         let Some(active) = self.fewer else {
             let enough = ((usage.running - WORTH_A_THREAD).ceil() as usize).max(1);
-            let wastes = idle < WASTED.end && (idle >= WASTED.start || self.threads > self.cpus);
+            let wastes = idle < WASTED.end
+                && (idle >= WASTED.start || self.threads > self.cpus || usage.running < FITS_ONE_THREAD);
             let is_crowded = waits && wastes && enough < self.threads && self.samples > self.backoff;
             self.streak = if is_crowded { self.streak + 1 } else { 0 };
             return (self.streak >= STREAK_MAX).then(|| {
                 (self.fewer, self.samples, self.streak) = (Some(enough), 0, 0);
+                self.running_before = usage.running;
                 (enough, "crowded")
             });
         };
         let saturated = usage.running >= SATURATED.0 * active as f64 && idle >= SATURATED.1;
-        self.streak = if waits || saturated { self.streak + 1 } else { 0 };
+        let is_starved = waits && usage.running < KEPT * self.running_before;
+        self.streak = if is_starved || saturated { self.streak + 1 } else { 0 };
         let reason = match self.streak {
-            // If the threads wait anyway, more of them get a larger share of the machine.
-            STREAK_MAX.. if waits => "still_waiting",
+            // More threads get a larger share of a machine that other programs keep busy.
+            STREAK_MAX.. if is_starved => "still_waiting",
             STREAK_MAX.. => "saturated",
             _ if self.samples >= RETRY_SAMPLES => "retry",
             _ => return None,
@@ -133,6 +142,14 @@ mod tests {
     }
 
     #[test]
+    fn threads_that_fit_on_one_cpu_stay_reduced_unless_other_programs_take_their_time() {
+        let mut policy = Crowding::new(2, 2);
+        assert_eq!(changes(&mut policy, STREAK_MAX, [0.7, 0.8, 0.02]), [(1, "crowded")]);
+        assert_eq!(changes(&mut policy, 100, [0.6, 0.3, 0.1]), []);
+        assert_eq!(changes(&mut policy, STREAK_MAX, [0.45, 0.55, 0.0]), [(2, "still_waiting")]);
+    }
+
+    #[test]
     fn only_the_first_sample_of_a_load_decides_alone() {
         for (uncrowded, expected) in [(0, &[(1, "crowded")][..]), (1, &[])] {
             let mut policy = Crowding::new(2, 2);
@@ -153,8 +170,15 @@ mod tests {
     #[test]
     fn a_failed_reduction_backs_off_until_the_load_ends() {
         let mut policy = Crowding::new(2, 2);
-        changes(&mut policy, 2 * BACKOFF.1, CROWDED);
-        let tried = changes(&mut policy, BACKOFF.1, CROWDED);
+        let mut beside_busy_programs = |samples| {
+            let step = |_| {
+                let found = if policy.fewer.is_some() { [0.6, 0.4, 0.0] } else { CROWDED };
+                changes(&mut policy, 1, found)
+            };
+            (0..samples).flat_map(step).collect::<Vec<_>>()
+        };
+        beside_busy_programs(2 * BACKOFF.1);
+        let tried = beside_busy_programs(BACKOFF.1);
         assert_eq!(tried, [(1, "crowded"), (2, "still_waiting")]);
         (0..CALM_SAMPLES).for_each(|_| assert_eq!(policy.step(Usage::default()), None));
         assert_eq!(changes(&mut policy, STREAK_MAX, CROWDED), [(1, "crowded")]);
