@@ -63,7 +63,7 @@ impl Stop {
 pub struct Phase {
     pub name: String,
     pub transport: Transport,
-    /// Connections are assigned to them round-robin.
+    /// Connections are assigned to these targets round-robin.
     pub targets: Arc<[String]>,
     pub workload: Arc<Workload>,
     pub pace: Pace,
@@ -91,7 +91,7 @@ pub struct Phase {
     pub subscribers: usize,
     /// Simulated applications that send their own commands instead of the workload.
     pub services: Vec<Arc<Service>>,
-    /// The incident that one of them causes.
+    /// The incident that one of the services causes.
     pub planted: Option<Planted>,
 }
 
@@ -100,7 +100,7 @@ pub struct Plan {
     pub scenario: String,
     pub protocol: &'static str,
     pub phases: Vec<Phase>,
-    /// The flags. Those that shape a phase are already applied to `phases`.
+    /// The flags. The flags that shape a phase are already applied to `phases`.
     pub args: RunArgs,
     pub options: ClientOptions,
     pub threads: usize,

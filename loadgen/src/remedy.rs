@@ -32,7 +32,8 @@ const RULE_DURATION: &str = "2m";
 /// The interval between the operator's `DIAGNOSE` commands.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often the operator sees the finding before applying its remedy, so that the history and the dashboards show it.
+/// How many times the operator sees the finding before applying its remedy, so that the history and the dashboards show
+/// the finding.
 const SIGHTINGS: u32 = 8;
 
 /// Starts the culprit and the operator, if the phase shows a remedy. Dropping the set stops them.
@@ -138,7 +139,8 @@ impl Demo<'_> {
     }
 }
 
-/// The finding's remedy, if that is a rule for the culprit alone. The tour must not limit other clients of the server.
+/// The finding's remedy, if the remedy is a rule for the culprit alone. The tour must not limit other clients of the
+/// server.
 fn own_remedy(finding: &Frame) -> Option<&str> {
     let rule = field(field(finding, "remedy-details")?, "rule")?;
     text(finding, "remedy").filter(|_| text(rule, "client-name") == Some(CULPRIT))

@@ -41,7 +41,7 @@ pub struct PhaseResult {
 pub struct Outcome {
     /// The phases that ran at least in part.
     pub results: Vec<PhaseResult>,
-    /// Why it ended early, such as a server that was unreachable or rejected the client.
+    /// Why the run ended early, such as a server that was unreachable or rejected the client.
     pub error: Option<String>,
 }
 
@@ -112,8 +112,8 @@ pub async fn run(
     Outcome { results, error: None }
 }
 
-/// Deletes the leftovers of a phase, unless they expire. The first phase has shown that the servers are ready, so those
-/// of an earlier run are deleted after it.
+/// Deletes the leftovers of a phase, unless they expire. The first phase has shown that the servers are ready, so the
+/// leftovers of an earlier run are deleted after the first phase.
 async fn clean_up(plan: &Plan, ended: &Phase, is_first: bool) {
     if is_first {
         for phase in &plan.phases {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until};
 use serde_json::{Value, json};
 
-/// It has characters that are special in a glob, in `redis-cli` and in a shell.
+/// This client name has characters that are special in a glob, in `redis-cli` and in a shell.
 const NAME: &str = "job*$(x)\"[1]";
 
 fn named(name: &str, node: &TestNode) -> Client {
@@ -91,7 +91,7 @@ fn check_protection(node: &TestNode, reporter: &TestNode) {
         log_in(&mut client);
         std::thread::sleep(Duration::from_secs(2));
         fill(&mut client, 300);
-        // The culprit can change from the evicted pattern to the one that fills the store.
+        // The culprit can change from the evicted pattern to the pattern that fills the store.
         let (found, timeline) =
             (finding(reporter, "", "data-evicted")?, reporter.get("/api/diagnose?since=1h").json());
         let is_open = |it: &Value| {

@@ -79,7 +79,7 @@ fn assert_accepted(client: &mut Client, lines: &[&str]) {
     lines.iter().for_each(|line| assert_eq!(errors(client, line).first(), None, "{line}"));
 }
 
-/// The features of the release work, and later ones are refused. The client's node must be upgraded.
+/// The features of the release work, and later features are refused. The client's node must be upgraded.
 fn assert_features_of_mixed_cluster(client: &mut Client, old_level: Level) {
     let [setup, writes] = redis_8_lines();
     assert_accepted(client, &setup);

@@ -85,7 +85,8 @@ fn map<const N: usize>(fields: [(&str, Frame); N]) -> Frame {
     Frame::Map(fields.map(|(name, value)| (bulk(name), value)).into())
 }
 
-/// A report with one finding for each culprit and the client name in the finding's rule.
+/// A report with one finding for each pair in `findings`. A pair holds the culprit, and the client name in the
+/// finding's rule.
 fn report(findings: &[(&str, Frame)]) -> Frame {
     let finding = |(culprit, client_name): &(&str, Frame)| {
         map([

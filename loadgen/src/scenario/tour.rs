@@ -70,7 +70,7 @@ pub fn phases() -> Vec<Draft> {
         steady().misses(USUAL_MISSES).phase("warm-up", 10, 0.5),
         reads.on_shared_keys().phase("reads", 15, 1.0),
         sessions.in_store("tour-sessions", SESSIONS).phase("sessions", 15, 0.5),
-        // Its keys are idle between rounds, so at the full rate a slow machine would report a traffic surge.
+        // This store's keys are idle between rounds, so at the full rate a slow machine would report a traffic surge.
         sharded.in_store("tour-sharded", SHARDED).phase("sharded", 15, 0.5),
         rate_limit().phase("counters", 10, 1.0),
         messages().phase("messages", 10, 0.1),
@@ -112,8 +112,9 @@ fn messages() -> Draft {
     Draft { leftovers: Some("queue:"), ..draft.keys("job:#", 8).choice(KeyChoice::Uniform).no_preload() }
 }
 
-/// A store without eviction that fills up quickly. The TTL empties it, even if the tour is killed. It does so only when
-/// `DIAGNOSE` no longer lists the rejected writes, which would otherwise become a finding of their own.
+/// A store without eviction that fills up quickly. The TTL empties the store, even if the tour is killed. The keys
+/// expire only when `DIAGNOSE` no longer lists the rejected writes, which would otherwise become a finding of their
+/// own.
 fn refusals() -> Draft {
     let draft = Draft::new("refusals", "set=90,get=10").keys("row:#", 1_000).values("256KB").ttl("65s");
     let draft = draft.no_preload().in_store("tour-full", &["MAXMEMORY", "512kb"]);
@@ -126,7 +127,7 @@ fn stampede() -> Draft {
     Draft { connections: 24, ..draft.no_preload() }
 }
 
-/// Scripts run one at a time. With more of them, requests time out on a slow machine.
+/// Scripts run one at a time. With more scripts, requests time out on a slow machine.
 fn slow() -> Draft {
     let draft = Draft::new("slow-and-large", "get=52,set=10,mget=20,scan=10,slow=8");
     draft.keys("blob:#", 50).values("16KB..512KB")

@@ -193,7 +193,7 @@ struct Topology<'a> {
 }
 
 impl<'a> Topology<'a> {
-    /// Fails on a node that is standalone or has not joined its cluster, so every handler calls it first.
+    /// Fails on a node that is standalone or has not joined its cluster, so every handler calls this function first.
     fn of(node: &'a NodeState) -> Result<Self, ReplyError> {
         let router = node.router.as_ref().ok_or(DISABLED)?;
         let map = Arc::clone(&router.view().map());

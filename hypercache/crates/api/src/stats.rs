@@ -197,7 +197,7 @@ pub fn store(context: &RequestContext, store: &Store) -> Value {
     with_prefixes(context, store, &context.state.telemetry.meters().totals())
 }
 
-/// As `one`, with the protected prefixes that the user may see.
+/// Describes a store as the function `one` does, and adds the protected prefixes that the user may see.
 fn with_prefixes(context: &RequestContext, store: &Store, totals: &Totals) -> Value {
     let mut described = one(&context.state, store, totals);
     let prefixes = context.viewer().prefixes(&store.rules().no_evict_prefixes.to_string());

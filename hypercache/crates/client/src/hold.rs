@@ -1,5 +1,5 @@
-//! A request that has not run, because its database is being created, its partition has no leader, a client rule delays it,
-//! or the search indexes that it flushes are being dropped. It runs again afterwards.
+//! A request that has not run, because its database is being created, its partition has no leader, a client rule delays
+//! it, or the search indexes that it flushes are being dropped. The request runs again afterwards.
 
 use hypercache_command::ReplyError;
 use tokio::sync::watch;
@@ -12,7 +12,7 @@ pub type Progress = Option<Result<(), ReplyError>>;
 pub struct Hold {
     /// The index of the database.
     pub database: usize,
-    /// Changes once.
+    /// The value changes only once.
     pub progress: watch::Receiver<Progress>,
 }
 

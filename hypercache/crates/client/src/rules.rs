@@ -26,7 +26,7 @@ use crate::Clients;
 /// The rules that are in force on this node.
 #[derive(Debug, Default)]
 pub struct ClientRules {
-    /// Counts the changes of `active`. It is the only field that the command of an unaffected client reads.
+    /// Counts the changes of `active`. This counter is the only field that the command of an unaffected client reads.
     generation: AtomicU64,
     active: Mutex<Vec<Arc<ActiveRule>>>,
 }

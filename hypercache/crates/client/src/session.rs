@@ -229,8 +229,8 @@ impl Session {
         self.has_subscribed() || self.client.tracking.receives_invalidations()
     }
 
-    /// Whether push messages may be sent now. They wait for the reply to a request that is running elsewhere, but not
-    /// for a blocking command.
+    /// Whether push messages may be sent now. Push messages wait for the reply to a request that is running elsewhere,
+    /// but not for a blocking command.
     pub fn can_receive_pushes(&self) -> bool {
         self.waiting.as_ref().is_none_or(|waiting| waiting.parked.unserved.is_some())
     }

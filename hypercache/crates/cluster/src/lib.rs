@@ -374,7 +374,7 @@ impl Drop for Cluster {
 }
 
 impl Shared {
-    /// Waits until the view reflects the outcome of a change, if that is known.
+    /// Waits until the view reflects the outcome of a change, if the outcome is known.
     async fn catch_up(&self, decided: &Result<u64, ProposeError>) {
         let version = match decided {
             Ok(version) => *version,

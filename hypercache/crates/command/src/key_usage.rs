@@ -18,11 +18,11 @@ const DAY_SECONDS: u64 = 86_400;
 /// A command that was sampled.
 #[derive(Debug, Clone, Copy)]
 pub struct Sampled {
-    /// The inverse of the probability of that.
+    /// The inverse of the probability that the command was sampled.
     pub weight: f64,
-    /// The size of its request and its reply.
+    /// The size of the command's request and reply.
     pub bytes: u64,
-    /// The client that sent it.
+    /// The client that sent the command.
     pub writer: Writer,
     /// A random number, which chooses among many keys.
     pub random: usize,
@@ -38,8 +38,8 @@ struct Expiry {
 
 type Amounts = SmallVec<[(Figure, f64); 16]>;
 
-/// Counts a command for the patterns of its keys, which share its bytes equally. Call it after the handler, while the
-/// locks are held.
+/// Counts a command for the patterns of its keys, which share its bytes equally. Call this function after the handler,
+/// while the locks are held.
 pub fn count(context: &Context<'_>, call: &Call<'_>, sampled: Sampled) {
     let count = call.keys().count();
     if count == 0 {
@@ -105,7 +105,8 @@ fn describe_write(
     amounts: &mut Amounts,
 ) -> bool {
     let kind = call.command.spec.usage;
-    // The reply of these writes is rarely what the application wants. Others, like `INCR` and `LPOP`, are also reads.
+    // The reply of these writes is rarely what the application wants. Other writes, like `INCR` and `LPOP`, are also
+    // reads.
     let is_blind = matches!(usage, Some(Figure::Puts | Figure::Pushes | Figure::Adds | Figure::Expires))
         && !(kind == Usage::GetSet || kind == Usage::Set && has_option(call.args.from(3), &["GET"]));
     amounts.push((Figure::BlindWrites, f64::from(has_changed && (is_blind || kind == Usage::BlindCount))));
@@ -151,7 +152,7 @@ impl Expiry {
         self.amount.saturating_mul(self.unit_ms)
     }
 
-    /// Why it is probably a mistake.
+    /// Why the expiry is probably a mistake.
     fn oddity(self, now: UnixMillis) -> Option<Figure> {
         let Self { amount, unit_ms, is_absolute } = self;
         // The caller adds its TTL to the present time.

@@ -36,7 +36,7 @@ impl fmt::Display for ListenAddress {
 pub struct Addresses {
     /// The address that the node reports and announces.
     pub first: SocketAddr,
-    /// The others, without duplicates.
+    /// The other addresses, without duplicates.
     pub extra: Vec<ListenAddress>,
 }
 

@@ -35,7 +35,7 @@ pub struct Setting {
     pub is_secret: bool,
     pub(crate) bound: Option<Bound>,
     pub(crate) conversion: Conversion,
-    /// The unit of Redis's value, if that is a duration.
+    /// The unit of Redis's value, if the value is a duration.
     pub redis_unit: Option<Duration>,
     pub(crate) children: &'static [Setting],
     pub(crate) is_inline: bool,
@@ -49,7 +49,7 @@ pub(crate) enum Conversion {
     Direct,
     /// A count above the range is lowered, with a warning.
     Capped,
-    /// Several values become one, with commas between them.
+    /// Several values are joined into one value, with commas between them.
     List,
     /// Redis also accepts -1 for "off", which becomes an entry of `cache.parameters`.
     Threshold,
@@ -92,7 +92,7 @@ impl Setting {
         Self { variable: Some(variable), ..self }
     }
 
-    /// Adds a flag that is named after the variable. The default is appended to `help`, unless that states one.
+    /// Adds a flag that is named after the variable. The default is appended to `help`, unless `help` states a default.
     pub(crate) const fn flag(self, value_name: &'static str, help: &'static str) -> Self {
         assert!(self.variable.is_some(), "`flag` must follow `env`");
         Self { flag: Some((value_name, help)), ..self }
@@ -149,7 +149,8 @@ impl Setting {
         Self { print: Some(print), ..self }
     }
 
-    /// The default in the documentation, if it is not that of the field. Empty if it comes from another key.
+    /// The default in the documentation, if it differs from the field's default. Empty if the default comes from
+    /// another key.
     pub(crate) const fn documented_default(self, text: &'static str) -> Self {
         Self { documented_default: Some(text), ..self }
     }

@@ -7,7 +7,7 @@
 
 /// The cache line size of most CPUs.
 const CACHE_LINE: usize = 64;
-/// The most that `prefetch_start` loads. Beyond it, the CPU's own prefetcher follows a copy.
+/// The most bytes that `prefetch_start` loads. Beyond this size, the CPU's own prefetcher keeps up with a copy.
 const START_BYTES_MAX: usize = 2048;
 
 /// Prefetches the start of a string that is about to be copied. A short string is skipped, because it has arrived with its

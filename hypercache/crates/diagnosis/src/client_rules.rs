@@ -69,13 +69,13 @@ impl From<EditError> for RuleError {
 #[derive(Default)]
 pub(super) struct RuleStore {
     list: List<Rule>,
-    /// The data directory of a standalone node, if it is writable. It is locked during an edit.
+    /// The data directory of a standalone node, if it is writable. The mutex is locked during an edit.
     directory: Mutex<Option<PathBuf>>,
     /// Locked while the rules in force are replaced.
     log: Mutex<CountLog>,
 }
 
-/// When the counts were last logged, and what they were for each rule.
+/// When the counts were last logged, and each rule's counts at that time.
 #[derive(Default)]
 struct CountLog {
     time: Option<Instant>,
@@ -98,7 +98,7 @@ impl Diagnoser {
         self.enforce(|| store.list.current(None));
     }
 
-    /// Puts the rules of a cluster in force: those of `metadata`, unless the node has newer metadata.
+    /// Puts the rules of a cluster in force: the rules in `metadata`, unless the node has newer metadata.
     pub fn adopt_rules(&self, metadata: &ClusterMetadata) {
         self.enforce(|| {
             let latest = self.sources.cluster.as_ref().map(|it| Arc::clone(&it.metadata_updates().borrow()));
@@ -108,7 +108,7 @@ impl Diagnoser {
         });
     }
 
-    /// Sets a rule, or replaces the rule of the same name. It blocks until the reachable nodes apply the rule.
+    /// Sets a rule, or replaces the rule of the same name. Blocks until the reachable nodes apply the rule.
     pub fn set_rule(&self, rule: &Rule, user: &str, client: SocketAddr) -> Result<(), RuleError> {
         rule.validate()?;
         let (conditions, telemetry) = (&rule.conditions, &self.sources.telemetry);
@@ -131,7 +131,7 @@ impl Diagnoser {
         self.edit_rules(&rule.name, Some(rule), || event.emit()).map(drop)
     }
 
-    /// Returns whether the rule has existed. It blocks as `set_rule` does.
+    /// Returns whether the rule existed. Blocks as `set_rule` does.
     pub fn delete_rule(&self, name: &str, user: &str, client: SocketAddr) -> Result<bool, RuleError> {
         let rules = self.rule_store.list.current(self.sources.cluster.as_deref());
         let dry_run = rules.iter().any(|rule| rule.name == name && rule.dry_run);
@@ -163,7 +163,7 @@ impl Diagnoser {
         }
     }
 
-    /// Replaces the rules in force with those of `rules` that have not expired.
+    /// Replaces the rules in force with the unexpired rules among `rules`.
     fn enforce(&self, rules: impl FnOnce() -> Vec<Rule>) {
         let mut log = self.rule_store.log.lock();
         let (mut rules, now) = (rules(), unix_millis());

@@ -35,7 +35,7 @@ const MINUTE_MS: u64 = 60_000;
 const MARGINS_MS: [u64; 3] = [15_000, 30_000, 60_000];
 /// An incident that began longer ago is the normal state, and does not move the default baseline.
 const INCIDENT_AGE_MAX_MS: u64 = 24 * 3_600_000;
-/// A reply lists at most this many changes, the latest ones.
+/// A reply lists at most this many of the latest changes.
 const CHANGES_MAX: usize = 50;
 const MOVED: &str = "so a change of leader can look like a change of load.";
 

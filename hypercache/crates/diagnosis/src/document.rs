@@ -4,7 +4,7 @@ use hypercache_cluster::survey::{Missing, write_missing};
 use hypercache_protocol::resp::ReplyWriter;
 use serde_json::Value;
 
-/// A map whose fields have an order. Their names have underscores, which become hyphens in RESP.
+/// A map whose fields have an order. The field names have underscores, which become hyphens in RESP.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Document(pub(super) Vec<(&'static str, Field)>);
 
@@ -32,7 +32,7 @@ impl Field {
         Self::Number((number * scale).round() / scale)
     }
 
-    /// A share of a total, or null if that is 0.
+    /// A share of a total, or null if the total is 0.
     pub(super) fn ratio(part: f64, total: f64) -> Self {
         if total > 0.0 { Self::decimal(part / total, 4) } else { Self::Null }
     }

@@ -87,7 +87,7 @@ pub(super) struct StoreEvidence {
     /// Whether a cluster spreads its keys over the nodes.
     pub is_sharded: bool,
     pub used_bytes: u64,
-    /// Its memory limit on this node.
+    /// The store's memory limit on this node.
     pub limit_bytes: Option<u64>,
     /// Whether it is at a limit and has nothing to evict.
     pub rejects_writes: bool,

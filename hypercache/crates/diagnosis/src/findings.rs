@@ -102,7 +102,7 @@ impl Report for Request {
         };
         let notices = notices.iter().filter(|it| is_visible(it, viewer)).take(NOTICES_MAX);
         let mutes = mutes(survey).iter().filter(|_| viewer.is_unrestricted());
-        // Remedies name clients and keys of any store, and only such a user can apply them.
+        // Remedies name clients and keys of any store, and only an unrestricted user can apply a remedy.
         let now = unix_millis();
         let advisor = viewer.is_unrestricted().then(|| Advisor::new(&survey.replies, &patterns));
         let in_force = advisor.as_ref().map_or(&[][..], |it| &it.rules);
@@ -220,7 +220,7 @@ fn document(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -
     document
 }
 
-/// A key as text. One that is not printable UTF-8 is escaped as `redis-cli` does it.
+/// A key as text. A key that is not printable UTF-8 is escaped as `redis-cli` does it.
 pub(super) fn printable(key: &[u8]) -> String {
     let text = str::from_utf8(key).ok().filter(|text| !text.contains(char::is_control));
     let text = text.map_or_else(|| key.escape_ascii().to_string(), str::to_owned);

@@ -59,7 +59,7 @@ pub struct History {
     journal: Mutex<Journal>,
     series: Mutex<Series>,
     frames: Mutex<Frames>,
-    /// The sizes of the three, for readers that must not wait.
+    /// The sizes of the journal, the series and the frames, for readers that must not wait.
     bytes: [AtomicUsize; 3],
 }
 
@@ -91,7 +91,7 @@ impl History {
         result
     }
 
-    /// Runs `work` on the activity, which gets the memory that the other two leave.
+    /// Runs `work` on the activity, which gets the memory that the journal and the time series leave.
     pub fn frames<T>(&self, work: impl FnOnce(&mut Frames) -> T) -> T {
         let mut frames = self.frames.lock();
         let result = work(&mut frames);

@@ -36,7 +36,7 @@ pub(super) struct Readings {
 /// Accesses per second in the last period.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct HotKeys {
-    /// Of the whole store.
+    /// The rate of the whole store.
     pub total: f64,
     pub keys: Vec<(Box<[u8]>, f64)>,
 }

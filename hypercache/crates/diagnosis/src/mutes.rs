@@ -1,4 +1,4 @@
-//! Findings that an operator has muted. A cluster keeps them in its metadata, and a standalone node in memory.
+//! Findings that an operator has muted. A cluster stores the mutes in its metadata, and a standalone node in memory.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use crate::{Diagnoser, Document};
 const CULPRIT_BYTES_MAX: usize = 1100;
 const DURATION_MAX: Duration = Duration::from_secs(366 * 86_400);
 pub const RESTRICTED: &str = "a mute applies to all users, so only a user without restrictions can change it";
-/// The culprit that stands for all.
+/// The culprit that matches every culprit.
 const ANY: &str = "*";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mute {
     pub kind: String,
-    /// As `DIAGNOSE` shows it.
+    /// The culprit, as `DIAGNOSE` shows it.
     pub culprit: String,
     pub until: UnixMillis,
 }
@@ -111,7 +111,7 @@ impl Diagnoser {
         self.mutes.current(self.sources.cluster.as_deref())
     }
 
-    /// Returns whether anything has changed. In a cluster, it blocks until the reachable nodes have the change.
+    /// Returns whether anything has changed. In a cluster, the call blocks until the reachable nodes have the change.
     pub fn edit_mutes(&self, edit: &Edit) -> Result<bool, MuteError> {
         edit.validate()?;
         let Edit { kind, culprit, duration, user, client } = edit;

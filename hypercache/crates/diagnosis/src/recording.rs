@@ -106,9 +106,8 @@ pub enum Job {
 }
 
 impl Diagnoser {
-    /// Samples and evaluates at every multiple of `STEP_MS`, so that the samples of all nodes line up. It runs until
-    /// the future is dropped. If `jobs` is full, the job is dropped, and its data is persisted when the file is
-    /// rewritten.
+    /// Samples and evaluates at every multiple of `STEP_MS`, so that the samples of all nodes line up. Runs until the
+    /// future is dropped. If `jobs` is full, the job is dropped, and its data is persisted when the file is rewritten.
     pub async fn record(self: Arc<Self>, jobs: SyncSender<Job>) {
         /// Keeps a timer that is slightly early from running a step twice.
         const SLEEP_MS_MIN: u64 = 500;

@@ -1,4 +1,5 @@
-//! Offers the command that can end a finding, and reports the remedies that are in force. Nothing here applies one.
+//! Offers the command that can end a finding, and reports the remedies that are in force. This module never applies a
+//! remedy.
 
 mod approach;
 pub(crate) mod in_force;
@@ -60,7 +61,7 @@ impl Remedy {
         }
     }
 
-    /// The same as fields, for a program that applies the remedy over HTTP.
+    /// The remedy as structured fields, for a program that applies the remedy over HTTP.
     pub(crate) fn document(&self) -> Document {
         let (summary, rule, protection) = match self {
             Self::Rule(rule) => {
@@ -93,7 +94,7 @@ impl<'a> Advisor<'a> {
         Self { nodes, patterns, past: Past::of(nodes), rules }
     }
 
-    /// The remedy for a finding, unless one that is at least as strong is in force.
+    /// The remedy for a finding, unless a remedy that is at least as strong is in force.
     pub(crate) fn offer(&self, finding: &Finding) -> Option<Remedy> {
         let rule = || self.rule(finding).map(Remedy::Rule).filter(|it| it.line().is_some());
         let protection = || self.protection(finding).map(Remedy::Protection).filter(|it| it.line().is_some());
@@ -171,8 +172,8 @@ fn rate_limit(limit: f64, current: f64) -> Option<Action> {
     (current >= limit * EXCESS_MIN).then_some(Action::Rate(limit))
 }
 
-/// Such as `limit-exporter-3fa9`. The name appears in metrics and logs, so it has no key text. The digest keeps rules
-/// with different conditions from replacing each other.
+/// A rule's name, such as `limit-exporter-3fa9`. The name appears in metrics and logs, so it has no key text. The
+/// digest keeps rules with different conditions from replacing each other.
 fn rule_name(actor: &Actor, conditions: &Conditions, refuses: bool) -> String {
     let sender =
         [&actor.client, &actor.clients, &actor.host, &actor.user].into_iter().find(|it| !it.is_empty());

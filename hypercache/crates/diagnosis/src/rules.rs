@@ -102,15 +102,15 @@ pub(super) struct Finding {
     pub measure: Option<Measure>,
     pub evidence: String,
     pub action: String,
-    /// The channel of a subscriber. It is shown only to users who may access it.
+    /// The channel of a subscriber. Only users who may access the channel see this field.
     pub channel: Option<Box<[u8]>>,
-    /// The new pattern that caused it. It is shown only to users who may read its keys.
+    /// The new pattern that caused the finding. Only users who may read the pattern's keys see this field.
     pub new_pattern: Option<String>,
-    /// The store and the pattern that a client mostly uses. They are shown only to users who may read those keys.
+    /// The store and the pattern that a client mostly uses. Only users who may read the pattern's keys see this field.
     pub pattern: Option<(String, String)>,
     /// The host of a client whose commands fail or are expensive.
     pub host: Option<String>,
-    /// The reasons for which clients fail, each with the client's user if that is known.
+    /// The reasons for which clients fail, each with the client's user if the user is known.
     pub failures: Vec<(String, String)>,
     pub trace_id: Option<String>,
     /// When the problem began, if the evidence shows it.
@@ -161,12 +161,12 @@ impl Finding {
         Self { actor, ..self }
     }
 
-    /// Its claim without regard to its cause and its symptoms.
+    /// The finding's claim without regard to its cause and its symptoms.
     pub(super) fn own_claim(&self) -> &str {
         if self.claim.is_empty() { headline::claim(self.kind) } else { &self.claim }
     }
 
-    /// Its cause, if that is an administrative command of a client.
+    /// The finding's cause, if the cause is an administrative command of a client.
     pub(super) fn operator(&self) -> Option<&Change> {
         let is_command = |it: &&Change| !matches!(it.kind, ChangeKind::NewClient | ChangeKind::NewPattern);
         self.cause.as_ref().filter(is_command).filter(|it| it.client.is_some())

@@ -56,8 +56,8 @@ impl<T: Entry> List<T> {
         entries
     }
 
-    /// Removes the entries for which `is_replaced` holds, and adds `new`. Returns whether anything has changed. In a cluster,
-    /// it blocks until the reachable nodes have the change.
+    /// Removes the entries for which `is_replaced` holds, and adds `new`. Returns whether anything has changed. In a
+    /// cluster, the call blocks until the reachable nodes have the change.
     pub(super) fn edit(
         &self,
         cluster: Option<&Cluster>,
@@ -81,13 +81,13 @@ impl<T: Entry> List<T> {
     }
 }
 
-/// The entries in the cluster's metadata, including those that have ended since the last edit.
+/// The entries in the cluster's metadata, including the entries that have ended since the last edit.
 pub(super) fn stored<T: Entry>(metadata: &ClusterMetadata) -> Vec<T> {
     let json = metadata.shared.settings.entries.get(T::SETTING).and_then(|entry| entry.value.as_deref());
     json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
 }
 
-/// Returns whether it has changed anything but the entries that have ended.
+/// Returns whether the edit has changed `entries`. Dropping the entries that have ended does not count as a change.
 fn apply<T: Entry>(
     entries: &mut Vec<T>,
     is_replaced: impl Fn(&T) -> bool,

@@ -13,7 +13,8 @@ use crate::Engine;
 use crate::eviction::demand_of;
 
 impl Engine {
-    /// Evicts for the replicas if necessary, and adds that to `freed`. Returns the limit that refuses the write, if any.
+    /// Evicts for the replicas if necessary, and adds the evictions to `freed`. Returns the limit that refuses the
+    /// write, if any.
     #[inline(never)]
     pub(super) fn evict_on_replicas(
         &self,
@@ -28,7 +29,7 @@ impl Engine {
         let partition_of = |key| self.registry.section(store, Place::within(store, key).shard).partition;
         let mut partitions: SmallVec<[Partition; 4]> = call.keys().map(partition_of).collect();
         if partitions.is_empty() {
-            // A script without declared keys can write to any of them.
+            // A script without declared keys can write to any partition.
             let group = store.group();
             let numbers = (0..).take(group.partitions(self.registry.partitions()));
             partitions.extend(numbers.map(|number| Partition { group, number }));

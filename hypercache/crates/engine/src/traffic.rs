@@ -9,7 +9,8 @@ use rand::RngExt;
 
 /// One in this many commands is sampled, on average.
 const INTERVAL: u64 = 64;
-/// A command that moves at least this many bytes is always counted: a few of them can outweigh all others.
+/// A command that moves at least this many bytes is always counted: a few large commands can outweigh all other
+/// commands.
 const LARGE_BYTES: usize = 32 << 10;
 
 thread_local! {

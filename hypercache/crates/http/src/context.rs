@@ -76,7 +76,8 @@ pub fn check_name(what: &str, name: &[u8]) -> Result<(), Problem> {
     }
 }
 
-/// Rejects requests from web pages. Routes without a body need this, because no content type forces a CORS preflight.
+/// Rejects requests from web pages. Routes without a body need this check, because no content type forces a CORS
+/// preflight.
 pub fn reject_web_pages(headers: &HeaderMap) -> Result<(), Problem> {
     if headers.contains_key(header::ORIGIN) {
         let detail = "administrative routes reject requests from web pages (requests with an Origin header)";
@@ -142,7 +143,7 @@ impl RequestContext {
         check_name(what, &part).map(|()| part)
     }
 
-    /// The store in the path, or the one in the query string if the path has none.
+    /// The store in the path, or the store in the query string if the path has none.
     pub fn store(&self, requested: Option<&str>) -> Result<&Store, Problem> {
         let named = match (self.names_store(), requested) {
             (false, requested) => requested.unwrap_or(DEFAULT_STORE).as_bytes().to_vec(),

@@ -56,15 +56,15 @@ pub struct StoreEntry {
     pub number: u64,
     /// The name of the store that currently has these keys.
     pub name: String,
-    /// Its last index.
+    /// The store's last index.
     #[serde(default)]
     pub index: Option<usize>,
-    /// Its cluster-wide id, if it has one.
+    /// The store's cluster-wide id, if it has one.
     #[serde(default)]
     pub shared_as: Option<u64>,
-    /// Its last settings, by name. They recreate a store that is not in the configuration file.
+    /// The store's last settings, by name. These settings recreate a store that is not in the configuration file.
     pub rules: BTreeMap<String, String>,
-    /// Its search indexes.
+    /// The store's search indexes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<StoredIndex>,
     /// The WAL has every change after this record. `None` if the store does not use the WAL.
@@ -80,7 +80,7 @@ pub struct StoreEntry {
 pub struct Base<'a> {
     /// `None` means an empty store.
     pub snapshot: Option<&'a SnapshotFile>,
-    /// The last record that the base includes; the WAL has all later ones. `None` if the WAL does not continue from
+    /// The last record that the base includes; the WAL has all later records. `None` if the WAL does not continue from
     /// this base.
     pub covered: Option<Sequence>,
 }
@@ -97,8 +97,8 @@ impl StoreEntry {
         all().filter(|base| base.covered.is_some()).chain(from_nothing).chain(left_behind)
     }
 
-    /// The store needs all WAL records after this one, so that it can recover from any of its snapshots. `None` if it
-    /// needs none.
+    /// The store needs all WAL records after the returned record, so that the store can recover from any of its
+    /// snapshots. `None` if the store needs no record.
     pub fn needs_after(&self) -> Option<Sequence> {
         let since = self.logged_since?;
         let oldest = self.snapshots.iter().filter_map(|snapshot| self.continues(snapshot)).min();
@@ -114,11 +114,11 @@ impl StoreEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotFile {
-    /// Its name in the snapshot directory.
+    /// The snapshot's name in the snapshot directory.
     pub file: String,
-    /// The last WAL record that it includes.
+    /// The last WAL record that the snapshot includes.
     pub covered: Sequence,
-    /// Its start time in Unix milliseconds.
+    /// The snapshot's start time in Unix milliseconds.
     pub taken_at: u64,
     pub keys: u64,
     /// The file size.
@@ -135,7 +135,7 @@ pub enum ManifestError {
          directory from a backup"
     )]
     Damaged { path: PathBuf, reason: String },
-    /// A newer version wrote it.
+    /// A newer version wrote the manifest.
     #[error("{path}: format {format} was written by a newer version of HyperCache")]
     Later { path: PathBuf, format: u32 },
 }

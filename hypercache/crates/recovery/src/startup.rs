@@ -199,7 +199,7 @@ impl OpenParams<'_> {
         Ok(log_id)
     }
 
-    /// Loads the stores of `manifest`. It differs from the one `on_disk` only in a point-in-time recovery.
+    /// Loads the stores of `manifest`. `manifest` differs from `on_disk` only in a point-in-time recovery.
     fn load(
         &self,
         (mut manifest, functions): (Manifest, Option<Vec<u8>>),

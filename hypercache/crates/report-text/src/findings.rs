@@ -32,7 +32,7 @@ pub fn findings(report: &Value, now: u64) -> Vec<String> {
     for notice in list(&report["notices"]) {
         add_change(notice, text(&notice["headline"]));
     }
-    // Totals that moved at the same time are one change. Beside an incident, they mostly repeat it.
+    // Totals that moved at the same time are one change. Beside an incident, such changes mostly repeat the incident.
     let are_one = |left: &Value, right: &Value| !findings.is_empty() || left["since"] == right["since"];
     for shifts in list(&report["shifts"]).chunk_by(are_one) {
         // An older node has no headline.
@@ -92,7 +92,7 @@ fn label(name: &str) -> String {
     format!("  {name:<10}")
 }
 
-/// Adds the remedy that a current finding offers, or those that were applied to a past one.
+/// Adds the remedy that a current finding offers, or the remedies that were applied to a past finding.
 fn add_remedies(page: &mut Page, finding: &Value) {
     if finding["remedy"].is_string() {
         // The command is not wrapped, so that it can be copied.

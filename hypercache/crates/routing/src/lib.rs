@@ -127,8 +127,8 @@ impl Router {
         Planner { map, me: self.view.me(), registry: &self.registry }
     }
 
-    /// The number of this node's clients whose blocking command has been forwarded. A command that has come back, because
-    /// this node now leads its keys, waits among the local ones and does not count.
+    /// The number of this node's clients whose blocking command has been forwarded. A command that has come back,
+    /// because this node now leads its keys, waits among the local commands and does not count.
     pub fn clients_blocked_elsewhere(&self) -> usize {
         let handler = self.handler.get().and_then(Weak::upgrade);
         let here = handler.zip(self.view.me()).map_or(0, |(handler, me)| handler.busy_sessions_of(me));

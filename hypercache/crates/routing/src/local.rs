@@ -1,5 +1,5 @@
-//! A client inside the node. Its commands pass the same executors as those of a connection, so they are routed, persisted,
-//! replicated and measured. It blocks its thread.
+//! A client inside the node. Its commands pass the same executors as a connection's commands, so they are routed,
+//! persisted, replicated and measured. The client blocks its thread.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -41,9 +41,9 @@ pub struct LocalClients {
 /// A command that failed.
 #[derive(Debug)]
 pub struct Failure {
-    /// Its name; empty if the writes could not be committed.
+    /// The failed command's name; empty if the writes could not be committed.
     pub command: &'static str,
-    /// Its error.
+    /// The failed command's error.
     pub error: ReplyError,
 }
 
@@ -125,10 +125,10 @@ impl LocalClient {
         self.try_send(args)?.map_err(|error| Failure { command: &table().resolve(args).name, error })
     }
 
-    /// As `send`. The inner error is that of this command, if it is known immediately.
+    /// As `send`. The inner error is this command's error, if that error is known immediately.
     ///
     /// # Errors
-    /// An earlier command has failed, or this one on another node.
+    /// An earlier command has failed, or this command has failed on another node.
     pub fn try_send(&mut self, args: Args<'_>) -> Result<Result<(), ReplyError>, Failure> {
         let result = self.execute(args)?;
         if self.commands >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES {

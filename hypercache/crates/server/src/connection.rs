@@ -151,7 +151,7 @@ struct Connection<S> {
     filled: bool,
     /// Caches the last command lookup, because most clients repeat the same command.
     recent: Recent,
-    /// Logs the close when dropped, even if a command panics. It is the last field, so that it is dropped last.
+    /// Logs the close when dropped, even if a command panics. This field is declared last, so that it is dropped last.
     closing: Closing,
 }
 

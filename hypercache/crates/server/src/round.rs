@@ -1,12 +1,12 @@
 //! Batches the steps of a thread's connections into rounds when many are ready: all read, then all run, then all send.
 //!
-//! A system call evicts much of the program from the CPU caches. Commands that run back to back find it cached, and
-//! their entries can be prefetched together, as in a pipeline. A client with many connections is also woken once for
-//! many replies.
+//! A system call evicts much of the program from the CPU caches. Commands that run back to back find the program
+//! cached, and their entries can be prefetched together, as in a pipeline. A client with many connections is also woken
+//! once for many replies.
 //!
 //! However, a reply then waits for the reads of later arrivals, and first come, first served minimizes the variance of
 //! waiting times (Kingman, "The effect of queue discipline on waiting time variance", 1962). So a thread with few ready
-//! connections answers each immediately.
+//! connections answers each connection immediately.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -15,7 +15,7 @@ use std::task::Poll;
 use hypercache_command::context::{Place, ahead};
 use hypercache_store::Registry;
 
-/// Requests and replies up to this size wait for their round. Larger ones are not worth copying.
+/// Requests and replies up to this size wait for their round. Larger requests and replies are not worth copying.
 pub(super) const COPIED_BYTES_MAX: usize = 8 * 1024;
 /// A larger buffer is not reused.
 const BUFFER_BYTES_MAX: usize = 16 * 1024;
@@ -23,9 +23,10 @@ const BUFFER_BYTES_MAX: usize = 16 * 1024;
 const SPARE_BYTES_MAX: usize = 256 * 1024;
 /// The capacity of a new buffer. Most single requests and replies fit.
 const BUFFER_BYTES_MIN: usize = 128;
-/// Rounds pay off from this average number of arrivals per socket poll.
+/// Rounds pay off if a socket poll yields at least this many arrivals on average.
 const CROWD: u32 = 4;
-/// The number of arrivals in that average. It is more than one stall of the thread would queue up.
+/// The arrivals per poll are averaged over this many arrivals, which is more than one stall of the thread would queue
+/// up.
 const ARRIVALS: u32 = 1024;
 
 thread_local! {
@@ -33,7 +34,7 @@ thread_local! {
     static POLLS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Call it whenever the thread has run out of work and polled its sockets.
+/// Call this function whenever the thread has run out of work and polled its sockets.
 pub(super) fn note_poll() {
     POLLS.set(POLLS.get().saturating_add(1));
 }

@@ -47,7 +47,8 @@ pub struct Placed {
     pub reported: Size,
     /// The keys that its leader last sampled. `None` if the leader runs an older release.
     pub sample: Option<Sample>,
-    /// Its number of shards, which determines its share of a full node where samples do not decide.
+    /// The partition's number of shards, which determines the partition's share of a full node where samples do not
+    /// decide.
     pub weight: u64,
 }
 

@@ -45,7 +45,7 @@ pub struct Stripe {
     tally: Tally,
     /// The evicted keys in all tallies that were taken.
     keys_reported: u64,
-    /// The part of those that belongs to earlier stores in this slot.
+    /// The part of `keys_reported` that belongs to earlier stores in this slot.
     keys_before: u64,
     random_state: u64,
 }
@@ -131,7 +131,7 @@ impl Store {
         self.eviction() != config::Eviction::None && !self.is_shadow()
     }
 
-    /// Whether its policy can evict keys that have no TTL.
+    /// Whether the store's policy can evict keys that have no TTL.
     pub fn evicts_any_key(&self) -> bool {
         self.evicts() && self.policy().is_none_or(|policy| !policy.expiring_only)
     }

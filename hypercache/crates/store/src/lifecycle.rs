@@ -1,7 +1,7 @@
 //! Creates, alters and drops stores while commands run.
 //!
 //! A structural change locks all of the store's shards and increments the registry's epoch. A command that holds any
-//! shard lock can therefore rely on its store, and one that has yet to lock sees the new epoch.
+//! shard lock can therefore rely on its store, and a command that has yet to lock sees the new epoch.
 
 use std::sync::Arc;
 
@@ -53,9 +53,9 @@ pub struct Altered {
 pub struct Dropped {
     pub index: usize,
     pub rules: Arc<config::Store>,
-    /// Its final sizes.
+    /// The dropped store's final sizes.
     pub census: Census,
-    /// Its keys. Freeing them is slow, so the caller decides where to do it.
+    /// The dropped store's keys. Freeing the keys is slow, so the caller decides where to free them.
     pub shards: Vec<Shard>,
 }
 
@@ -144,7 +144,8 @@ impl Registry {
                 store.note_layout();
                 self.advance();
             } else {
-                // A disk that hangs below must not keep the shards locked, because a hand-over needs them.
+                // If the disk hangs in the steps below, the shards must not stay locked, because a hand-over needs the
+                // shards.
                 held.clear();
             }
             held
@@ -154,7 +155,8 @@ impl Registry {
             let _editing = self.editing_indexes.lock();
             recorder.adopt(store, &after).map_err(Refusal::Disk)?;
         }
-        // The policy or the limit may change too, so a key loses its protection only after the change and gains it before.
+        // The policy or the limit may change too, so a key loses its protection only after the change and gains
+        // protection before the change.
         let has_new_prefixes = before.no_evict_prefixes != after.no_evict_prefixes;
         if has_new_prefixes {
             store.protect(&[&before, &after], &mut held);

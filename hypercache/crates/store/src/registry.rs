@@ -402,7 +402,7 @@ impl Registry {
         number < self.followed.load(Acquire)
     }
 
-    /// Records that this node has every store with an id below `number`, except for dropped ones.
+    /// Records that this node has every store with an id below `number`, except for dropped stores.
     pub fn note_stores_applied(&self, number: u64) {
         self.followed.fetch_max(number, Release);
     }

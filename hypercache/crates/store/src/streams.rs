@@ -24,7 +24,7 @@ pub const WHOLE_STORE: u16 = u16::MAX;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Section {
     pub partition: Partition,
-    /// Its index in the partition.
+    /// The shard's index in the partition.
     pub shard: u32,
 }
 
@@ -122,12 +122,12 @@ pub trait Streams: Debug + Send + Sync {
         Err(ForwardReason::NoLease)
     }
 
-    /// Reports a read to the key's leader, unless that is this node.
+    /// Reports a read to the key's leader, unless this node is the leader.
     fn note_replica_read(&self, _partition: Partition, _store: &Store, _key: &[u8], _read: Read) {}
 
-    /// Makes the replicas of this node's partitions forward their reads for some seconds. Call it before a client can learn
-    /// of an unconfirmed write in another way than by a reply. If replicas serve reads, it blocks for one round trip, or
-    /// until a silent replica's lease has ended. The caller may hold shard locks.
+    /// Makes the replicas of this node's partitions forward their reads for some seconds. Call this method before a
+    /// client can learn of an unconfirmed write in another way than by a reply. If replicas serve reads, the call
+    /// blocks for one round trip, or until a silent replica's lease has ended. The caller may hold shard locks.
     fn suspend_replica_reads(&self) {}
 
     /// Calls `suspend_replica_reads` if the wall clock has jumped ahead of what the replicas assume. Call it before a command
@@ -216,8 +216,8 @@ impl Registry {
     /// against the limit. Otherwise other leaders' writes would evict all keys that this node leads, and then cause its
     /// writes to be refused.
     ///
-    /// Protected keys always count, and the partitions share the rest of the limit. Every leader therefore evicts for
-    /// them, even if they are all in one partition.
+    /// Protected keys always count, and the partitions share the rest of the limit. Every leader therefore evicts to
+    /// make room for protected keys, even if those keys are all in one partition.
     pub fn replica_bytes_beyond_share<'a>(&self, stores: impl Iterator<Item = &'a Store>, limit: u64) -> u64 {
         let Some(streams) = self.streams() else { return 0 };
         let (mut led, mut copied, mut bytes) = (0, 0, 0);

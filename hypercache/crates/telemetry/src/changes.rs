@@ -1,4 +1,4 @@
-//! Administrative changes and failovers. An event that is one says so in the `changes` clause of its declaration.
+//! Administrative changes and failovers. The declaration of an event that is such a change has a `changes` clause.
 
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -12,7 +12,7 @@ const VALUE_BYTES_MAX: usize = 160;
 
 macro_rules! change_kinds {
     ($($kind:ident $name:literal $description:literal;)*) => {
-        /// Nodes and history files exchange it by name.
+        /// Nodes and history files exchange a kind by its name.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(from = "String", into = "String")]
         pub enum ChangeKind {
@@ -77,7 +77,7 @@ impl From<ChangeKind> for String {
 pub struct ChangeEvent {
     pub time: SystemTime,
     pub kind: ChangeKind,
-    /// The parameter, user, command or node that it is about.
+    /// The parameter, user, command or node that the change is about.
     pub subject: String,
     /// What was done, as a noun phrase.
     pub detail: String,
@@ -85,7 +85,7 @@ pub struct ChangeEvent {
     pub store: Option<String>,
     /// The client's address, name and user.
     pub client: Option<(SocketAddr, String, String)>,
-    /// The keys that it deleted.
+    /// The keys that the change deleted.
     pub keys: u64,
 }
 
@@ -97,7 +97,7 @@ impl ChangeKind {
 }
 
 impl ChangeEvent {
-    /// A change of a parameter. One that relieves the node has no subject, so it explains no finding.
+    /// A change of a parameter. A change that relieves the node has no subject, so it explains no finding.
     pub(crate) fn config(name: &str, old: &str, new: &str) -> Self {
         // These values are key patterns.
         if matches!(name, "prefix-patterns" | "prefix-roles" | "no-evict-prefixes") {
@@ -120,7 +120,7 @@ impl ChangeEvent {
     }
 }
 
-/// Whether both values are limits, of which 0 means none, and the new one is higher.
+/// Whether both values are limits, of which 0 means none, and the new limit is higher.
 fn is_raised(old: &str, new: &str) -> bool {
     matches!((old.parse::<u64>(), new.parse::<u64>()), (Ok(old @ 1..), Ok(new)) if new == 0 || new > old)
 }

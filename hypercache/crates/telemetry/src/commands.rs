@@ -1,5 +1,5 @@
-//! Log lines and spans for commands. Sampling is decided after a command ends, and nothing is built for one that is not
-//! sampled.
+//! Log lines and spans for commands. Sampling is decided after a command ends, and nothing is built for a command that
+//! is not sampled.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -87,7 +87,7 @@ pub struct EvictionCost {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleEffect {
     pub name: Box<str>,
-    /// The delay precedes the command's latency, and is no part of it.
+    /// The delay precedes the command's latency, and does not count toward the latency.
     pub delay_ns: u64,
 }
 
@@ -196,7 +196,7 @@ pub(super) enum Record {
 }
 
 impl Record {
-    /// Its weight in the queue.
+    /// The record's weight in the queue.
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Batch(batch) => batch.commands.len(),
@@ -330,9 +330,9 @@ impl CommandTelemetry {
         self.redaction.label(key)
     }
 
-    /// Decides whether to sample a finished command. That takes a few nanoseconds if the answer is no.
+    /// Decides whether to sample a finished command. The decision takes a few nanoseconds if the answer is no.
     ///
-    /// It also counts slow commands, whether or not they are sampled.
+    /// This method also counts slow commands, whether or not they are sampled.
     #[inline(always)]
     pub fn keep(
         &self,

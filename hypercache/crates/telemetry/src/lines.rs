@@ -181,7 +181,7 @@ impl Lines {
         counts.1 += bytes;
     }
 
-    /// Adds the line of a command. `ids` are those of its span, if it gets one.
+    /// Adds the line of a command. `ids` identify the command's span, if the command gets a span.
     pub(super) fn command(&mut self, record: &CommandRecord, meters: &Meters, ids: Option<Ids>) {
         let (ending, index) = (Ending::of(record), usize::from(record.command));
         if self.heads.len() <= index {

@@ -25,7 +25,7 @@ pub enum Target {
 /// A cluster-wide parameter.
 #[derive(Debug)]
 pub struct ClusterWide {
-    /// Its name in the cluster metadata.
+    /// The parameter's name in the cluster metadata.
     pub name: &'static str,
     /// Another name of the same parameter.
     pub alias: Option<&'static str>,

@@ -1,8 +1,8 @@
 //! Makes `CONFIG SET` cluster-wide: proposes changes to the cluster metadata, and applies the committed changes.
 //!
-//! A change cannot wait for Raft inside a transaction, which holds shard locks, or without a quorum. It then applies to this
-//! node immediately and stays pending until `commit_pending` commits it. If another node changes the same parameter first,
-//! that change wins. Either way, all nodes end up with the same value.
+//! A change cannot wait for Raft inside a transaction, which holds shard locks, or without a quorum. The change then
+//! applies to this node immediately and stays pending until `commit_pending` commits it. If another node changes the
+//! same parameter first, that change wins. Either way, all nodes end up with the same value.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -81,7 +81,8 @@ pub(super) struct Request<'a> {
     values: Values,
 }
 
-/// A request that has been proposed, or deferred. It blocks other changes to this node's settings until it is dropped.
+/// A request that has been proposed, or deferred. The request blocks other changes to this node's settings until it is
+/// dropped.
 pub(super) struct Submitted<'a> {
     request: Request<'a>,
     /// The version of the metadata that has the change, if it is committed.
@@ -266,7 +267,7 @@ pub struct Overridden {
     pub name: &'static str,
     /// The parameter's value in the configuration.
     pub configured: String,
-    /// Its value in the cluster.
+    /// The parameter's value in the cluster.
     pub current: String,
 }
 

@@ -150,7 +150,7 @@ impl Plan {
             && source_default.and_then(compression) == compression(source);
         store.value_compression =
             if follows { default.value_compression } else { source.parse()?.value_compression };
-        // Only a numbered database without prefixes of its own takes those of the target's default store.
+        // Only a numbered database without prefixes of its own takes the prefixes of the target's default store.
         let own = source.parse()?.no_evict_prefixes;
         let follows =
             own.is_empty() && !is_session_store(&store) && database::is_numbered(source.index, &source.name);

@@ -13,7 +13,7 @@ use crate::Client;
 use crate::rules::definition::is_exempt;
 use crate::rules::{Action, InvalidRule, Rule};
 
-/// Clients that have stayed below a limit may use this much of its allowance without a delay.
+/// Clients that have stayed below a limit may use this much of the limit's allowance without a delay.
 const BURST: Duration = Duration::from_millis(100);
 /// Clients that have exceeded a limit are delayed for at most this long afterwards, unless one command has cost more.
 const DEBT_MAX: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub struct ActiveRule {
     pub rule: Rule,
     network: Option<IpNet>,
     command_ids: Vec<u16>,
-    /// The time at which the limit has paid for everything that has run. This is the generic cell rate algorithm.
+    /// The time at which the limit's allowance covers everything that has run, as in the generic cell rate algorithm.
     paid_at: Mutex<Instant>,
     counts: Mutex<Counts>,
 }
@@ -125,7 +125,7 @@ impl ActiveRule {
         self.paid_at.lock().saturating_duration_since(now)
     }
 
-    /// Uses up `cost` of the limit's time. Returns the debt before that.
+    /// Uses up `cost` of the limit's time. Returns the debt from before this call.
     fn spend(&self, cost: Duration, now: Instant) -> Duration {
         let mut paid_at = self.paid_at.lock();
         let start = with_burst(now).max(*paid_at);
@@ -134,7 +134,7 @@ impl ActiveRule {
     }
 }
 
-/// Whether this is the name of one of the two connections that a Sentinel opens.
+/// Whether `name` is the name of one of the two connections that a Sentinel opens.
 fn is_sentinel_link(name: &str) -> bool {
     Client::is_sentinel_name(name.as_bytes()) || name.starts_with("sentinel-") && name.ends_with("-pubsub")
 }

@@ -1,11 +1,11 @@
 //! Bounds the total delay of a pipeline.
 //!
-//! RESP does not mark the end of a pipeline. A short one has ended when all input has run. A long one arrives in many
-//! writes, so it has ended only after a pause as well.
+//! RESP does not mark the end of a pipeline. A short pipeline has ended when all input has run. A long pipeline arrives
+//! in many writes, so it has ended only after a pause as well.
 
 use std::time::{Duration, Instant};
 
-/// The longest delay of a pipeline. A longer one could outlast a lock, or a timeout whose retry repeats a write.
+/// The longest delay of a pipeline. A longer delay could outlast a lock, or a timeout whose retry repeats a write.
 pub const DELAY_MAX: Duration = Duration::from_millis(250);
 /// A pipeline is long if the arguments after its first delay have this size.
 const LONG_BYTES: usize = 1 << 20;
@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
-    /// When its first delay began.
+    /// When the pipeline's first delay began.
     delayed_since: Option<Instant>,
     bytes: usize,
     /// When a long pipeline has run out of input.

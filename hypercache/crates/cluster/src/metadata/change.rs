@@ -60,7 +60,7 @@ pub enum Change {
     Stand { node: NodeId, standing: MemberStatus },
     /// The Raft leader starts to grant leases.
     Govern {
-        /// Its Raft term.
+        /// The Raft leader's term.
         term: u64,
     },
     /// Marks nodes down, because their leases have expired.
@@ -258,7 +258,7 @@ impl fmt::Display for Proposal {
 }
 
 impl Change {
-    /// The refusal, if it contains a store setting that the builds of feature level `level` cannot parse.
+    /// The refusal, if the change contains a store setting that the builds of feature level `level` cannot parse.
     pub fn unknown_setting(&self, level: Level) -> Option<Refused> {
         let settings = [
             (VALUE_COMPRESSION_KEY, features::VALUE_COMPRESSION, Refused::CompressionOutdated),
@@ -322,7 +322,7 @@ pub enum Refused {
     /// The cluster is below `features::VALUE_COMPRESSION`. It is returned before the change is proposed.
     #[error("value compression can be set once every node of the cluster is upgraded")]
     CompressionOutdated,
-    /// The cluster is below `features::NO_EVICT_PREFIXES`. It is returned before the change is proposed.
+    /// The cluster is below `features::NO_EVICT_PREFIXES`. This refusal is returned before the change is proposed.
     #[error("no-evict-prefixes can be set once every node of the cluster is upgraded")]
     ProtectionOutdated,
     #[error("replication factor {factor} exceeds the number of nodes in the cluster ({nodes})")]

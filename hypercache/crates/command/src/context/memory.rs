@@ -1,7 +1,6 @@
-//! How a handler reserves memory. It must do so before its first change.
+//! How a handler reserves memory. A handler must reserve memory before its first change.
 //!
-//! Only a client's command can be refused. Reservations for WAL replay, replicas and reshardings always
-//! succeed.
+//! Only a client's command can be refused. Reservations for WAL replay, replicas and reshardings always succeed.
 
 use std::cell::Cell;
 

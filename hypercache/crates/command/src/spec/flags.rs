@@ -29,7 +29,7 @@ impl Flags {
     pub const PUBSUB: Self = Self(1 << 9);
     /// May block its client.
     pub const BLOCKING: Self = Self(1 << 10);
-    /// Its key positions depend on the arguments' values.
+    /// The command's key positions depend on the arguments' values.
     pub const MOVABLEKEYS: Self = Self(1 << 11);
     /// Not shown to `MONITOR`.
     pub const SKIP_MONITOR: Self = Self(1 << 12);
@@ -56,7 +56,7 @@ impl Flags {
     /// The HTTP API may run it, like every data command. Not for script calls, which may never end. Subcommands inherit it.
     pub const HTTP: Self = Self(1 << 23);
 
-    /// It may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
+    /// The command may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
     pub const RELOADS: Self = Self(1 << 24);
 
     /// A data command that `admin::wrapped` runs, because it needs the session or the node. Not reported by `COMMAND`.
@@ -130,7 +130,8 @@ impl Flags {
     pub const NEW_TARGET: Self = Self(1 << 50);
     /// As `DIAGNOSTIC`, but only without arguments other than `TEXT`.
     pub const DIAGNOSTIC_IF_BARE: Self = Self(1 << 51);
-    /// No client rule refuses or delays it, because a connection, replication or the operator depends on it. Subcommands inherit it.
+    /// No client rule refuses or delays the command, because a connection, replication or the operator depends on the
+    /// command. Subcommands inherit this flag.
     pub const NO_RULES: Self = Self(1 << 52);
 
     /// These flags without those in `other`.

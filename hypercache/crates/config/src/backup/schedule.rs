@@ -12,7 +12,7 @@ use crate::units::HumanDuration;
 
 const EXPECTED: &str = "expected an interval such as 6h, or a cron expression in UTC such as \"30 3 * * *\"";
 const INTERVAL_SECONDS_MAX: u64 = 366 * 86_400;
-/// An expression must match some time after this one, in 2025.
+/// A Unix time in 2025. A cron expression must match some later time.
 const PROBE_TIME: u64 = 1_750_000_000;
 
 /// When backups are due.

@@ -30,8 +30,8 @@ pub(super) const TICKS_PER_SECOND: Ticks = 16;
 /// The period of `Ticks`. Times that differ by a multiple of it give a key the same idle time and age.
 pub const TICKS_PERIOD_MS: u64 = (1 << Ticks::BITS) / TICKS_PER_SECOND as u64 * 1000;
 
-/// A key with its value, deadline and access metadata. It is one pointer to one allocation, which usually
-/// also holds a string or a compressed value.
+/// A key with its value, deadline and access metadata. An entry is one pointer to one allocation, which usually also
+/// holds a string or a compressed value.
 pub struct Entry(Piece);
 
 impl Entry {
@@ -61,7 +61,7 @@ impl Entry {
         self.0.prefetch();
     }
 
-    /// Prefetches a string, or the start of another value. This has to load the start of the entry.
+    /// Prefetches a string, or the start of another value. The call has to load the start of the entry.
     pub(super) fn prefetch_value(&self) {
         self.0.prefetch_own();
     }
@@ -198,7 +198,7 @@ impl Entry {
         self.take_or_copy()
     }
 
-    /// Drops the entry, but returns its value if that is large enough to be dropped in the background.
+    /// Drops the entry, but returns its value if the value is large enough to be dropped in the background.
     #[inline]
     pub fn into_garbage(mut self) -> Option<Value> {
         (!self.0.is_whole() && self.value().takes_long_to_drop()).then(|| self.0.take_own()).flatten()

@@ -14,14 +14,14 @@ use crate::keyspace::shard::{Lookup, Shard};
 use crate::keyspace::table::Spot;
 use crate::keyspace::{Keyspace, Sizes};
 
-/// How far a shard's size may drift before it updates the total. Most writes are smaller than this, and all
+/// How far a shard's size may drift before it updates the total. Most writes are smaller than this drift, and all
 /// threads contend for the total's cache line.
 pub(super) const UNPUBLISHED_BYTES: usize = 1024;
 
 /// A shard under its lock.
 ///
-/// Read commands have their own methods here. They leave the sizes unchanged, which avoids publishing them
-/// again.
+/// Read commands have their own methods here. These methods leave the sizes unchanged, which avoids publishing the
+/// sizes again.
 pub struct LockedShard<'a> {
     shard: MutexGuard<'a, Shard>,
     pub(super) sizes: &'a Sizes,
@@ -126,7 +126,8 @@ impl<'a> LockedShard<'a> {
         self.shard.publish_key_stats(&self.sizes.key_stats);
     }
 
-    /// Sets the prefixes of the keys that are never evicted. If they have changed, it reads every key of the shard.
+    /// Sets the prefixes of the keys that are never evicted. If the prefixes have changed, the call reads every key of
+    /// the shard.
     pub fn protect(&mut self, prefixes: &[Box<[u8]>]) {
         self.shard.set_protected_prefixes(prefixes);
         self.publish_protection();
@@ -146,7 +147,7 @@ impl<'a> LockedShard<'a> {
 pub struct HeldShards<'a, 'k>(pub Vec<&'a mut LockedShard<'k>>);
 
 impl HeldShards<'_, '_> {
-    /// Runs `work` on a shard, if it is one of these or can be locked within `timeout`.
+    /// Runs `work` on a shard, if the shard is already held or can be locked within `timeout`.
     pub fn with<R>(
         &mut self,
         (keyspace, index): (&Keyspace, usize),

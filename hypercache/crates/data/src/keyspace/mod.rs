@@ -69,8 +69,8 @@ pub struct Keyspace {
     total: Total,
 }
 
-/// The sum of the sizes that shards have published. It has its own cache line, so locking a shard does not
-/// touch it.
+/// The sum of the sizes that shards have published. The sum has its own cache line, which locking a shard does not
+/// touch.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct ByteSum(AtomicUsize);
@@ -90,7 +90,7 @@ struct Total {
     bytes: ByteSum,
     /// The same sum, shared with other keyspaces.
     joint: Arc<ByteSum>,
-    /// The table size of an empty shard. It is not counted, because it cannot be freed.
+    /// The table size of an empty shard. This memory is not counted, because it cannot be freed.
     empty_table: usize,
 }
 
@@ -132,7 +132,7 @@ pub struct Census {
     pub bytes: usize,
     /// Sessions, in session mode.
     pub sessions: usize,
-    /// Table overhead in bytes, beyond that of empty tables.
+    /// Table overhead in bytes, beyond the overhead of empty tables.
     pub table_bytes: usize,
 }
 

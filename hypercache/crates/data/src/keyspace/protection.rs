@@ -11,9 +11,9 @@ use crate::keyspace::{Census, Keyspace};
 #[derive(Debug, Default)]
 pub(super) struct Published {
     has_prefixes: AtomicBool,
-    /// Keys, keys with a deadline, and the bytes of the entries.
+    /// The number of protected keys, the number of protected keys with a deadline, and the bytes of their entries.
     protected: [AtomicUsize; 3],
-    /// As `protected`, followed by the bytes of the table.
+    /// The same three figures for the unprotected keys, followed by their share of the table's bytes.
     unprotected: [AtomicUsize; 4],
 }
 

@@ -8,7 +8,7 @@ use crate::keyspace::shard::Shard;
 use crate::keyspace::{expiry, sessions};
 use crate::value::view::ValueRef;
 
-/// An entry, whose deadline may be that of its session, and whose value may be compressed.
+/// An entry, whose deadline may be its session's deadline, and whose value may be compressed.
 #[derive(Debug, Clone, Copy)]
 pub struct Seen<'a> {
     pub(super) entry: &'a Entry,

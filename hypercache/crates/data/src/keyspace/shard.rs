@@ -191,7 +191,7 @@ impl Shard {
         if self.clock.saturating_sub(now) < SET_BACK_MIN { now.max(self.clock) } else { now }
     }
 
-    /// The time of the latest command. During WAL replay and on a replica, that is the leader's time.
+    /// The time of the latest command. During WAL replay and on a replica, this time is the leader's time.
     pub fn clock(&self) -> UnixMillis {
         self.clock
     }
@@ -244,7 +244,7 @@ impl Shard {
     }
 
     /// Bytes of the removal history, the journal, the shapes of hashes and the queues for compression and indexes.
-    /// They do not count toward the memory limit, because eviction cannot free them.
+    /// These bytes do not count toward the memory limit, because eviction cannot free them.
     pub fn recall_bytes(&self) -> usize {
         self.removals.bytes()
             + self.journal.bytes()
@@ -339,8 +339,8 @@ impl Shard {
         self.table.insert(key.hash, entry);
     }
 
-    /// Applies `change` to the value of `key` in place. Returns `None`, without recording an access, if the
-    /// key is missing, `fits` rejects the value, or it is damaged.
+    /// Applies `change` to the value of `key` in place. Returns `None`, without recording an access, if the key is
+    /// missing, `fits` rejects the value, or the value is damaged.
     pub fn update<R>(
         &mut self,
         key: HashedKey<'_>,
@@ -352,8 +352,8 @@ impl Shard {
         self.update_entry(key, now, plan, |entry, ()| entry.change(change))?.ok()
     }
 
-    /// Replaces the value of `key` with the string that `make` computes. Returns `None` if the key is
-    /// missing. `make` gets a compressed entry only if that is damaged.
+    /// Replaces the value of `key` with the string that `make` computes. Returns `None` if the key is missing. `make`
+    /// gets a compressed entry only if the entry is damaged.
     ///
     /// # Errors
     /// Returns the error from `make`, without recording an access.
@@ -586,9 +586,8 @@ impl Shard {
         taken
     }
 
-    /// Swaps keys, history, journal and captures with the corresponding shard of another keyspace. Watchers
-    /// and blocked clients stay and are notified. A missing key replaced by one that has expired at `now`
-    /// counts as unchanged.
+    /// Swaps keys, history, journal and captures with the corresponding shard of another keyspace. Watchers and blocked
+    /// clients stay and are notified. A missing key replaced by a key that has expired at `now` counts as unchanged.
     pub fn exchange(&mut self, other: &mut Self, now: UnixMillis) {
         std::mem::swap(self, other);
         self.key_stats.invalidate();

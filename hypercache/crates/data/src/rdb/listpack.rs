@@ -74,7 +74,7 @@ impl Listpack {
         self.count += count;
     }
 
-    /// Its bytes.
+    /// The bytes of the finished listpack.
     pub fn finish(self) -> Vec<u8> {
         let Self { mut written, count } = self;
         written.push(END);

@@ -93,7 +93,8 @@ pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     (bytes.len() <= bytes_max).then_some(bytes)
 }
 
-/// The first position from `start` on whose three bytes have occurred within reach, and that occurrence.
+/// Finds the first position from `start` whose three bytes have occurred within `DISTANCE_MAX`. Returns that position,
+/// and the position of the earlier occurrence.
 #[inline]
 fn next_repetition(text: &[u8], start: usize, seen: &mut [u32], bits: u32) -> Option<(usize, usize)> {
     let number =

@@ -176,7 +176,7 @@ fn a_small_sorted_set_has_the_same_listpack_in_every_format_of_its_scores() {
     let others =
         [(0.25, "0.25"), (1e-9, "1e-9"), (2_f64.powi(53), "9007199254740992.0"), (f64::INFINITY, "inf")];
     for (score, text) in whole.chain(others.map(|(score, text)| (score, text.to_owned()))) {
-        // The lower score widens the format that both share.
+        // The lower score widens the format that both scores share.
         for (lower, lower_text) in [(score, &*text), (-5000.5, "-5000.5"), (f64::NEG_INFINITY, "-inf")] {
             if lower > score {
                 continue;
@@ -220,7 +220,7 @@ fn a_round_trip_preserves_the_encoding() {
 #[test]
 fn encodings_of_older_versions_are_read() {
     let pairs = hash(&[("foo", "bar", None), ("hello", "world", None)], &Limits::DEFAULT);
-    // Entries: the length of the one before, the length of the text, the text.
+    // Entries: the length of the previous entry, the length of the text, the text.
     let ziplist = |entries: &[&[u8]]| {
         let mut bytes = vec![0; 10];
         let (mut before, mut tail) = (0, 10);

@@ -98,7 +98,8 @@ impl Hash {
         Some(self.fields().find(Encoded::of(field).raw())?.1)
     }
 
-    /// The bytes of the field names that the hash shares. It needs its own copy if its fields change or get a TTL.
+    /// The bytes of the field names that the hash shares. The hash needs its own copy if its fields change or get a
+    /// TTL.
     pub fn shared_name_bytes(&self) -> usize {
         if let Fields::Packed(packed) = self.fields()
             && packed.shares_names()

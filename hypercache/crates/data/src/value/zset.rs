@@ -33,7 +33,7 @@ enum Form {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Pair<'a> {
     pub member: Element<'a>,
-    /// Its score, which may be infinite but not NaN.
+    /// The member's score, which may be infinite but not NaN.
     pub score: f64,
 }
 

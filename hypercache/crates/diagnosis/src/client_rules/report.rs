@@ -60,7 +60,7 @@ pub(crate) fn merge<'a>(reports: impl Iterator<Item = &'a RuleReport>) -> Vec<Ru
     rules
 }
 
-/// The fields that an offered rule has in common with one in force.
+/// The fields that an offered rule has in common with a rule in force.
 pub(crate) fn definition(rule: &Rule) -> Document {
     let conditions = &rule.conditions;
     Document(vec![

@@ -13,14 +13,14 @@ const PROTECTION: &str = "protection";
 /// An incident records at most this many remedies.
 const REMEDIES_MAX: usize = 8;
 
-/// A client rule, or a store's protection from eviction. It has no key text.
+/// A client rule, or a store's protection from eviction. The record has no key text.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Applied {
     pub kind: Box<str>,
     /// The name of the rule, or of the store.
     pub name: Box<str>,
     pub applied: UnixMillis,
-    /// When it was deleted, replaced or expired.
+    /// When the remedy was deleted or replaced, or when it expired.
     pub removed: Option<UnixMillis>,
 }
 
@@ -43,7 +43,8 @@ impl Applied {
         Self { kind: PROTECTION.into(), ..Self::rule(store, seen) }
     }
 
-    /// The time of a protection is only that of the evaluation that saw it, so it does not identify the protection.
+    /// Whether two records describe the same remedy. A protection is dated by the evaluation that saw it, so its
+    /// records match if their periods overlap.
     pub fn is_same(&self, other: &Self) -> bool {
         let end = |it: &Self| it.removed.unwrap_or(UnixMillis::MAX);
         let overlaps = self.applied <= end(other) && other.applied <= end(self);

@@ -186,7 +186,7 @@ pub struct Incident {
     pub noticed: UnixMillis,
     pub seen: UnixMillis,
     pub has_ended: bool,
-    /// The severity, impact, headline, evidence and action are those of its worst moment.
+    /// The severity, impact, headline, evidence and action describe the finding's worst moment.
     pub is_critical: bool,
     pub impact: f32,
     /// None if an older version has recorded it.
@@ -196,7 +196,7 @@ pub struct Incident {
     pub action: Box<str>,
     pub cause: Option<Change>,
     pub symptoms: Vec<Symptom>,
-    /// The oldest first.
+    /// The remedies that were applied, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remedies: Vec<Applied>,
     /// The node that noticed it.

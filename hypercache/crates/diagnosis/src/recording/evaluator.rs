@@ -37,7 +37,7 @@ pub(super) struct Evaluator {
     tracker: Tracker,
     watch: Watch,
     remedies: remedies::Watch,
-    /// The nodes that replied in the last round, each with its run ID if that is known.
+    /// The nodes that replied in the last round, each with its run ID if the ID is known.
     nodes: BTreeMap<String, Option<u64>>,
     /// When `nodes` last changed.
     disturbed: UnixMillis,

@@ -14,7 +14,7 @@ use crate::rules::Finding;
 /// What the last evaluation saw.
 #[derive(Default)]
 pub(super) struct Watch {
-    /// A remedy can end a finding before the next evaluation.
+    /// The findings are retained, because a remedy can end a finding before the next evaluation.
     findings: Vec<Finding>,
     rules: Vec<Rule>,
 }

@@ -24,7 +24,7 @@ const GROWTH_BYTES_MIN: f64 = 35_000.0;
 pub(super) enum Approach {
     /// Limits the CPU time of the culprit's command.
     LimitCpu,
-    /// Refuses that command, after the limit has failed to end the finding.
+    /// Refuses the culprit's command, after a CPU limit has failed to end the finding.
     StopReads,
     /// Limits the culprit's command on one key to this rate.
     LimitKey(f64),
@@ -32,9 +32,10 @@ pub(super) enum Approach {
     RestoreRate,
     /// Limits the rate of the commands with which the culprit adds data to a pattern.
     SlowWrites,
-    /// Refuses those commands.
+    /// Refuses the commands with which the culprit adds data to a pattern.
     StopWrites,
-    /// Also refuses the culprit's deletions, so that it cannot delete a key and then fail to write it again.
+    /// As `StopWrites`, but also refuses deletions, so that the culprit cannot delete a key and then fail to write the
+    /// key again.
     StopChanges,
     /// Refuses a command that has no keys.
     Deny(&'static str),
@@ -45,7 +46,7 @@ impl Advisor<'_> {
     pub(super) fn approach(&self, finding: &Finding) -> Option<Approach> {
         use Kind::*;
         let Finding { kind, actor, .. } = finding;
-        // The culprit of such a finding is an administrative change.
+        // A finding that an administrative change has caused gets no rule, unless the change is a flush.
         if finding.operator().is_some() && *kind != KeysFlushed {
             return None;
         }
@@ -112,7 +113,7 @@ impl Advisor<'_> {
             | ImplausibleTtl
             | SynchronizedExpiry
             | ValueSizeGrew => return None,
-            // The culprit is no client.
+            // The culprit is not a client.
             ProtectedMemory | DiskForecast | SlowDisk | SlowReplica | WalFailing | NodeMissing
             | ClusterFault | NamesakeWaiting | RedundancyLost | DataLost | ReplicaDiverged | ValueDamaged
             | FullSyncFailing | SnapshotFailing | BackupFailing | PrimaryLinkDown | MessagesDropped
@@ -127,7 +128,7 @@ impl Advisor<'_> {
         listed(&Culprit::Pattern(actor.store.clone(), actor.pattern.clone()), self.patterns)
     }
 
-    /// A refused write of a job, a lock, a session or a counter does more harm than the memory that it takes.
+    /// Refusing a write of a job, a lock, a session or a counter does more harm than the memory that the write takes.
     fn may_hold_writes(&self, actor: &Actor) -> bool {
         let is_exempt =
             |role| matches!(role, Role::Queue | Role::Stream | Role::Lock | Role::Session | Role::Counter);

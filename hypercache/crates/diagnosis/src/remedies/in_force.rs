@@ -24,12 +24,13 @@ pub(super) fn is_exceeded(Report { counts, .. }: &Report) -> bool {
     counts.matched >= MATCHED_MIN && counts.over_limit * 2 > counts.matched
 }
 
-/// Whether a limit is exceeded, and has been in force for long enough to end a finding if it could.
+/// Whether a limit is exceeded, and has been in force for long enough that an effective limit would have ended the
+/// finding.
 pub(super) fn has_failed(report: &Report) -> bool {
     is_exceeded(report) && unix_millis().saturating_sub(report.rule.since) >= SETTLING_MS
 }
 
-/// Such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.
+/// Describes a rule's effect, such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.
 pub(super) fn effect(rule: &Rule) -> String {
     let Conditions { user, client_name, host, commands, prefix } = &rule.conditions;
     let mut text = if commands.is_empty() {

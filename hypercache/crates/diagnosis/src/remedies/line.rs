@@ -24,8 +24,8 @@ pub(super) fn join(arguments: &[String]) -> Option<String> {
     Some(arguments.iter().map(|it| quote(it)).collect::<Option<Vec<_>>>()?.join(" "))
 }
 
-/// None if the text is not visible in a terminal, or if it needs an escape sequence. `redis-cli` and shells read
-/// those differently.
+/// None if the text is not visible in a terminal, or if it needs an escape sequence. `redis-cli` and shells read escape
+/// sequences differently.
 fn quote(text: &str) -> Option<String> {
     let is_visible = |it: char| it.is_ascii_graphic() || it == ' ' || it.is_alphanumeric();
     if !text.chars().all(is_visible) {

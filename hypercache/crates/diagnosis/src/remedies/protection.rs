@@ -15,7 +15,7 @@ use crate::remedies::scope::literal_prefix;
 use crate::rules::shifts::listed;
 use crate::rules::{Finding, parts_of};
 
-/// The keys that cannot be evicted may take at most this share of their store. A finding warns about more.
+/// The keys that cannot be evicted may take at most this share of their store. A finding warns about a larger share.
 const SHARE_MAX: f64 = 0.5;
 
 /// A new value of a store's setting.
@@ -23,7 +23,7 @@ const SHARE_MAX: f64 = 0.5;
 pub(crate) struct Protection {
     store: String,
     previous: NoEvictPrefixes,
-    /// The previous prefixes, followed by the added ones.
+    /// The previous prefixes, followed by the added prefixes.
     prefixes: NoEvictPrefixes,
 }
 
@@ -77,7 +77,7 @@ fn covers(prefixes: &NoEvictPrefixes, pattern: &Pattern) -> bool {
     prefixes.covers(literal_prefix(&pattern.text).as_bytes())
 }
 
-/// None if the setting cannot have that prefix too.
+/// `prefixes` with `prefix` added. None if `prefix` is empty, or if the setting cannot hold both.
 fn extended(prefixes: &NoEvictPrefixes, prefix: &str) -> Option<NoEvictPrefixes> {
     let escaped: String = prefix.bytes().map(|byte| format!("\\x{byte:02x}")).collect();
     format!("{prefixes} {escaped}").parse().ok().filter(|_| !prefix.is_empty())
@@ -121,7 +121,8 @@ impl Advisor<'_> {
         (prefixes != previous).then(|| Protection { store: store.to_owned(), previous, prefixes })
     }
 
-    /// Whether the keys with these prefixes leave enough other keys to evict. A store that evicts is as large as it can be.
+    /// Whether the keys with these prefixes leave enough other keys to evict. A store that evicts has reached its
+    /// maximum size.
     fn fits(&self, store: &str, prefixes: &NoEvictPrefixes) -> bool {
         let patterns = self.patterns.iter().filter(|it| it.store == store);
         let overlaps = |pattern: &Pattern| {
@@ -141,7 +142,7 @@ impl Advisor<'_> {
             < SHARE_MAX * patterns.map(|it| it.value(Figure::Memory)).sum::<f64>()
     }
 
-    /// The bytes that a pattern would take without eviction. 0 if that is not known.
+    /// The bytes that a pattern would take without eviction. 0 if that size is not known.
     fn full_size(&self, pattern: &Pattern) -> f64 {
         let (memory, keys) = (pattern.value(Figure::Memory), pattern.value(Figure::Keys));
         let episode = pattern.profile.evicting;

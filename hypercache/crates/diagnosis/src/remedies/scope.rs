@@ -18,9 +18,9 @@ use crate::remedies::Advisor;
 use crate::remedies::approach::Approach;
 use crate::rules::{Culprit, Finding};
 
-/// The evidence may have truncated a longer name.
+/// The longest name that is known to be exact. The evidence may have truncated a longer name.
 const NAME_BYTES_MAX: usize = 64;
-/// A rule selects a longer key by the prefix of its pattern.
+/// The longest key that a rule uses in full. A rule selects a longer key by the prefix of the key's pattern.
 const KEY_BYTES_MAX: usize = 128;
 
 impl Advisor<'_> {
@@ -36,7 +36,7 @@ impl Advisor<'_> {
         match approach {
             Approach::Deny(command) => (actor.command, actor.pattern) = (command.to_owned(), String::new()),
             Approach::SlowWrites | Approach::StopWrites | Approach::StopChanges => actor.command.clear(),
-            // The CPU time of EXEC is that of the queued commands.
+            // The CPU time of EXEC is the CPU time of the queued commands.
             _ if actor.command == "EXEC" => actor.command.clear(),
             _ => {}
         }
@@ -82,7 +82,7 @@ impl Advisor<'_> {
         (!hits_others(&conditions)).then_some(conditions)
     }
 
-    /// The names of the commands to select. Empty if they are not known.
+    /// The names of the commands to select. Empty if the commands are not known.
     fn commands(&self, actor: &Actor, approach: Approach) -> Vec<String> {
         let own =
             |measure| self.activity(measure).filter(|it| actor.has(*it)).map(|it| rule_name(it.command));
@@ -103,7 +103,7 @@ fn rule_name(command: &str) -> String {
     command.to_ascii_lowercase().replace(' ', "|")
 }
 
-/// The conditions on the user, the name and the host. None if they are unknown or may be inexact.
+/// The conditions on the user, the name and the host. None if these values are unknown or may be inexact.
 fn sender(actor: &Actor) -> Option<Conditions> {
     // A backslash may be part of the escape sequence of a control character.
     let is_exact = |name: &str| name.len() <= NAME_BYTES_MAX && !name.contains(['…', '\\']);
@@ -163,7 +163,7 @@ pub(super) fn matches(conditions: &Conditions, it: Labels<'_>) -> bool {
         && prefix.as_deref().is_none_or(|prefix| prefix.starts_with(known) || known.starts_with(prefix))
 }
 
-/// Whether conditions select an actor. At least one of them must be known to match.
+/// Whether conditions select an actor. At least one condition must be known to match.
 pub(super) fn applies_to(conditions: &Conditions, actor: &Actor) -> bool {
     let Actor { user, command, store, pattern, .. } = actor;
     let client = if actor.client.is_empty() { &actor.clients } else { &actor.client };

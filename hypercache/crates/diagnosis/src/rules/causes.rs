@@ -199,7 +199,7 @@ fn merge(mut found: Vec<Finding>) -> Vec<Finding> {
     found
 }
 
-/// A finding for each client's latest flush, while that is recent or has symptoms.
+/// A finding for each client's latest flush, while the flush is recent or has symptoms.
 fn flushes(changes: &[Change], found: &[Finding], now: UnixMillis) -> Vec<Finding> {
     let deleting = changes.iter().filter(|change| change.kind == ChangeKind::Flush && change.keys > 0);
     let mut findings = Vec::<Finding>::new();

@@ -46,7 +46,8 @@ const GROWTH: &[Kind] = &[
     Kind::UnreadKeys,
     Kind::MemoryForecast,
 ];
-/// The findings about a client's behavior. Each can explain the later ones about the same client and pattern.
+/// The findings about a client's behavior. Each kind can explain findings of the later kinds about the same client and
+/// pattern.
 const BEHAVIORS: &[Kind] = &[
     Kind::WrongStore,
     Kind::ExpensiveClient,
@@ -76,7 +77,7 @@ pub(super) struct Filler<'a> {
     share: f64,
     /// Whether the pattern is known to have grown at the expense of other patterns.
     has_grown: bool,
-    /// When it began to grow, if that is known.
+    /// When the pattern began to grow, if that time is known.
     pub since: Option<UnixMillis>,
 }
 

@@ -22,18 +22,19 @@ const STORE_SHARE_MIN: f64 = 0.1;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Protection {
-    /// The store's `no_evict_prefixes`. They are key text, so no finding shows them.
+    /// The store's `no_evict_prefixes`. The prefixes are key text, so no finding shows them.
     pub prefixes: String,
     pub keys: u64,
     pub bytes: u64,
     /// The limit that protected keys fill most, or 0 if there is none.
     pub limit_bytes: u64,
-    /// The protected bytes that count against that limit, which may include those of other stores.
+    /// The protected bytes that count against `limit_bytes`. They may include the protected bytes of other stores.
     pub counted_bytes: u64,
 }
 
 impl Protection {
-    /// The default if the store evicts nothing anyway.
+    /// Measures a store's protected keys. Returns the default value if the store has no protected prefixes or never
+    /// evicts.
     pub(crate) fn of(store: &Store, registry: &Registry) -> Self {
         if !store.has_protection() || !store.evicts() {
             return Self::default();

@@ -119,7 +119,7 @@ fn owned_pattern(Labels { store, pattern, .. }: Labels<'_>) -> Option<(String, S
     (!pattern.is_empty()).then(|| (store.to_owned(), pattern.to_owned()))
 }
 
-/// Of the subjects that explain a shift alone and about equally well, the one that is easiest to act on.
+/// Of the subjects that explain a shift alone and about equally well, the subject that is easiest to act on.
 fn culprit(shift: &Shift) -> Option<Culprit> {
     let first = shift.subjects.first();
     let best = first
@@ -184,7 +184,7 @@ fn pattern_behind<'a>(shift: &Shift, patterns: &'a [Pattern]) -> Option<&'a Patt
 fn is_expected(shift: &Shift, patterns: &[Pattern]) -> bool {
     let Some(pattern) = pattern_behind(shift, patterns) else { return false };
     match shift.measure {
-        // The hit ratio of new keys is at its best until the first ones expire.
+        // The hit ratio of new keys is at its best until the first of these keys expire.
         Measure::Misses => {
             !pattern.expects_hits()
                 || pattern.is_nearly_warm()

@@ -20,7 +20,7 @@ use hypercache_telemetry::{
 
 use crate::observed::{failure, fault};
 
-/// The arguments of a deferred command are copied up to this size. Beyond it, an excerpt is cheaper.
+/// The arguments of a deferred command are copied up to this size. Beyond this size, an excerpt is cheaper.
 const COPIED_BYTES_MAX: usize = 4096;
 /// A longer index name is truncated in a span.
 const INDEX_BYTES_MAX: usize = 128;
@@ -49,7 +49,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The first key. Of an excerpt, it is known only if it is the first argument.
+    /// The first key. In an excerpt, the key is known only if it is the first argument.
     fn key(self, command: &Command) -> Option<&'a [u8]> {
         match self {
             Self::Whole(args) if command.accepts(args) => args.get(command.spec.keys.positions(args).next()?),
@@ -58,7 +58,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The search index that they name.
+    /// The search index that the arguments name.
     fn index(self, command: &Command) -> Option<Box<str>> {
         if command.spec.group != Group::Search {
             return None;
@@ -67,7 +67,7 @@ impl<'a> Arguments<'a> {
         Some(String::from_utf8_lossy(&name[..name.len().min(INDEX_BYTES_MAX)]).into())
     }
 
-    /// The script or function that they call.
+    /// The script or function that the arguments call.
     pub(super) fn script(self, command: &Command) -> Option<String> {
         match self {
             Self::Whole(args) => script_name(command, args),
@@ -200,7 +200,7 @@ impl Recorder<'_> {
         deferred.release();
     }
 
-    /// All commands of a batch wait together, so a random one represents them.
+    /// All commands of a batch wait together, so a random command represents the batch.
     #[cold]
     fn count_wait(self, deferred: &Deferred, session: &Session, event: Event<'_>) {
         let (observed, saved) = &deferred.commands[rand::random_range(..deferred.commands.len())];
@@ -234,7 +234,7 @@ impl Recorder<'_> {
         if let Some(error) = &observed.error {
             self.count_error((command, args), error, stage == Stage::Refused, session);
         }
-        // Without the other commands of its batch: one slow command must not make its whole pipeline look slow.
+        // Exclude the other commands of the batch: one slow command must not make its whole pipeline look slow.
         let waited_ns = waited.total_ns() - waited.forward_ns.min(others_ns);
         let elapsed_ns = execution_ns + waited_ns;
         if !matches!(stage, Stage::Refused | Stage::Queued) && self.profiler.log.is_slow(command, elapsed_ns)
@@ -251,7 +251,7 @@ impl Recorder<'_> {
         }
         let parent = observed.parent.as_deref();
         let keep = match stage {
-            // It was sampled when it was queued.
+            // The command was sampled when it was queued.
             Stage::InTransaction => None,
             _ if !failed && observed.effects.evicted > 0 => {
                 commands.keep_evicting(command.id, service_ns, parent)
@@ -308,7 +308,7 @@ impl Recorder<'_> {
         });
         let mut parent = observed.parent.take();
         if let Some(request) = parent.as_mut().filter(|parent| !parent.remote) {
-            // Its HTTP request will be sampled as failed or slow too, and both belong in one trace.
+            // The command's HTTP request will be sampled as failed or slow too, and both spans belong in one trace.
             request.sampled |= error.as_ref().is_some_and(|error| error.fault == Fault::Server)
                 || service_ns >= nanoseconds(self.telemetry.commands().slow_threshold());
         }
@@ -360,7 +360,8 @@ impl Recorder<'_> {
     }
 }
 
-/// Whether `EXEC` returned null. No array has the size of a null, and that size is known whichever node has run it.
+/// Whether `EXEC` returned null. No array has the size of a null, and that size is known whichever node has run the
+/// transaction.
 fn is_aborted(observed: &Observation) -> bool {
     matches!(observed.command.spec.run, Run::Session(SessionCommand::Exec))
         && observed.error.is_none()

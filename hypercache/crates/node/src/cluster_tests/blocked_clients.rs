@@ -139,7 +139,7 @@ async fn blocked_clients_and_watchers_follow_a_handover() {
     group.hand_over_to(1).await;
     let keys = format!(" total_blocking_keys:{} ", 3 * CONSUMERS.len());
     group.connect(1).await.until_reply_has("INFO clients", &keys).await;
-    // The new leader counts its own clients once.
+    // The new leader counts each of its own clients only once.
     for (node, clients) in [(0, 1), (1, 3), (2, 1)] {
         group.connect(node).await.until_blocked(clients * CONSUMERS.len()).await;
     }

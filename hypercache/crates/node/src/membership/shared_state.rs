@@ -28,7 +28,7 @@ use crate::stoppable::run_blocking;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two checks of the cluster's status at the start.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The directory of the Raft files, which also has what is only valid together with them.
+/// The directory of the Raft files, which also holds the files that are valid only together with the Raft files.
 const DIRECTORY: &str = "cluster";
 
 /// What differs between users and libraries. The methods may block.
@@ -59,7 +59,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         let metadata = Arc::clone(&cluster.metadata_updates().borrow());
         state.diagnosis.adopt_rules(&metadata);
         tokio::spawn(Follower::new(&state, &cluster, Kind::Users, users).run());
-        // The view has a map only after the node has loaded its data, and with that its libraries.
+        // The view has a map only after the node has loaded its data, which includes its libraries.
         cluster.view().newer_than(0).await;
         tokio::spawn(lag::guard(Arc::clone(&state), Arc::clone(&cluster)));
         tokio::spawn(warn_of_differences(Arc::clone(&state), Arc::clone(&cluster)));
@@ -76,8 +76,8 @@ async fn warn_of_differences(state: Arc<NodeState>, cluster: Arc<Cluster>) {
     differences::warn(&state, &metadata);
 }
 
-/// Applies the settings of `metadata`, and waits until the node has applied its users and libraries, but not for long. The
-/// node's stores must match it.
+/// Applies the settings of `metadata`, and waits until the node has applied its users and libraries, but not for long.
+/// The node's stores must match `metadata`.
 pub async fn applied(state: &Arc<NodeState>, metadata: &Arc<ClusterMetadata>) {
     let (node, applied) = (Arc::clone(state), Arc::clone(metadata));
     run_blocking(move || node.telemetry.scope(|| shared::follow(&node, &applied))).await;
@@ -134,7 +134,7 @@ fn is_shared(metadata: &ClusterMetadata) -> bool {
 struct Follower {
     state: Arc<NodeState>,
     cluster: Arc<Cluster>,
-    /// The table that it follows.
+    /// The kind of table that this task follows.
     kind: Kind,
     replica: Arc<dyn Replica>,
     /// The last failure that was logged.

@@ -1,7 +1,8 @@
 //! Handles data that does not fit into the process at startup, because its memory limit was lowered.
 //!
-//! Stores evict keys if their policy allows. A later WAL record may build on such a key, so whatever it writes is evicted
-//! too. If that is not enough or would remove a protected key, the rest of the files is read only to measure it, and recovery fails.
+//! Stores evict keys if their policy allows. A later WAL record may build on such a key, so whatever the record writes
+//! is evicted too. If eviction is not enough or would remove a protected key, the rest of the files is read only to
+//! measure the data, and recovery fails.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -11,8 +11,9 @@ use hypercache_telemetry::events::config::ConfigWarned;
 use crate::{OpenParams, RecoveryError};
 
 impl OpenParams<'_> {
-    /// Gives the configured stores of a standalone node the protected prefixes that they had, unless the configured list has
-    /// changed since the last start. Other settings return to the configuration, but that would expose keys to eviction.
+    /// Gives each configured store of a standalone node the protected prefixes that the store had before the restart,
+    /// unless the configured list has changed since the last start. Other settings return to their configured values,
+    /// but resetting the prefixes would expose keys to eviction.
     pub(super) fn restore_protection(&self, manifest: &mut Manifest) {
         let last_configured = std::mem::take(&mut manifest.configured_prefixes);
         for store in self.registry.named() {
@@ -44,7 +45,7 @@ impl OpenParams<'_> {
             store: persisted.name.clone(),
             reason,
         };
-        // Clients select stores by index, so those whose index is free go first.
+        // Clients select stores by index, so the stores whose index is free go first.
         for persisted in manifest.stores.iter().filter(is_missing) {
             if let Some(index) = persisted.index.filter(|index| self.registry.get(*index).is_none()) {
                 self.make_store(manifest, persisted, Some(index))

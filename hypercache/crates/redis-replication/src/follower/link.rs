@@ -240,7 +240,7 @@ impl<'a> Link<'a> {
         self.replace_indexes(indexes);
     }
 
-    /// Records the primary's search indexes, and logs the new ones.
+    /// Records the primary's search indexes, and logs the new indexes.
     pub(super) fn replace_indexes(&self, mut indexes: BTreeSet<String>) {
         let mut status = self.follower.status.lock();
         if let Some(surplus) = indexes.iter().nth(INDEXES_MAX).cloned() {

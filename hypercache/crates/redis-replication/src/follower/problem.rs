@@ -46,7 +46,7 @@ impl Problem {
         Self { detail: Some(detail.to_string()), ..self }
     }
 
-    /// Adds the remedy if the primary has asked for a password. The link has none.
+    /// Adds the remedy if the primary has asked for a password. Call this method only for a link that has no password.
     pub(super) fn without_password(mut self) -> Self {
         if self.psync_error.as_ref().is_some_and(|error| error.split(' ').next() == Some("NOAUTH")) {
             self.summary.push_str(NO_PASSWORD);

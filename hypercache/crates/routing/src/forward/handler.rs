@@ -115,8 +115,8 @@ impl ForwardHandler {
         Ok(handler)
     }
 
-    /// Stops accepting requests, and waits up to `timeout` for those in flight. Blocked commands are returned as not
-    /// executed, so that their senders retry elsewhere.
+    /// Stops accepting requests, and waits up to `timeout` for the requests in flight. Blocked commands are returned as
+    /// not executed, so that their senders retry elsewhere.
     pub async fn close(&self, timeout: Duration) {
         self.closed.cancel();
         self.unanswered.close();

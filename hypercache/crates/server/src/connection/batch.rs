@@ -191,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
-/// Parses the next request. In a pipeline it also parses those that follow, and prefetches their keys.
+/// Parses the next request. In a pipeline it also parses the following requests, and prefetches their keys.
 #[inline(never)]
 fn parse(
     (parser, recent): (&mut Parser, &mut Recent),

@@ -9,23 +9,25 @@ use hypercache_telemetry::nanoseconds;
 
 use crate::connection::{Connection, Progress};
 
-/// A read waits if a later command of its pipeline does, which is not known when it runs. So a connection defers whole batches
-/// until this many in a row have not waited. After that, it defers only from the first command that waits.
+/// A read waits if a later command of its pipeline waits, which is not known when the read runs. So a connection defers
+/// whole batches until this many batches in a row have not waited. After that, the connection defers only from the
+/// first command that waits.
 const DEFERRED_BATCHES: u8 = 128;
-/// The same for a connection that has not waited yet. Deferring adds about a quarter to the cost of a pipelined read.
+/// A connection that has never waited defers this many whole batches. Deferring adds about a quarter to the cost of a
+/// pipelined read.
 pub(super) const FIRST_DEFERRED_BATCHES: u8 = 16;
 
 /// Commands that were read with one batch, but run in a later one.
 pub(super) struct Backlog {
     arrived: Instant,
     bytes: usize,
-    /// They wait for a leader or a database, and not just for earlier commands.
+    /// The commands wait for a leader or a database, and not just for earlier commands.
     is_held: bool,
 }
 
 impl<S> Connection<S> {
-    /// Reports the deferred commands, unless their replies still wait. It precedes the replies, so a client that has its
-    /// reply finds the command in the statistics.
+    /// Reports the deferred commands, unless their replies still wait. The report precedes the replies, so a client
+    /// that has its reply finds the command in the statistics.
     #[inline(never)]
     pub(super) fn settle(&mut self) {
         if self.gathering.is_some() || self.awaited.is_some() {
@@ -72,7 +74,7 @@ impl<S> Connection<S> {
         }
     }
 
-    /// Remembers when the rest of `input` arrived, if the server rather than the client delays it.
+    /// Remembers when the rest of `input` arrived, if the server rather than the client delays that input.
     #[cold]
     pub(super) fn note_backlog(&mut self, progress: Progress, input: &[u8], began: Instant) {
         let is_delayed = match progress {

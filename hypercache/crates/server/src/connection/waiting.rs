@@ -82,8 +82,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(poll_fn(|cx| Poll::Ready(self.resume(cx))).await)
     }
 
-    /// Waits while a client rule delays the next command, and then runs the input. It reads meanwhile, to notice a client
-    /// that leaves. Cancel safe.
+    /// Waits while a client rule delays the next command, and then runs the input. Keeps reading meanwhile, to notice a
+    /// client that leaves. Cancel safe.
     pub(super) async fn wait_for_rule(&mut self) -> io::Result<Progress> {
         let (before, mut has_input) = (self.pending.len(), true);
         while let Some(hold) = &mut self.session.hold {
@@ -106,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// another node, the client gets the reply first.
     pub(super) async fn send_last_reply(&mut self) {
         let (client, shared) = (Arc::clone(&self.session.client), Arc::clone(&self.shared));
-        // After a dropped or truncated reply, the client would mistake this reply for that of another command.
+        // After a dropped or truncated reply, the client would mistake this reply for the reply to another command.
         if !self.unsent.is_empty()
             || self.awaited.is_some()
             || client.close_reason() == Some(CloseReason::OutputLimit)

@@ -39,7 +39,8 @@ impl Store {
         (0..keyspace.shards()).map(|shard| keyspace.unprotected_of(shard).total_bytes() as u64).sum()
     }
 
-    /// Protects the keys that any of these settings protects. `held` has all shards, or is empty to lock one at a time.
+    /// Protects the keys that any of these settings protects. `held` has all shards, or is empty to make this method
+    /// lock one shard at a time.
     pub(crate) fn protect(&self, settings: &[&config::Store], held: &mut [LockedShard<'_>]) {
         let prefixes: Vec<_> = settings.iter().flat_map(|it| it.no_evict_prefixes.all()).cloned().collect();
         if held.is_empty() {

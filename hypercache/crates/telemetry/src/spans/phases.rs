@@ -21,7 +21,7 @@ pub(crate) struct Pipeline {
     parent: Option<TraceContext>,
     reason: Reason,
     ratio: f64,
-    /// The parent context for its commands.
+    /// The parent context for the pipeline's commands.
     context: TraceContext,
 }
 
@@ -90,7 +90,7 @@ impl SpanBuilder {
         Some(span)
     }
 
-    /// The child spans of a command. Its waits are among them unless it is in a pipeline.
+    /// The child spans of a command. They include the command's waits, unless the command is in a pipeline.
     pub(crate) fn phases(&self, record: &CommandRecord, ids: Ids) -> Vec<SpanData> {
         let began = record.executing();
         let eviction_ns = record.eviction_cost.as_ref().map_or(0, |eviction| eviction.took_ns);

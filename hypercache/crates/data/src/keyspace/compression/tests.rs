@@ -123,7 +123,7 @@ impl Bench {
         (0..2).for_each(|index| drop(self.keyspace.lock(index).take(self.keyspace.empty_shard())));
     }
 
-    /// The published figures equal those of the entries.
+    /// The published figures equal the figures of the entries.
     fn check_figures(&self) {
         let (mut bytes, mut protected_bytes, mut compressed) = (0, 0, [0; 3]);
         self.keyspace.scan(0, usize::MAX, |entry| {

@@ -50,8 +50,8 @@ struct Header {
     key_len: u8,
 }
 
-/// Value kinds. The first four have a text. The kinds of the other data types follow: first the boxed ones, then
-/// those with a wide slot. The numbers are not persisted.
+/// Value kinds. The first four kinds have a text. The kinds of the other data types follow: first the boxed kinds, then
+/// the kinds with a wide slot. The numbers are not persisted.
 const COMPRESSED: u16 = 0;
 const TEXT: u16 = 1;
 const GROWN: u16 = 2;
@@ -156,7 +156,7 @@ impl Piece {
         prefetch::<2>(self.0.as_ptr());
     }
 
-    /// Prefetches a string, or the start of another value. This has to load the value's address from the piece.
+    /// Prefetches a string, or the start of another value. The call has to load the value's address from the piece.
     pub(super) fn prefetch_own(&self) {
         if let Some(text) = self.fixed_text() {
             return prefetch_start(text);

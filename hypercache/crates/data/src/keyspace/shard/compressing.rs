@@ -18,28 +18,28 @@ use crate::keyspace::shard::protection;
 use crate::value::Value;
 use crate::value::view::ValueRef;
 
-/// A shard's state of compression. It follows the keys through a flush or a swap.
+/// A shard's state of compression. The state follows the keys through a flush or a swap.
 #[derive(Default)]
 pub(in crate::keyspace) struct Compressing {
     queues: Queues,
-    /// The dictionaries that values use, by the index that those store.
+    /// The dictionaries that values use. Each value stores its dictionary's index in this list.
     dictionaries: Vec<Option<Used>>,
     /// The gauges.
     figures: Figures,
-    /// Decompressions, their nanoseconds, and the failed ones, since the figures were taken.
+    /// The number of decompressions, their total nanoseconds, and the number of failures, since the figures were taken.
     reads: Cell<[u64; 3]>,
     pub(in crate::keyspace) damaged_key: Cell<Option<Box<[u8]>>>,
     opened: OnceCell<Box<Opened>>,
-    /// The keys were flushed or swapped, and the keyspace does not know it yet.
+    /// The keys were flushed or swapped, and the keyspace has not noticed yet.
     pub(in crate::keyspace) is_replaced: bool,
-    /// The same for keys that a full sync replaces.
+    /// A full sync has replaced the keys, and the keyspace has not noticed yet.
     pub(in crate::keyspace) is_resynced: bool,
 }
 
 struct Used {
     dictionary: Arc<Dictionary>,
     values: usize,
-    /// The shard's share of its memory.
+    /// The shard's share of the dictionary's memory.
     bytes: u64,
 }
 
@@ -84,7 +84,8 @@ impl Compressing {
         Some(&self.dictionaries.get(usize::from(index))?.as_ref()?.dictionary)
     }
 
-    /// The index of a dictionary, which is added if there is room. A value must use it next.
+    /// The index of a dictionary, which is added if there is room. The caller must then store a value that uses the
+    /// dictionary.
     fn index_of(&mut self, dictionary: &Arc<Dictionary>, bytes: usize) -> Option<u8> {
         let is_it =
             |used: &Option<Used>| used.as_ref().is_some_and(|it| Arc::ptr_eq(&it.dictionary, dictionary));
@@ -144,7 +145,7 @@ impl Shard {
         self.get(key).filter(|entry| entry.is_compressed())
     }
 
-    /// A copy of the value of one of its compressed entries.
+    /// A copy of the value of one of the shard's compressed entries.
     pub(in crate::keyspace) fn decompress(&self, entry: &Entry) -> Result<Value, Damaged> {
         self.compressing.as_ref().ok_or(Damaged)?.decode(entry)?.into_value()
     }
@@ -164,7 +165,7 @@ impl Shard {
         self.compressing.iter_mut().for_each(|state| drop(state.opened.take()));
     }
 
-    /// The value of one of its entries as bytes, unless it may not be compressed or is damaged.
+    /// The value of one of the shard's entries as bytes, unless the value must not be compressed or is damaged.
     pub(in crate::keyspace) fn serialize<'a>(&self, entry: &'a Entry) -> Option<Serialized<'a>> {
         match entry.plain() {
             Some(value) => Serialized::of(value),
@@ -172,7 +173,8 @@ impl Shard {
         }
     }
 
-    /// The footprint of a job's entry: as it is, raw, and with the job's result. `None` if its value has changed.
+    /// Three footprints of a job's entry: the current footprint, the raw footprint, and the footprint with the job's
+    /// result. `None` if the entry's value has changed.
     pub(in crate::keyspace) fn sizes_of(&self, job: &Job) -> Option<(usize, usize, usize)> {
         let entry = self.table.find_by(job.hash, |_| true)?;
         let is_unchanged = match &job.before {
@@ -183,7 +185,7 @@ impl Shard {
         Some((entry.footprint(), entry.plain_footprint(), entry.footprint_with_text(encoded.len())))
     }
 
-    /// A job's part of the memory of its entry's dictionary, unless that is `current`.
+    /// The share of a dictionary's memory that falls to a job's entry. 0 if the entry uses the `current` dictionary.
     pub(in crate::keyspace) fn share_of_older(&self, job: &Job, current: &Arc<Dictionary>) -> usize {
         let used = || {
             let index = self.table.find_by(job.hash, |_| true)?.summary()?.dictionary;
@@ -217,8 +219,8 @@ impl Shard {
         true
     }
 
-    /// Makes the value of `key` raw, if it is compressed and intact, and queues it again. It counts as rewritten if it was
-    /// in use.
+    /// Makes the value of `key` raw, if the value is compressed and intact, and queues the value again. A value that
+    /// was in use counts as rewritten.
     #[cold]
     pub fn expand_for_write(&mut self, key: HashedKey<'_>) {
         if self.expand(key.hash, |entry| entry.key() == key.bytes)
@@ -230,7 +232,7 @@ impl Shard {
         }
     }
 
-    /// For tests: flips a bit of the checksum of a compressed value. Returns whether `key` has one.
+    /// For tests: flips a bit of the checksum of a compressed value. Returns whether `key` has such a value.
     pub fn damage(&mut self, key: HashedKey<'_>) -> bool {
         let Some(mut encoded) = self.get(key).and_then(Entry::encoded).map(<[u8]>::to_vec) else {
             return false;
@@ -256,7 +258,7 @@ impl Shard {
     #[cold]
     pub(super) fn note_compressed(&mut self, before: Noted, after: Noted) {
         let Some(state) = &mut self.compressing else { return };
-        // Adding first keeps a dictionary that both use.
+        // Adding the new entry first retains a dictionary that both the old and the new entry use.
         for (entry, sign) in
             [(after, 1), (before, -1)].into_iter().filter(|(entry, _)| entry.plain_bytes != 0)
         {

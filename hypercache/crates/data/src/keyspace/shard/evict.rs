@@ -102,9 +102,9 @@ impl Shard {
         }
     }
 
-    /// Samples up to `count` eviction candidates from a random position and passes each hash and rank to
-    /// `found`. Returns their number, excluding keys also reported because their grace period ended. The
-    /// search is bounded: if a volatile policy finds no eligible entry, it reports the one that expires
+    /// Samples up to `count` eviction candidates from a random position and passes each hash and rank to `found`.
+    /// Returns the number of candidates, excluding keys that are also reported because their grace period ended. The
+    /// search is bounded: if a volatile policy finds no eligible entry, the search reports the entry that expires
     /// first. Only a shard with protected prefixes searches further, until it finds an eligible entry.
     pub fn candidates(
         &mut self,
@@ -119,13 +119,13 @@ impl Shard {
         }
         if policy.order == Order::Deadline {
             let seen = self.offer_soonest(policy, now, &mut found);
-            // If the first key to expire is protected, a sample approximates the order of the others.
+            // If the first key to expire is protected, a sample approximates the expiry order of the other keys.
             if seen > 0 || self.protection.is_none() {
                 return seen;
             }
         }
-        // Offer as many new keys as sampled ones. Shards are picked at random, so one per call would drain
-        // the queue too slowly.
+        // Offer as many new keys as sampled keys. Shards are picked at random, so one new key per call would drain the
+        // queue too slowly.
         for _ in 0..count {
             let Some(hash) = self.next_of_the_newest() else { break };
             if let Some(rank) = self.rank_at(hash, policy, now) {
@@ -292,10 +292,11 @@ fn is_proven(entry: &Entry, now: UnixMillis) -> bool {
     entry.hits() > 0 || entry.idle_ticks(now) < entry.age_ticks(now)
 }
 
-/// The idle time, weighted more heavily if the entry was never accessed. Keys used only once are evicted
-/// early, and a cyclic scan larger than memory does not thrash the cache.
+/// The idle time, weighted more heavily if the entry was never accessed. Keys used only once are evicted early, and a
+/// cyclic scan larger than memory does not thrash the cache.
 ///
-/// It is also weighted by size. Accesses reduce the weight of a large entry, down to that of an average one.
+/// The idle time is also weighted by size. Accesses reduce the weight of a large entry, down to the weight of an
+/// average entry.
 fn weighted_idle(entry: &Entry, size_weight: Rank, now: UnixMillis) -> Rank {
     let proven = is_proven(entry, now);
     let weight = match entry.hits() {

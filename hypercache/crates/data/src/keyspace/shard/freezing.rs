@@ -16,7 +16,7 @@ use crate::value::shareable::Merge;
 /// The changes that are merged during one hold of the lock.
 const MERGED_PER_STEP: usize = 1024;
 
-/// A key whose value was frozen. It may have another value by now.
+/// A key whose value was frozen. The key may have another value by now.
 #[derive(Debug)]
 pub(super) struct FrozenKey {
     hash: u64,

@@ -1,4 +1,4 @@
-//! Counts the keys that eviction must spare, and finds the other keys where those are rare.
+//! Counts the keys that eviction must spare, and finds unprotected keys in a shard that has few of them.
 
 use std::collections::VecDeque;
 
@@ -57,7 +57,8 @@ impl Protection {
         self.prefixes.iter().any(|prefix| key.starts_with(prefix))
     }
 
-    /// Each size comes with whether the entry has a deadline. A size of 0 means that the key does not exist.
+    /// `before` and `after` each hold the entry's size and whether the entry has a deadline. A size of 0 means that the
+    /// key does not exist.
     #[cold]
     #[inline(never)]
     fn count(&mut self, hash: u64, entry: &Entry, before: (usize, bool), after: (usize, bool)) {
@@ -77,7 +78,7 @@ impl Protection {
     }
 }
 
-/// Counts a change of `entry`. Every change of an entry's size or deadline must call it.
+/// Counts a change of `entry`. Every change of an entry's size or deadline must call this method.
 #[inline(always)]
 pub(super) fn note(
     protection: &mut Option<Box<Protection>>,
@@ -92,7 +93,7 @@ pub(super) fn note(
 }
 
 impl Shard {
-    /// Sets the prefixes of the keys that are never evicted. If they have changed, it reads every key.
+    /// Sets the prefixes of the keys that are never evicted. If the prefixes have changed, the call reads every key.
     pub(in crate::keyspace) fn set_protected_prefixes(&mut self, prefixes: &[Box<[u8]>]) {
         let present = self.protected_prefixes();
         if prefixes.iter().all(|it| present.contains(it)) && present.iter().all(|it| prefixes.contains(it)) {
@@ -111,7 +112,7 @@ impl Shard {
         self.protection.as_ref().map_or(&[], |protection| &protection.prefixes)
     }
 
-    /// Returns the prefixes to their stores after two shards have swapped all their fields.
+    /// Gives each shard its own store's protected prefixes back, after two shards have swapped all their fields.
     pub(super) fn retain_protection(&mut self, other: &mut Self) {
         let (own, others) = (other.protected_prefixes().to_vec(), self.protected_prefixes().to_vec());
         self.set_protected_prefixes(&own);
@@ -142,8 +143,8 @@ impl Shard {
         }
     }
 
-    /// Finds unprotected keys after a sample has found none. Returns the hashes of 1 to `count` of them, unless the
-    /// shard has none or has no protected prefixes.
+    /// Finds unprotected keys after a sample has found none. Returns the hashes of 1 to `count` such keys, unless the
+    /// shard has no such key or no protected prefixes.
     #[cold]
     pub(super) fn search_unprotected(&mut self, expiring_only: bool, count: usize) -> Vec<u64> {
         let (table, mut found) = (&self.table, Vec::new());
@@ -158,7 +159,8 @@ impl Shard {
         }
         let is_eligible =
             |entry: &Entry| (!expiring_only || entry.deadline().is_some()) && !protection.covers(entry.key());
-        // Otherwise each write to a store that is full of protected keys would search a whole shard for the last write.
+        // Try the newest keys first. Otherwise, in a store that is full of protected keys, each write would search a
+        // whole shard for the key of the previous write.
         if eligible <= NEWEST_MAX {
             let newest = protection.newest.iter().filter(|hash| table.find_by(**hash, is_eligible).is_some());
             found.extend(newest.take(count));

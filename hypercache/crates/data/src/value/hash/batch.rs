@@ -1,4 +1,5 @@
-//! Commands that name many fields of a listpack. A search of a listpack takes linear time, so they use a temporary table.
+//! Commands that name many fields of a listpack. A search of a listpack takes linear time, so these commands use a
+//! temporary table.
 
 use std::borrow::Cow;
 
@@ -20,8 +21,8 @@ impl Hash {
         if self.needs_table(count) { Cow::Owned(self.to_table()) } else { Cow::Borrowed(self) }
     }
 
-    /// Runs `edit`, which removes up to `count` fields or changes their deadlines. It returns the number of changes, and must
-    /// not add a field.
+    /// Runs `edit`, which removes up to `count` fields or changes their deadlines. `edit` returns the number of
+    /// changes, and must not add a field.
     #[inline]
     pub fn edit_fields(&mut self, count: usize, edit: impl FnOnce(&mut Self) -> usize) -> usize {
         let mut table = self.needs_table(count).then(|| self.to_table());

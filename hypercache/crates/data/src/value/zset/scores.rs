@@ -3,7 +3,7 @@
 use crate::value::element::Element;
 use crate::value::element::compact::{read_signed, signed_width};
 
-/// Scores with up to three decimal places, such as prices, are stored as multiples of the inverse of this.
+/// A score with up to three decimal places, such as a price, is multiplied by this factor and stored as an integer.
 const FRACTIONS: f64 = 1000.0;
 
 /// An integer variant has its width in bytes, which is below 8.
@@ -80,7 +80,7 @@ impl Format {
 /// Appends a score as an integer if possible, otherwise as text that `strtod` reads back.
 fn write_score(score: f64, entries: &mut Vec<u8>) {
     let whole = score as i64;
-    // Beyond 2^53 not every integer is a double, and the text with an exponent is as good.
+    // Beyond 2^53 not every integer is a double, and the text with an exponent is as good as an integer.
     if whole as f64 == score && whole.unsigned_abs() < 1 << 53 {
         Element::Int(whole).write(entries);
     } else {

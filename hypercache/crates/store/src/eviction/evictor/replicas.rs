@@ -30,8 +30,8 @@ impl Evictor {
         !self.registry.capacity().spend(wanted, self.registry.held_bytes())
     }
 
-    /// Frees memory for a write to these partitions of `store`, on every node that holds one of them. Returns the limit
-    /// that refuses the write, if any. `is_evictable` says whether the store can evict the keys of the write.
+    /// Frees memory for a write to these partitions of `store`, on every node that holds one of the partitions. Returns
+    /// the limit that refuses the write, if any. `is_evictable` says whether the store can evict the keys of the write.
     pub fn evict_for_replicas(
         &self,
         (store, partitions, is_evictable): (&Store, &[Partition], bool),

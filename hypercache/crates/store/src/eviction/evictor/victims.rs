@@ -210,8 +210,9 @@ impl Evictor {
         })
     }
 
-    /// Fills the pool from uncontended shards. Returns the last shard, still locked, and whether any was contended or had
-    /// a candidate. Stale candidates can keep a new one out of the pool, which does not mean that nothing is evictable.
+    /// Fills the pool from uncontended shards. Returns the last shard, still locked, and whether any shard was
+    /// contended or had a candidate. Stale candidates can keep a new candidate out of the pool, which does not mean
+    /// that nothing is evictable.
     fn sample<'a>(
         &self,
         (store, among): (&'a Store, Among<'_>),
@@ -313,7 +314,7 @@ impl Evictor {
     }
 }
 
-/// Counts a removed entry, and frees it unless that is slow.
+/// Counts a removed entry, and frees it unless freeing is slow.
 pub(super) fn count_removed(
     entry: Entry,
     is_expired: bool,

@@ -19,7 +19,7 @@ fn protect(registry: &Registry, prefixes: &str) {
     registry.alter(b"0", |rules| rules.no_evict_prefixes = prefixes.parse().unwrap()).unwrap();
 }
 
-/// Writes protected keys that every policy would evict first, and a hundredth of other keys.
+/// Writes protected keys that every policy would evict first, and a hundredth as many unprotected keys.
 fn fill(store: &Store) {
     (0..PROTECTED_KEYS).for_each(|key| set(store, format!("job:{key}").as_bytes(), 100, Some(50_000), 0));
     (0..OTHER_KEYS).for_each(|key| set(store, format!("page:{key}").as_bytes(), 100, Some(90_000), NOW));

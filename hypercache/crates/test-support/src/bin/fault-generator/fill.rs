@@ -27,7 +27,7 @@ pub struct Fill {
     /// Whether the data alone has taken a process close to its limit.
     pub causes_pressure: bool,
     samples: Vec<(&'static Sample, Frame)>,
-    /// `EXISTS` for the strings that never change. Encoding it takes longer than running it.
+    /// `EXISTS` for the strings that never change. Encoding these commands takes longer than running them.
     counting: Vec<Pipeline>,
     span: Span,
 }
@@ -142,12 +142,13 @@ impl Fill {
     }
 }
 
-/// Whether a full store may evict it.
+/// Whether a full store may evict the sample.
 fn is_evictable(shape: &Shape, sample: &Sample) -> bool {
     shape.eviction != "none" && (!shape.needs_ttls() || sample.key.starts_with("ttl"))
 }
 
-/// Returns how many strings the store has accepted. It must accept the `fitting` ones, or nearly all if they fill it.
+/// Returns how many strings the store has accepted. The store must accept `fitting` strings, or nearly all of them if
+/// that many fill the store.
 fn write_strings(
     run: &Run<'_>,
     connection: &mut Connection,

@@ -37,7 +37,8 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
     };
     let (bytes_before, before) = (data_bytes()?, digests()?);
     let protected_before = protected::remaining(run.scenario, &mut run.connect(NODE))?;
-    // A document's TTL can expire or be removed. If the node has evicted it before it reads that, it must exit.
+    // A document's TTL can expire or be removed. If the node has evicted the document before it reads that change, the
+    // node must exit.
     let _node = if shape.needs_ttls() && run.scenario.has(Trait::Searches) {
         restart_or_raise(run)?
     } else {
@@ -63,7 +64,8 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
     run.note(&format!("{bytes} of {bytes_before} bytes remain"));
     // Compression alone can shrink the data by its ratio.
     let least = (bytes_before / (2 * shape.ratio)).min(room / 2);
-    // The WAL has the erased data too, and a key that was evicted for it is evicted again at its next write.
+    // The WAL has the erased data too, and a key that was evicted to make room for that data is evicted again at its
+    // next write.
     let was_erased = run.scenario.has(Trait::Erases) || run.scenario.has(Trait::FollowsRedis);
     ensure(bytes >= least || was_erased, || {
         format!("only {bytes} of {bytes_before} bytes remain, with room for {room}")
@@ -78,7 +80,8 @@ fn keeps_all_data(run: &Run<'_>) -> Result<(), String> {
     ensure(after == before, || format!("the data has changed; {} of {} keys remain", after.keys, before.keys))
 }
 
-/// The node starts with the lowered limit. Or it exits without changing its files, and names a limit with which it starts.
+/// The node starts with the lowered limit. Alternatively, the node exits without changing its files, and names a limit
+/// with which it starts.
 fn restart_or_raise(run: &Run<'_>) -> Result<Process, String> {
     let sums = checksums(&stop(run)?);
     let errors = match start(run, run.scenario.shape.lowered_mb)? {
@@ -93,7 +96,7 @@ fn restart_or_raise(run: &Run<'_>) -> Result<Process, String> {
     start(run, needed)?.map_err(|errors| format!("with the {needed} MB that it asked for: {errors}"))
 }
 
-/// Returns the data files. They are synced, because a limit cannot be lowered below a cgroup's dirty pages.
+/// Returns the data files. The files are synced, because a limit cannot be lowered below a cgroup's dirty pages.
 fn stop(run: &Run<'_>) -> Result<Vec<PathBuf>, String> {
     processes::stop(run, NODE);
     let files = data_files(run)?;
@@ -101,7 +104,7 @@ fn stop(run: &Run<'_>) -> Result<Vec<PathBuf>, String> {
     Ok(files)
 }
 
-/// Returns the process once it is ready, or the last output of one that has refused to start.
+/// Returns the process once it is ready, or the last output of a process that has refused to start.
 fn start(run: &Run<'_>, limit_mb: u64) -> Result<Result<Process, String>, String> {
     let process = {
         let cluster = &mut run.nodes.lock().cluster;

@@ -332,7 +332,7 @@ pub const OPERATIONS: &[Operation] = &[
         .when(|it| it.shape.fill <= 60 && !it.has(FollowsRedis)),
     Operation::new("flush", "FLUSHALL", Online, admin::flush).with(&[Erases, WorksOnRelease]),
     Operation::new("bulk", "BULK DELETE and BULK EXPIRE, for the duration", Online, bulk::jobs)
-        // Its keys must fit, and must not return with a backup.
+        // The operation's keys must fit, and must not return with a backup.
         .when(|it| !it.shape.refuses() && !it.has(Erases))
         .weight(4),
     Operation::new(
@@ -456,7 +456,7 @@ pub const OPERATIONS: &[Operation] = &[
         Online,
         memory::cold_expand,
     )
-    // It fills any store, and only the checks of a full one allow for that.
+    // This operation fills any store, and only the checks for a full store allow for the effects.
     .when(|it| has_cold_values(it) && it.shape.fill == 100 && !it.has(NeedsCoreTypes))
     .with(&[ChangesColdKeys, Blocks])
     .weight(8),

@@ -37,7 +37,7 @@ fn value(random: u64, now: u64) -> Value {
     Str::Growing(spare).into()
 }
 
-/// Makes one random change, other than of the prefixes.
+/// Makes one random change that leaves the protected prefixes as they are.
 fn change([keyspace, other]: [&Keyspace; 2], prefixes: &[&str], next: &mut impl FnMut() -> u64, now: u64) {
     let name = format!("{}{}", ["a", "b", "c", "d"][next() as usize % 4], next() % 40);
     let (key, mut shard) = (keyspace.hashed(name.as_bytes()), keyspace.lock(0));
