@@ -10,7 +10,7 @@ const ELEMENTS: usize = 600;
 
 pub struct Scan {
     command: &'static str,
-    /// None once it is complete.
+    /// None once the scan is complete.
     cursor: Option<u64>,
     cursor_max: u64,
     seen: BTreeSet<String>,

@@ -55,15 +55,15 @@ enum Fault {
     Stopped,
     /// The node is partitioned from all others.
     Alone,
-    /// Its outgoing messages are dropped.
+    /// The node's outgoing messages are dropped.
     Mute,
-    /// Its incoming messages are dropped.
+    /// The node's incoming messages are dropped.
     Deaf,
     /// Two nodes are partitioned from each other.
     Apart,
-    /// Its messages are held until the fault ends.
+    /// The node's messages are held until the fault ends.
     Stalled,
-    /// Its links have high latency.
+    /// The node's links have high latency.
     Slow,
 }
 

@@ -210,8 +210,8 @@ impl Durability {
         self.log().is_some() || self.replication().is_some()
     }
 
-    /// Like `committed`, for a thread that serves clients. It sends the entries to the replicas itself, and adds the wait
-    /// or its failure to the session's deferred commands.
+    /// Like `committed`, for a thread that serves clients. The calling thread sends the entries to the replicas itself,
+    /// and adds the wait or its failure to the session's deferred commands.
     pub async fn commit_batch(
         &self,
         due: &PendingCommit,

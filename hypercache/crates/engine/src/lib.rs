@@ -212,7 +212,7 @@ impl Engine {
             && context.store().selected() == selected
     }
 
-    /// Locks the shards that any data command touches, and checks that it can run under those locks.
+    /// Locks the shards that any data command touches, and checks that the command can run under those locks.
     #[inline(never)]
     fn lock_and_admit<'a>(
         &'a self,
@@ -221,7 +221,7 @@ impl Engine {
         context: &mut Context<'a>,
     ) -> Result<(), ReplyError> {
         let locks = context.locks();
-        // Release the locks before blocking on others, to avoid a deadlock.
+        // Release the held locks before waiting for other locks, to avoid a deadlock.
         *locks = Locks::default();
         *locks = self.wait_for_locks(call, session, call.command.spec.flags.has(Flags::WRITE))?;
         let lock_wait_ns = self.note_lock_wait(locks);
@@ -271,8 +271,8 @@ impl Engine {
         if covered { Ok(()) } else { Err(error::DB_OUT_OF_RANGE) }
     }
 
-    /// Runs a data command under locks that cover it. It never blocks. `finish` serves the clients that are blocked on
-    /// its changes.
+    /// Runs a data command under locks that cover the command. Never blocks. `finish` serves the clients that are
+    /// blocked on the command's changes.
     pub fn run_locked<'a>(
         &'a self,
         call: &Call<'_>,
@@ -341,8 +341,8 @@ impl Engine {
         }
     }
 
-    /// Takes the precomputed key hashes for the next command. They are discarded if the stores have changed, because
-    /// the hashing may differ.
+    /// Takes the precomputed key hashes for the next command. The hashes are discarded if the stores have changed,
+    /// because the hashing may differ.
     #[inline]
     fn take_hashes(&self, locks: &mut Locks<'_>) -> Hashes {
         let hashes = std::mem::take(&mut locks.hashes);

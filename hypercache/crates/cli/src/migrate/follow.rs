@@ -21,12 +21,12 @@ const SOURCE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A failing link is stopped after this many full syncs, because each full sync costs the source a fork.
 const FULL_SYNCS_MAX: u64 = 5;
-/// An older target has no `master_link_psync_error`. It reports the `PSYNC` error in `master_link_error`, after this
-/// text.
+/// An older target has no `master_link_psync_error`. Such a target reports the `PSYNC` error in `master_link_error`,
+/// after this text.
 const REFUSAL: &str = "the primary refuses PSYNC: ";
 
 impl Migration<'_> {
-    /// Makes the target follow the source, or restarts its link if that is down.
+    /// Makes the target follow the source, or restarts its link if the link is down.
     pub(super) fn attach(&mut self, is_following: bool) -> Result<()> {
         if is_following {
             self.progress.stage.set(Stage::Following);
@@ -158,7 +158,7 @@ impl Migration<'_> {
         self.progress.stage.set(Stage::CuttingOver);
         self.target.call(["REPLICAOF", "NO", "ONE"])?;
         self.unset_link_settings()?;
-        // A source that has failed just now has accepted no more writes.
+        // An error from this check is ignored, because a source that has just failed accepts no more writes.
         if matches!(self.source.is_idle_since(&before), Ok(false)) {
             return refuse("the source has received a write during the cut-over, which the target may lack");
         }

@@ -19,7 +19,8 @@ const INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_millis(
 /// A step is logged when it has held for this long, so that nodes which start together stay quiet.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The lower bounds of `Knowledge::patience`: a duration, and a number of election timeouts.
+/// `Knowledge::patience` is at least the duration in the first element. The second element is the minimum patience as a
+/// number of election timeouts.
 const PATIENCE: (Duration, u32) = (Duration::from_secs(15), 5);
 /// Raft restarts after a failure and runs until its next write, so a failure is remembered for this long.
 const RAFT_FAILURE_REMEMBERED: Duration = Duration::from_secs(5);

@@ -1,6 +1,7 @@
 //! Every directive of Redis 7.0 to 8.8 and Valkey 9.1, and what it means here.
 //!
-//! `sections` declares those that set one key, and `unsupported` those without effect that `CONFIG` reports.
+//! `sections` declares the directives that set one key. `unsupported` declares the directives that have no effect but
+//! that `CONFIG` reports.
 
 use std::sync::LazyLock;
 
@@ -185,7 +186,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
          replica-ignore-maxmemory slave-ignore-maxmemory",
         Ignored,
     ),
-    // These matter only with `cluster-enabled yes`.
+    // These directives matter only with `cluster-enabled yes`.
     (
         "cluster-allow-pubsubshard-when-down cluster-allow-replica-migration cluster-announce-client-ipv4 \
          cluster-announce-client-ipv6 cluster-announce-client-port cluster-announce-client-tls-port \
@@ -202,7 +203,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
 /// A directive in the table.
 #[derive(Clone, Copy)]
 pub struct Directive {
-    /// Its name, in lower case.
+    /// The directive's name, in lower case.
     pub name: &'static str,
     /// The name under which its value is stored.
     pub canonical: &'static str,

@@ -71,7 +71,7 @@ fn wrong_store(flow: Labels<'_>, parts: &[Part<'_>], patterns: &[Pattern]) -> Op
         misses >= MISSES_MIN.max(lookups / 10.0)
             || new.value(Figure::Hits) == 0.0 && lookups + new.stores() >= MISSES_MIN
     } else {
-        // All clients have moved. That is a migration, unless the keys stay missing.
+        // All clients have moved. Such a move is a harmless migration, unless the keys stay missing.
         misses >= MISSES_MIN.max(lookups / 2.0) && !new.is_refilling()
     };
     let actor = Actor::common([(Labels { command: "", ..flow }, 1.0)]);
@@ -94,7 +94,7 @@ fn wrong_store(flow: Labels<'_>, parts: &[Part<'_>], patterns: &[Pattern]) -> Op
     })
 }
 
-/// `patterns` are those of one store.
+/// `patterns` are the patterns of one store.
 fn slot_imbalance(nodes: &Nodes, patterns: &[Pattern], (noun, amount, least): &Load) -> Option<Finding> {
     let (store, mut slots) = (&patterns[0].store, BTreeMap::<u16, f64>::new());
     for pattern in patterns {

@@ -31,7 +31,7 @@ impl<'a> Mount<'a> {
         holding.max_by_key(|mount| mount.point.len())
     }
 
-    /// What kind of temporary storage this is, if it is any.
+    /// A description of the mount if it is temporary storage, and otherwise `None`.
     fn temporary_kind(&self) -> Option<&'static str> {
         let is_id = |name: &str| name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
         match Vec::from_iter(self.root.rsplit('/'))[..] {

@@ -17,7 +17,7 @@ pub const FILE_BYTES_MAX: u64 = 8 << 20;
 pub struct RecordedEnd {
     /// The last record that was synced.
     pub synced: Sequence,
-    /// The first record of the segment that the start created.
+    /// The first record of the segment that the node created at its last start.
     pub segment: Sequence,
 }
 

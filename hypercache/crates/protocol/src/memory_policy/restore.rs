@@ -47,7 +47,8 @@ pub struct Load {
     /// The largest value that the node holds in serialized form before it decodes it.
     pub encoded_bytes: u64,
     pub is_clustered: bool,
-    /// Whether the node's leaders keep it within its capacity.
+    /// Whether the node receives the data as a replica. The leaders keep a replica's data within the replica's
+    /// capacity.
     pub is_replica: bool,
     pub evicts: bool,
     /// Whether applications keep running, and need room for their writes.

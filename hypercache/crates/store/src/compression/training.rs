@@ -1,6 +1,7 @@
 //! Decides when a store gets a new dictionary, and estimates the saving where compression is off.
 //!
-//! No lock that a command needs is held during a background training. A command that finds no dictionary makes a quick one.
+//! No lock that a command needs is held during a background training. A command that finds no dictionary makes a quick
+//! dictionary.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,7 +40,8 @@ const GAIN_DIVISOR: u64 = 32;
 /// noise.
 const QUICK_GAIN_DIVISOR: u64 = 8;
 
-/// The pause after a training, as a multiple of its duration. It doubles with each dictionary that is not adopted.
+/// The pause after a training, as a multiple of the training's duration. The pause doubles with each dictionary that is
+/// not adopted.
 const PAUSE_FACTOR: u32 = 50;
 const DOUBLINGS_MAX: u32 = 4;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -109,7 +111,7 @@ fn sample_bytes(resident: u64, limit: u64) -> Option<usize> {
     (resident + 2 * bytes + TABLES_BYTES <= Level::Critical.mark(limit)).then_some(bytes as usize)
 }
 
-/// What a thread that needs memory may sample. It cannot wait, so it takes what fits below the limit.
+/// The bytes that a thread that needs memory may sample. The thread cannot wait, so it takes what fits below the limit.
 fn urgent_sample_bytes(resident: u64, limit: u64) -> usize {
     let free = or_unlimited(limit).saturating_sub(resident + TABLES_BYTES);
     (free / 3).clamp(QUICK_BYTES as u64, TRAINING_BYTES as u64) as usize
@@ -212,7 +214,7 @@ impl Store {
         let took = began.elapsed();
         let mut schedule = self.compression.schedule.lock();
         if is_adopted && schedule.is_provisional {
-            // The gain can be large, so writes compress again before they evict.
+            // The new dictionary may compress much better, so let writes try compression again before they evict.
             self.compression.shortage.exhausted.forget();
         }
         *schedule = Schedule {
@@ -246,7 +248,8 @@ impl Store {
         estimate.clone()
     }
 
-    /// Updates the estimate once the store's size has changed and settled. Its dictionary is discarded.
+    /// Updates the estimate once the store's size has changed and settled. The dictionary that is trained for the
+    /// estimate is discarded.
     pub(super) fn estimate_if_due(&self, pressure: &Pressure) {
         let (schedule, plain_bytes) = (self.schedule(), self.plain_bytes());
         self.compression.schedule.lock().seen_bytes = plain_bytes;

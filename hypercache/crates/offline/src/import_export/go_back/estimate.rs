@@ -32,7 +32,8 @@ const QUICKLIST_BYTES: usize = 48;
 const SKIP_LIST_BYTES: usize = 704;
 /// The longest score in a listpack.
 const SCORE_BYTES_MAX: usize = 26;
-/// The index of a hash's field TTLs, and a field in it.
+/// The first element is the fixed size of the index of a hash's field TTLs. The second element is the size that each
+/// field adds to the index.
 const FIELD_TTL_BYTES: (usize, usize) = (256, 48);
 const STREAM_BYTES: usize = 256;
 /// A block in the radix tree of a stream.
