@@ -135,7 +135,7 @@ impl Listing {
         })
     }
 
-    /// The last verified archive. The listing must be that of one owner.
+    /// The last verified archive. The listing must cover only one owner.
     pub(super) fn newest(&self) -> Option<&Receipt> {
         self.receipts().max_by_key(|receipt| (receipt.sequence, receipt.time))
     }
@@ -154,7 +154,7 @@ impl Listing {
             .map(str::to_owned)
     }
 
-    /// Removes the leftovers of interrupted backups and deletions. The listing must be that of one owner, and that
+    /// Removes the leftovers of interrupted backups and deletions. The listing must cover only one owner, and that
     /// owner must be running no other backup.
     pub(super) fn tidy(&self, destination: &Destination) -> io::Result<()> {
         let tidy = |name: &String| match (name.strip_suffix(MARKER_SUFFIX), name.strip_suffix(RECEIPT_SUFFIX))

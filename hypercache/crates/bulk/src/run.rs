@@ -202,7 +202,7 @@ impl Range {
 
 /// Why a step did not succeed.
 enum StepError {
-    /// It can be retried.
+    /// The step can be retried.
     Transient(String),
     Final(String),
 }

@@ -40,11 +40,11 @@ static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// What happened to a client, or what it did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Class {
-    /// It disconnected other clients.
+    /// The client disconnected other clients.
     Kill,
-    /// It added a script to the cache.
+    /// The client added a script to the cache.
     NewScript,
-    /// Its connection was refused.
+    /// The client's connection was refused.
     Refusal,
     Authentication,
     /// The node closed its connection.

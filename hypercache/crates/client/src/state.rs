@@ -149,7 +149,7 @@ impl Client {
         }
     }
 
-    /// Its IP address. An IPv4 client of an IPv6 socket has its IPv4 address.
+    /// The client's IP address. An IPv4 client of an IPv6 socket has its IPv4 address.
     pub fn host(&self) -> IpAddr {
         self.address.ip().to_canonical()
     }

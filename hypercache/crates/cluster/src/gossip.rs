@@ -66,11 +66,11 @@ pub struct Announcement {
     /// The highest feature level that its build supports.
     #[serde(default)]
     pub feature_level: Level,
-    /// Its version. Releases before 0.3.0 announce none.
+    /// The node's version. Releases before 0.3.0 announce none.
     pub version: Option<String>,
     /// The commit of its build. Releases before 0.3.0 announce none.
     pub commit: Option<String>,
-    /// Its advertised Sentinel port, if it has one.
+    /// The node's advertised Sentinel port, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentinel_port: Option<u16>,
     /// The zone that the node reports to clients instead of `zone`. Only `zone` affects the placement of replicas.
@@ -85,7 +85,7 @@ pub struct Announcement {
     /// Builds below `features::SAFEGUARDS` announce none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Claim>,
-    /// Its advertised gossip address. Builds below `features::NAMESAKES` announce none.
+    /// The node's advertised gossip address. Builds below `features::NAMESAKES` announce none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gossip: Option<Endpoint>,
     /// See `Identity::former_members`.

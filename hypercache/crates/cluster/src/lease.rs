@@ -58,7 +58,7 @@ pub struct LeaseRequest {
 /// A lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// Its duration, measured from when the request was sent.
+    /// The lease's duration, measured from when the request was sent.
     pub nanos: u64,
     /// The version of the map under which it was granted.
     pub map: u64,

@@ -35,9 +35,9 @@ named_enum! {
     #[derive(Serialize, Deserialize)]
     pub enum MemberStatus as word {
         Up = "up",
-        /// It is handing over its partitions before removal or a restart.
+        /// The member is handing over its partitions before removal or a restart.
         Draining = "draining",
-        /// Its lease has expired, so other nodes take over what they can.
+        /// The member's lease has expired, so other nodes take over what they can.
         Down = "down",
     }
 }
@@ -46,7 +46,7 @@ named_enum! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub id: NodeId,
-    /// Its `node.id`.
+    /// The member's `node.id`.
     pub name: String,
     /// Replicas are spread over zones where possible.
     pub zone: String,

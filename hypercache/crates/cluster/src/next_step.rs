@@ -91,7 +91,8 @@ impl NextStep {
     }
 }
 
-/// Identifies a Raft entry. The order is that of the elections, so the highest belongs to the latest metadata.
+/// Identifies a Raft entry. Entries sort in the order of the elections, so the highest entry belongs to the latest
+/// metadata.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RaftEntry {
     pub epoch: u32,

@@ -39,7 +39,7 @@ named_enum! {
 /// A replica's position. A higher rank includes every acknowledged write of a lower one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Rank {
-    /// The generation of the leader that wrote the last entry; 0 if that is unknown.
+    /// The generation of the leader that wrote the last entry; 0 if the generation is unknown.
     pub generation: u32,
     /// The number of that entry.
     pub index: u64,

@@ -23,7 +23,7 @@ const INDEX_BYTES: usize = 144;
 pub struct Cached<T> {
     /// The SHA-1 digest of its source, in lower-case hexadecimal digits.
     pub digest: Arc<str>,
-    /// Its source, including any shebang line.
+    /// The script's source, including any shebang line.
     pub source: Arc<[u8]>,
     pub value: T,
     /// The memory that `value` uses outside this struct.

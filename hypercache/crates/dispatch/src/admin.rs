@@ -13,7 +13,7 @@ pub trait Admin: Send + Sync {
     /// Runs a command about the node.
     fn run(&self, call: &Call<'_>, session: &mut Session, reply: &mut ReplyWriter) -> Outcome;
 
-    /// Runs a data command that has `Flags::WRAPPED`. `locks` are those of a transaction or a script.
+    /// Runs a data command that has `Flags::WRAPPED`. `locks` belong to a transaction or a script.
     fn run_wrapped<'a>(
         &'a self,
         call: &Call<'_>,

@@ -40,7 +40,7 @@ pub enum NodeError {
     Recovery(#[from] RecoveryError),
     #[error("{0}{advice}", advice = advice::cluster(.0))]
     Cluster(#[from] ClusterError),
-    /// The node is standalone, and its data directory is that of a cluster member.
+    /// The node is standalone, and its data directory belongs to a cluster member.
     #[error(
         "{0} belongs to a cluster member and holds only its share of the keys; start it with --cluster-enabled true, \
          or use another --data-dir. To move a cluster's keys to a standalone node, back up the cluster and restore \

@@ -58,7 +58,8 @@ impl Lines {
     }
 }
 
-/// The number of partitions with which the WAL is replayed: that of the directory's cluster, or else the configured one.
+/// The number of partitions with which the WAL is replayed: the number in the directory's cluster, or else the
+/// configured number.
 fn partitions(directory: &Path) -> Result<usize, String> {
     if let Some(partitions) = cluster_partitions(directory)? {
         return Ok(partitions);

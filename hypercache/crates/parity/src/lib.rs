@@ -44,7 +44,7 @@ pub enum Group {
 }
 
 impl Group {
-    /// Its name on the command line.
+    /// The group's name on the command line.
     pub fn word(self) -> &'static str {
         match self {
             Self::Users => "users",

@@ -46,7 +46,7 @@ pub struct Damage {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FoundSnapshot {
-    /// Its manifest entry.
+    /// The snapshot's manifest entry.
     pub file: SnapshotFile,
     /// The number of readable keys.
     pub keys: u64,
@@ -56,7 +56,7 @@ pub struct FoundSnapshot {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FoundStore {
-    /// Its manifest entry.
+    /// The store's manifest entry.
     pub store_entry: StoreEntry,
     /// Newest first.
     pub snapshots: Vec<FoundSnapshot>,

@@ -22,15 +22,15 @@ use crate::{Reason, SnapshotError, Storage};
 /// A complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
-    /// Its start time and a random number.
+    /// The backup's start time and a random number.
     pub name: String,
-    /// Its path. It has the layout of a data directory.
+    /// The backup's directory, which has the layout of a data directory.
     pub directory: PathBuf,
     /// The last WAL record in it.
     pub record: Sequence,
     /// The number of files, excluding the manifest.
     pub files: u64,
-    /// Their total size.
+    /// The total size of the backup's files.
     pub bytes: u64,
 }
 

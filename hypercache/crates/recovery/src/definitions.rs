@@ -22,7 +22,7 @@ use crate::{FUNCTIONS_BYTES_MAX, RecoveryError};
 
 /// The number of changes that can be undone.
 const CHANGES_MAX: usize = 1024;
-/// The size limit for reading a change. It matches that of the manifest.
+/// The size limit for reading a change. The manifest has the same limit.
 const BYTES_MAX: u64 = 16 << 20;
 /// The number of subjects that an error names.
 const SUBJECTS_MAX: usize = 8;

@@ -86,9 +86,9 @@ struct Content {
 /// What the file says about the previous process.
 #[derive(Debug, Default)]
 pub(super) struct Previous {
-    /// It stopped cleanly, and the WAL has not changed since.
+    /// The previous process stopped cleanly, and the WAL has not changed since.
     pub is_stopped: bool,
-    /// Its positions, if it did.
+    /// The positions of the previous process, if that process stopped cleanly.
     pub places: Vec<Place>,
     /// None if it wrote no positions to the WAL.
     pub run: Option<Run>,

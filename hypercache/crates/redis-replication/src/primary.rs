@@ -99,9 +99,9 @@ pub enum Request {
 /// A connected replica, as `INFO` and `ROLE` show it.
 #[derive(Debug, Clone)]
 pub struct Replica {
-    /// Its host.
+    /// The replica's host.
     pub host: String,
-    /// Its port.
+    /// The replica's port.
     pub port: u16,
     /// `wait_bgsave`, `send_bulk` or `online`.
     pub state: &'static str,

@@ -17,7 +17,7 @@ const READ_BYTES: usize = 256 << 10;
 /// A server, and how to connect to it.
 #[derive(Clone)]
 pub struct Server {
-    /// Its address.
+    /// The server's address.
     pub address: ServerAddress,
     /// None for plaintext.
     pub tls: Option<Arc<ClientConfig>>,

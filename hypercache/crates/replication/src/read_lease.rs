@@ -124,7 +124,7 @@ impl Replication {
     pub fn confirmed_for_readers(&self, partition: Partition) -> Option<Confirmed> {
         let stream = self.stream(partition)?;
         let (generation, index) = (stream.leased_generation()?, stream.confirmed());
-        // The generation is checked again, because the index could be that of a later generation.
+        // The generation is checked again, because the index could belong to a later generation.
         (stream.leased_generation() == Some(generation)).then_some(Confirmed { partition, generation, index })
     }
 

@@ -71,7 +71,8 @@ pub struct Part {
     pub anchor: Anchor,
     /// The requests to send, or empty for the original command. The last one gives the part's reply.
     pub requests: Vec<OwnedArgs>,
-    /// The positions in the merged reply that this part fills, such as those of its keys. Empty means all.
+    /// The positions in the merged reply that this part fills, such as the positions of the part's keys. Empty means
+    /// all.
     pub positions: Vec<usize>,
     /// The node's reply. It is empty if the part was skipped.
     pub reply: Option<Bytes>,
@@ -270,7 +271,8 @@ impl Planner<'_> {
         parts
     }
 
-    /// The partitions of a store, or none if there are none yet. An unknown store uses those of the default store.
+    /// The partitions of a store, or none if there are none yet. An unknown store uses the partitions of the default
+    /// store.
     pub fn partitions(&self, store: usize) -> Option<&[Partition]> {
         let group = self.group(store).or(self.group(0))?;
         self.map.placements.get(&group).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())

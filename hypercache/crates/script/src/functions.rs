@@ -38,9 +38,9 @@ pub struct Registered {
 /// A loaded function library.
 pub struct Library {
     pub name: String,
-    /// Its source code, including the shebang line.
+    /// The library's source code, including the shebang line.
     pub source: Vec<u8>,
-    /// Its functions by name.
+    /// The library's functions by name.
     pub functions: BTreeMap<String, Registered>,
 }
 

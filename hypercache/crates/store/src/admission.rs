@@ -122,7 +122,7 @@ impl Registry {
         true
     }
 
-    /// The size of the process, and that of the data at the same time.
+    /// The size of the process, and the size of the data at the same time.
     pub(crate) fn measure_process(&self) -> (u64, u64) {
         self.with_data_bytes(|| process::footprint_bytes().unwrap_or(0))
     }
@@ -184,7 +184,7 @@ impl Registry {
     }
 
     /// Ends a recovery or an import: compresses until everything fits or nothing is left, and reclaims pages. The
-    /// result has the same meaning as that of `admit`.
+    /// result has the same meaning as the result of `admit`.
     pub fn finish_loading(&self) -> bool {
         self.compress_loaded(Arrival::Recovered, Step::Existing, CHECK_BYTES);
         self.all().for_each(Store::allow_dense_walk);

@@ -39,9 +39,9 @@ pub struct Stats {
     pub is_active: bool,
     /// Keys with a compressed value.
     pub keys: u64,
-    /// Their memory.
+    /// The memory of the compressed values.
     pub bytes: u64,
-    /// Their memory if they were raw.
+    /// The memory of the compressed values if they were raw.
     pub plain_bytes: u64,
     pub dictionaries: u64,
     pub dictionary_bytes: u64,

@@ -243,7 +243,7 @@ impl Identity {
     }
 }
 
-/// Whether `directory`, a node's `DIRECTORY`, is that of a cluster member. Changes nothing.
+/// Whether `directory`, a node's `DIRECTORY`, belongs to a cluster member. Changes nothing.
 pub fn is_member(disk: &dyn Disk, directory: &Path) -> Result<bool, IdentityError> {
     Ok(read(disk, directory)?
         .is_some_and(|content| content.join_promise.is_some() || content.origin.is_some()))

@@ -82,7 +82,7 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| *kind as u8 == number)
     }
 
-    /// Its position in `ALL`.
+    /// The kind's position in `ALL`.
     pub(crate) fn index(self) -> usize {
         Self::ALL.iter().position(|known| *known == self).unwrap_or(0)
     }
@@ -124,7 +124,7 @@ named_enum! {
 }
 
 impl Lane {
-    /// Whether its request rate follows that of the clients.
+    /// Whether the lane's request rate follows the clients' request rate.
     pub fn is_hot(self) -> bool {
         matches!(self, Self::Data | Self::Replication)
     }

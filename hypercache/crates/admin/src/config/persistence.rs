@@ -1,5 +1,5 @@
 //! Persistence parameters, under Redis's names. `CONFIG SET` changes them for all numbered databases, and `CONFIG GET`
-//! reports those of database 0. `STORE ALTER` changes a single store.
+//! reports the values of database 0. `STORE ALTER` changes a single store.
 
 use std::time::Duration;
 

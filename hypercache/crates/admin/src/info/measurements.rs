@@ -18,7 +18,7 @@ use crate::NodeState;
 use crate::config::eviction::policy;
 use crate::info::{Facts, Page};
 
-/// The memory that the connections of Redis replicas hold, and that of all other clients.
+/// The memory that the connections of Redis replicas hold, and the memory that all other clients hold.
 pub fn client_bytes(node: &NodeState) -> (u64, u64) {
     let replicas =
         node.redis_replication.primary.client_ids().into_iter().filter_map(|id| node.clients.get(id));
@@ -141,7 +141,7 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
     page.line("memory_pressure", pressure.level().word());
 }
 
-/// The sum over this node's stores, with their replicas. The mode is that of database 0, like `maxmemory_policy`.
+/// The sum over this node's stores, with their replicas. The mode comes from database 0, like `maxmemory_policy`.
 fn value_compression(node: &NodeState, page: &mut Page) {
     let mode = node.registry.get(0).map(|store| store.rules().value_compression.word());
     page.line("value_compression", mode.unwrap_or_default());

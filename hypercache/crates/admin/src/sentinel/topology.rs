@@ -20,9 +20,9 @@ const DATABASES: &str = "mymaster";
 pub struct Instance {
     pub(crate) node: NodeId,
     standing: MemberStatus,
-    /// Its 40-digit ID.
+    /// The instance's 40-digit ID.
     pub id: String,
-    /// Its ordinary port, as advertised to clients.
+    /// The instance's ordinary port, as advertised to clients.
     pub address: Endpoint,
 }
 
@@ -128,7 +128,7 @@ impl Topology {
         self.sentinels.as_ref().unwrap_or(&self.instances).iter().filter(|instance| !self.is_me(instance))
     }
 
-    /// The master of the numbered databases, followed by those of `stores`.
+    /// The master of the numbered databases, followed by the masters of `stores`.
     pub fn masters<'a>(&self, node: &NodeState, stores: impl IntoIterator<Item = &'a Store>) -> Vec<Master> {
         let databases = node.registry.get(0).map(|store| self.master(DATABASES.to_owned(), store));
         let named = stores.into_iter().map(|store| self.master(store.name(), store));

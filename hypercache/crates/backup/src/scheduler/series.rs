@@ -32,7 +32,7 @@ pub(super) struct Series {
     pub predecessors: u32,
     /// When it was started, in Unix seconds.
     pub since: u64,
-    /// Its data may be a copy of another series' data.
+    /// This series' data may be a copy of another series' data.
     pub is_copy: bool,
 }
 

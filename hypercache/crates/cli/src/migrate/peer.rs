@@ -36,7 +36,7 @@ pub(super) struct Peer {
     /// Whether reads leave the access times and counters alone.
     pub has_no_touch: bool,
     pub timeouts: Timeouts,
-    /// Its role and address, for messages.
+    /// The peer's role and address, for messages.
     name: String,
     connection: Connection,
     database: u64,

@@ -71,7 +71,7 @@ fn read(name: &'static str, server: &mut Peer, args: &MigrateArgs) -> Result<Set
 }
 
 impl Migration<'_> {
-    /// The settings of the source, or of its primary if it is a replica, and those of the target.
+    /// The settings of the source, or of its primary if it is a replica, and the settings of the target.
     fn read_settings(&mut self) -> Result<(Settings, Settings)> {
         let primary = self.source.upstream.as_mut().unwrap_or(&mut self.source.nodes[0]);
         let mut source = read("the source", primary, self.args)?;

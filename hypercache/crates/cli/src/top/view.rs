@@ -40,7 +40,7 @@ impl Sort {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub name: String,
-    /// Its state, and whether it is the Raft leader.
+    /// The member's state, and whether the member is the Raft leader.
     pub state: String,
     /// The number of partitions it leads.
     pub partitions: String,

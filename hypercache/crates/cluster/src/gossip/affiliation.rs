@@ -124,7 +124,8 @@ struct Referral {
     at: Instant,
 }
 
-/// The affiliations that a node's seeds have reported, and those of callers from the cluster in its identity file.
+/// The affiliations that a node's seeds have reported, and the affiliations of callers from the cluster in its identity
+/// file.
 #[derive(Debug, Default)]
 pub struct Referrals(BTreeMap<SocketAddr, Referral>);
 

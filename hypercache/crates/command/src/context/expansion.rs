@@ -1,7 +1,8 @@
-//! Bounds the memory that commands take under the same locks: those of a transaction, a script or a replicated entry.
+//! Bounds the memory that commands take under the same locks: the locks of a transaction, a script or a replicated
+//! entry.
 //!
-//! A change expands a compressed value, so a small command can need much memory. No other thread can compress it again
-//! while its shard is locked.
+//! A change expands a compressed value, so a small command can need much memory. No other thread can compress the value
+//! again while its shard is locked.
 
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::key::HashedKey;

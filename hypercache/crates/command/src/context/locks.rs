@@ -167,7 +167,7 @@ impl<'a> Locks<'a> {
             wanted.iter().map(|place| (place.store, place.shard)).collect();
         shards.dedup();
         let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;
-        // Up to two keys were already prefetched with those of other requests.
+        // Up to two keys were already prefetched with the keys of other requests.
         if wanted.len() > 2 {
             ahead::prefetch_keys(&held, &wanted);
         }

@@ -125,7 +125,7 @@ fn since(args: Args<'_>, ids: Args<'_>, after: &[Id]) -> Option<OwnedArgs> {
 enum Start {
     /// The entries that were never delivered to its group.
     New,
-    /// Its own pending entries after this ID.
+    /// The consumer's own pending entries after this ID.
     History(Id),
 }
 

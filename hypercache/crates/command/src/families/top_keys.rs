@@ -74,7 +74,7 @@ pub struct RankedKey {
     pub key: Box<[u8]>,
     /// In a ranking by size, the index of the key's type in `TYPE_NAMES`; otherwise 0.
     pub kind: usize,
-    /// Its accesses or bytes.
+    /// The key's accesses or bytes.
     pub amount: u64,
 }
 

@@ -27,7 +27,7 @@ pub(super) struct Cursor {
     pub id: u32,
     pub table: Table,
     pub options: CursorOptions,
-    /// Its memory, as of its creation.
+    /// The cursor's memory, as of the cursor's creation.
     _held: Held,
     used: Instant,
 }
@@ -93,7 +93,7 @@ impl Cursors {
 
     pub fn expire(&self) {
         let expired: Vec<_> = self.0.lock().extract_if(.., |_, cursor| cursor.has_expired()).collect();
-        // Their rows are freed without the lock.
+        // The rows of the expired cursors are freed without the lock.
         drop(expired);
     }
 }

@@ -35,7 +35,7 @@ pub struct Sessions {
     pub(super) expiring: usize,
     /// Heap bytes of the member lists, excluding the index.
     members_bytes: usize,
-    /// The sessions whose deadline has changed since `take_retimed`, if that is in use.
+    /// The sessions whose deadline has changed since `take_retimed`, if that method is in use.
     retimed: Option<HashSet<u64>>,
 }
 
@@ -64,7 +64,7 @@ struct Session {
     hash: u64,
     members: Members,
     life: Lifetime,
-    /// Its scheduled time in `due`, or 0 if it is not scheduled.
+    /// The session's scheduled time in `due`, or 0 if it is not scheduled.
     noted: UnixMillis,
 }
 

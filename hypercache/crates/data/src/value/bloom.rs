@@ -103,7 +103,7 @@ impl Bloom {
         self.settings
     }
 
-    /// Its links, the oldest first.
+    /// The filter's links, the oldest first.
     pub fn links(&self) -> &[Link] {
         &self.links
     }

@@ -105,7 +105,7 @@ impl Cuckoo {
         self.settings
     }
 
-    /// Its tables, the oldest first.
+    /// The filter's tables, the oldest first.
     pub fn tables(&self) -> &[Table] {
         &self.tables
     }

@@ -42,12 +42,12 @@ impl Stream {
         Self::default()
     }
 
-    /// Its entries.
+    /// The stream's entries.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// Its entries, for changing them.
+    /// The stream's entries, for changing them.
     pub fn log_mut(&mut self) -> &mut Log {
         &mut self.log
     }

@@ -80,7 +80,7 @@ impl Contribution {
         Labels::of(self.dimension, &self.name)
     }
 
-    /// Its name as replies show it.
+    /// The contribution's name, as replies show it.
     pub(crate) fn label(&self) -> String {
         match self.dimension {
             Dimension::Node => self.name.clone(),

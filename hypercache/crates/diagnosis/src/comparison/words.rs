@@ -38,7 +38,7 @@ fn number(measure: Measure, rate: f64) -> String {
     }
 }
 
-/// A host, and its command if that is known.
+/// A host, and its command if the command is known.
 pub(crate) fn sender(Labels { host, command, .. }: Labels<'_>) -> String {
     if command.is_empty() { host.to_owned() } else { format!("{command} from {host}") }
 }

@@ -33,7 +33,7 @@ named_enum! {
         Flow = "flow",
         /// A flow, followed by the client's name and its user.
         Source = "source",
-        /// It is not stored, but added when the frames of several nodes are summed.
+        /// This dimension is not stored, but added when the frames of several nodes are summed.
         Node = "node",
         /// The hash slot of a pattern with a fixed hash tag. It is derived from that pattern, and has its name.
         Slot = "slot",

@@ -60,7 +60,7 @@ fn new_client(label: &str, nodes: &Nodes, now: UnixMillis) -> Option<Change> {
     })
 }
 
-/// The change, and the pattern unless that is the culprit itself.
+/// The change, and the pattern unless the pattern is the culprit itself.
 fn new_pattern(
     finding: &Finding,
     store: &str,

@@ -159,7 +159,7 @@ const REPORTED_ELSEWHERE: &[EventInfo] = &[
     connection::ConnectionAcceptFailed::INFO,
     persistence::LogBroken::INFO,
     memory::PressureCritical::INFO,
-    // It accompanies more specific events, and also occurs while a cluster forms.
+    // This event accompanies more specific events, and also occurs while a cluster forms.
     operation::OperationFailed::INFO,
     redis_replication::LinkHeld::INFO,
     redis_replication::LinkStopped::INFO,

@@ -18,10 +18,10 @@ const BYTES_MIN: u64 = 128 << 10;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Laggard {
-    /// It always has the host.
+    /// The owner always includes the host.
     pub owner: Owner,
     pub bytes: u64,
-    /// Its output buffer limit, or 0 for none.
+    /// The subscriber's output buffer limit, or 0 for none.
     pub limit_bytes: u64,
     pub bytes_per_second: f64,
     pub since: UnixMillis,

@@ -131,8 +131,8 @@ fn initial_stores(
             return None;
         }
         let mut rules = in_cluster.clone();
-        // The data on disk has another ID, and so another placement, until the node has applied a resharding's switch. After a
-        // point-in-time recovery it may also be that of an earlier store with this name.
+        // The data on disk has another ID, and so another placement, until the node has applied a resharding's switch.
+        // After a point-in-time recovery the data may also belong to an earlier store with this name.
         if let Some(saved_store) = saved_store
             .filter(|saved_store| saved_store.shared_as.unwrap_or(index as u64) != metadata.number_of(index))
         {

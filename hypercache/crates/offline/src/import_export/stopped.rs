@@ -29,7 +29,7 @@ pub fn cluster_partitions(data_dir: &Path) -> Result<Option<usize>, String> {
 
 /// The persisted data of a node.
 pub struct StoppedNode {
-    /// Its persistent stores, with the replicas that it holds.
+    /// The node's persistent stores, with the replicas that it holds.
     pub registry: Arc<Registry>,
     /// The source code of each function library.
     pub libraries: Vec<Vec<u8>>,

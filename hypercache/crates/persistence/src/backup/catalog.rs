@@ -41,12 +41,12 @@ pub struct NodeMemory {
 pub struct StoreInfo {
     /// The number by which key frames refer to the store. In a cluster, the id follows the keys through `SWAPDB`.
     pub id: u64,
-    /// Its index, which is also its database number.
+    /// The store's index, which is also its database number.
     pub index: usize,
     pub name: String,
-    /// Its settings, in the form of the configuration file. Empty for a database of Redis.
+    /// The store's settings, in the form of the configuration file. Empty for a database of Redis.
     pub settings: BTreeMap<String, String>,
-    /// Its search indexes.
+    /// The store's search indexes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<StoredIndex>,
     /// The store's memory when the backup began. Older archives do not have this field.

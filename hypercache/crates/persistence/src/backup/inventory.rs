@@ -93,7 +93,7 @@ impl NodeReport {
 /// One node's share of a store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreReport {
-    /// Its memory, replicas included.
+    /// The store's memory, replicas included.
     pub used_bytes: u64,
     /// Keys evicted since the node started.
     pub evicted_keys: u64,

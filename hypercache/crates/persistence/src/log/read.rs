@@ -131,8 +131,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Opens the WAL in a directory. `log_id` defaults to that of the first segment. Frames that end before `from` are
-    /// skipped, and all later records must exist. With a `from` of 0, reading starts wherever the WAL does.
+    /// Opens the WAL in a directory. `log_id` defaults to the ID in the first segment. Frames that end before `from`
+    /// are skipped, and all later records must exist. With a `from` of 0, reading starts wherever the WAL does.
     pub fn open(
         disk: Arc<dyn Disk>,
         directory: &Path,

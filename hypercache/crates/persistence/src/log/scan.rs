@@ -149,7 +149,7 @@ impl Scan {
         }
     }
 
-    /// The header of the next piece, if that is a frame and is not truncated.
+    /// The header of the next piece, if the piece is a frame and is not truncated.
     pub(super) fn peek_frame(&mut self) -> Result<Option<frame::Header>, ReadError> {
         let (at, log_id) = (self.at, self.log_id);
         let header = frame::Header::decode(self.bytes(at.part, at.offset, frame::HEADER as u64)?, log_id);

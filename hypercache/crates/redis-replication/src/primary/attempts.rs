@@ -60,9 +60,9 @@ pub(super) struct Link<'a> {
 /// A replica that keeps asking and is refused, as `INFO` shows it.
 #[derive(Debug, Clone)]
 pub struct Refused {
-    /// Its host.
+    /// The replica's host.
     pub host: String,
-    /// Its port.
+    /// The replica's port.
     pub port: u16,
     /// Why the replica is refused. The text names no key.
     pub reason: String,

@@ -44,7 +44,7 @@ impl Default for Assumptions {
 pub(super) struct Profile {
     /// The replica is older than Redis 7.0.
     pub is_too_old: bool,
-    /// The replica reads hash field TTLs in the format of Valkey 9, and not in that of Redis 7.4.
+    /// The replica reads hash field TTLs in the format of Valkey 9, and not in the format of Redis 7.4.
     pub is_valkey: bool,
     /// Whether the replica supports hash field TTLs, if that is known.
     pub field_ttls: Option<bool>,

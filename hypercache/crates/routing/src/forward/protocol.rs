@@ -298,9 +298,9 @@ pub fn encoded_bytes_max<'a>(args: impl Iterator<Item = &'a [u8]>) -> usize {
 /// The outcome of a forwarded command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome<R = Bytes> {
-    /// It ran, and this is its reply.
+    /// The command ran. The value is the command's reply.
     Ran(R),
-    /// It did not run. The number is the version of the node's map, and `CommandReport` has the reason.
+    /// The command did not run. The number is the version of the node's map, and `CommandReport` has the reason.
     Elsewhere(u64),
 }
 

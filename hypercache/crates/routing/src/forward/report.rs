@@ -28,7 +28,7 @@ const BATCH: u8 = b'$';
 /// The leader's measurements of one request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct CommandReport {
-    /// Its execution time.
+    /// The command's execution time.
     pub execution_ns: u64,
     /// Only the fields that log lines and spans show are sent.
     pub effects: Effects,

@@ -10,11 +10,11 @@ const SMOOTHING_SECONDS: f64 = 10.0;
 pub enum Figure {
     /// Stored keys.
     Keys,
-    /// Their memory, with their share of the hash tables.
+    /// The memory of the keys, with their share of the hash tables.
     Memory,
     /// Stored keys that never expire.
     KeysWithoutTtl,
-    /// Their memory.
+    /// The memory of the keys without a TTL.
     MemoryWithoutTtl,
     /// Stored keys that were not read since they were written.
     UnreadKeys,
@@ -118,7 +118,7 @@ impl Figure {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Estimate {
     pub value: f64,
-    /// Its estimated variance; 0 if every event was counted.
+    /// The estimated variance of the value; 0 if every event was counted.
     pub variance: f64,
 }
 

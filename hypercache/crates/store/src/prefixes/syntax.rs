@@ -17,11 +17,11 @@ const WORD_BYTES_MAX: usize = 31;
 /// What becomes of a word that does not look like an identifier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It stays.
+    /// The token stays.
     Keep,
-    /// Its trailing digits become `*`.
+    /// The token's trailing digits become `*`.
     Stem,
-    /// It becomes `*`, together with the rest of its segment.
+    /// The token becomes `*`, together with the rest of its segment.
     Collapse,
 }
 

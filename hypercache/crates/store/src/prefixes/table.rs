@@ -40,7 +40,7 @@ pub struct Row {
     pub behavior: Behavior,
     /// The elements of its largest collection at the last census.
     pub elements: f64,
-    /// Its busiest time of expiry at the last census.
+    /// The pattern's busiest time of expiry at the last census.
     expiries: Option<Wave>,
     /// The counters at the last tick.
     previous: Figures,
@@ -248,7 +248,8 @@ impl Table {
         self.candidates = Some(candidates).filter(|candidates| candidates.total() > 0);
     }
 
-    /// Replaces the figures about stored keys with those of a census. `unlisted` has the keys of no known pattern.
+    /// Replaces the figures about stored keys with the figures of a census. `unlisted` has the keys of no known
+    /// pattern.
     pub(super) fn set_stored(
         &mut self,
         found: HashMap<String, Stored>,

@@ -16,9 +16,9 @@ const BATCH_BYTES: usize = 64 << 10;
 /// A key to write, with its value and metadata.
 #[derive(Debug, Clone, Copy)]
 pub struct EntryRef<'a> {
-    /// Its name.
+    /// The key's name.
     pub key: &'a [u8],
-    /// Its value.
+    /// The key's value.
     pub value: ValueRef<'a>,
     /// The expiration time in milliseconds since the Unix epoch.
     pub deadline: Option<u64>,

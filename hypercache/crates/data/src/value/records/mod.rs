@@ -154,7 +154,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Its bytes, including `Self`, which is always in a box. Takes constant time.
+    /// The bytes of the records, including `Self`, which is always in a box. Takes constant time.
     #[inline]
     pub fn bytes(&self) -> usize {
         size_class(size_of::<Self>())

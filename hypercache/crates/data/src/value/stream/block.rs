@@ -48,7 +48,7 @@ pub struct Block {
 #[derive(Debug, Clone)]
 pub struct Entry<'a> {
     pub id: Id,
-    /// Its fields with their values.
+    /// The entry's fields with their values.
     pub fields: Fields<'a>,
 }
 

@@ -79,7 +79,7 @@ impl Group {
         (self.last, self.read) = (last, read);
     }
 
-    /// Advances the last delivered ID to `id`, if that is greater. Returns whether it advanced.
+    /// Advances the last delivered ID to `id`, if `id` is greater. Returns whether the ID has advanced.
     pub fn skip_to(&mut self, id: Id) -> bool {
         let ahead = id > self.last;
         self.last = self.last.max(id);

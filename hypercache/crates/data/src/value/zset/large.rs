@@ -118,7 +118,7 @@ impl Large {
         })
     }
 
-    /// Its bytes, including `Self`.
+    /// The bytes of the sorted set, including `Self`.
     pub(super) fn bytes(&self) -> usize {
         self.records.bytes() + size_of::<Tree>() + self.tree.heap_bytes()
     }

@@ -19,7 +19,7 @@ const SUSPICIOUS_SHARE_MIN: f64 = 0.15;
 const WAVE_KEYS_MIN: f64 = 200.0;
 /// A wave matters only if its pattern gets this many lookups per second.
 const WAVE_LOOKUPS_MIN: f64 = 5.0;
-/// It takes this long to see whether a writer renews its keys. Until then, a distant wave is a notice.
+/// The time needed to see whether a writer renews its keys. Until then, a distant wave is a notice.
 const RENEWAL_SECONDS: f64 = 20.0;
 /// A wave is distant if it begins later than this.
 const DISTANT_SECONDS: f64 = 60.0;

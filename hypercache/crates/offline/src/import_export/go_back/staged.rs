@@ -46,7 +46,8 @@ impl<'a> Staged<'a> {
         Ok(Self { files, format, rdb, aof: Vec::new() })
     }
 
-    /// Makes the AOF, if Redis loads one. Every version accepts an RDB file as an AOF. `hash` is that of the RDB file.
+    /// Makes the AOF, if Redis loads one. Every version accepts an RDB file as an AOF. `hash` is the hash of the RDB
+    /// file.
     pub fn complete(&mut self, hash: &str) -> io::Result<()> {
         let DataFiles { has_aof, single_aof, aof_directory, manifest, aof_name, .. } = self.files;
         // The directory may be a mount, so it is reused. Without it, Redis 7.0 converts the single file.
