@@ -39,9 +39,9 @@ pub struct Stats {
     pub is_active: bool,
     /// Keys with a compressed value.
     pub keys: u64,
-    /// The memory of the compressed values.
+    /// The memory of the keys with a compressed value.
     pub bytes: u64,
-    /// The memory of the compressed values if they were raw.
+    /// The memory that the same keys would take with raw values.
     pub plain_bytes: u64,
     pub dictionaries: u64,
     pub dictionary_bytes: u64,

@@ -47,7 +47,7 @@ pub struct Load {
     /// The largest value that the node holds in serialized form before it decodes it.
     pub encoded_bytes: u64,
     pub is_clustered: bool,
-    /// Whether the node receives the data as a replica. The leaders keep a replica's data within the replica's
+    /// Whether the node may hold the data as a replica. The leaders keep a replica's data within the replica's
     /// capacity.
     pub is_replica: bool,
     pub evicts: bool,

@@ -17,11 +17,11 @@ const WORD_BYTES_MAX: usize = 31;
 /// What becomes of a word that does not look like an identifier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The token stays.
+    /// The word stays.
     Keep,
-    /// The token's trailing digits become `*`.
+    /// The word's trailing digits become `*`.
     Stem,
-    /// The token becomes `*`, together with the rest of its segment.
+    /// The word becomes `*`, together with the rest of its segment.
     Collapse,
 }
 
