@@ -17,11 +17,11 @@ const WORD_BYTES_MAX: usize = 31;
 /// What becomes of a word that does not look like an identifier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It stays.
+    /// The word stays.
     Keep,
-    /// Its trailing digits become `*`.
+    /// The word's trailing digits become `*`.
     Stem,
-    /// It becomes `*`, together with the rest of its segment.
+    /// The word becomes `*`, together with the rest of its segment.
     Collapse,
 }
 
