@@ -128,6 +128,16 @@ fn help_and_version_are_printed() {
     assert_eq!(run(&mut cli(&["--no-such-flag"])).0, 2);
 }
 
+#[test]
+fn import_and_export_list_only_the_node_options_about_data() {
+    for command in ["import", "export"] {
+        let (code, out, _) = run(&mut cli(&[command, "--help"]));
+        assert!(code == 0 && out.contains("--data-dir <DIR>") && out.contains("--cacert"), "{out}");
+        assert!(!out.contains("--gossip-addr") && !out.contains("--otlp-endpoint"), "{out}");
+        assert_eq!(run(&mut cli(&[command, "--gossip-addr", "127.0.0.1:1", "--help"])).0, 0);
+    }
+}
+
 /// Serves one request with `response`; returns the port, and the request once it has been served.
 fn serve_once(response: &'static str) -> (u16, std::thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

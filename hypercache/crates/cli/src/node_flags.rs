@@ -8,6 +8,8 @@ use hypercache_config::{Overrides, setting};
 
 /// The name by which other arguments refer to all of these flags.
 const GROUP: &str = "NodeFlags";
+/// The heading of these flags in the help.
+const HEADING: &str = "Node options";
 
 /// The values are parsed together with the configuration file, so that errors read the same.
 #[derive(Debug)]
@@ -29,6 +31,15 @@ fn argument(Declared { key, flag_name, default, setting }: &'static Declared) ->
     })
 }
 
+/// Hides a node flag from the help of `import` and `export`, unless it concerns the data directory. It is still accepted,
+/// so that these commands can be given the options of the node.
+pub fn hide_unless_about_data(argument: Arg) -> Arg {
+    const SHOWN: [&str; 6] = ["config", "node-id", "data-dir", "persistence", "databases", "max-memory"];
+    let is_unrelated = argument.get_help_heading() == Some(HEADING)
+        && argument.get_long().is_some_and(|name| !SHOWN.contains(&name));
+    argument.hide(is_unrelated)
+}
+
 impl Args for NodeFlags {
     fn augment_args(command: Command) -> Command {
         let config = Arg::new("config")
@@ -39,7 +50,7 @@ impl Args for NodeFlags {
             .help("Configuration file (YAML) [env: HYPERCACHE_CONFIG]");
         let all = Vec::from_iter(std::iter::once(config).chain(setting::all().iter().filter_map(argument)));
         let group = ArgGroup::new(GROUP).multiple(true).args(all.iter().map(Arg::get_id));
-        command.next_help_heading("Node options").group(group).args(all)
+        command.next_help_heading(HEADING).group(group).args(all)
     }
 
     fn augment_args_for_update(command: Command) -> Command {

@@ -26,6 +26,10 @@ const SHARDED_BY_DEFAULT: &str = "is not set, so stores are sharded by default. 
     the cluster forms, or run STORE ALTER default SHARDED NO afterwards. To keep sharding, set it to true. Either \
     value ends this warning";
 
+const NO_REPLICAS_BY_DEFAULT: &str = "is not set, so stores have no replicas by default, and a node's keys are \
+    unavailable while it is down. For failover, set it to 3 before the cluster forms, or run STORE ALTER default \
+    REPLICAS 3 afterwards. To run without replicas, set it to 1. Any value ends this warning";
+
 impl Cluster {
     /// The default replication factor of stores; 1 on a standalone node.
     pub fn default_replication_factor(&self) -> u8 {
@@ -36,6 +40,9 @@ impl Cluster {
 pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: &mut Findings) {
     if cluster.enabled && section.sharded.is_none() {
         findings.warnings.push(Notice::new(None, "cluster.sharded", SHARDED_BY_DEFAULT));
+    }
+    if cluster.enabled && section.replication_factor.is_none() {
+        findings.warnings.push(Notice::new(None, "cluster.replication_factor", NO_REPLICAS_BY_DEFAULT));
     }
     cluster.secret = secret("cluster.secret", "secret", cluster.secret.take(), section.secret_file, findings);
     let (previous, file) = (cluster.previous_secret.take(), section.previous_secret_file);

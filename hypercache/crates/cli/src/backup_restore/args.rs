@@ -6,6 +6,7 @@ use clap::Args;
 use hypercache_data::rdb::Format;
 
 use crate::backup_restore::{Access, Archive, Merge, Node, Options, Origin, Task};
+use crate::node_flags::hide_unless_about_data;
 use crate::{Invocation, NodeFlags};
 
 pub(crate) const BACKUP_HELP: &str = "Examples:
@@ -95,6 +96,7 @@ impl From<Restore> for Invocation {
 
 #[derive(Debug, Args)]
 #[command(mut_group("Merge", |group| group.requires("url").conflicts_with("NodeFlags")))]
+#[command(mut_args(hide_unless_about_data))]
 pub(crate) struct Import {
     /// An RDB file, an append-only file, or an appendonlydir directory
     #[arg(value_name = "FILE")]
@@ -130,6 +132,7 @@ impl From<Import> for Invocation {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_args(hide_unless_about_data))]
 pub(crate) struct Export {
     /// The file to write; an existing file is overwritten
     #[arg(value_name = "FILE")]

@@ -56,7 +56,8 @@ settings! {
         /// Number of partitions into which the hash slots are divided. Each has one leader. Must be a power
         /// of two, at most `cache.shards`. Range: 1 to 64.
         partitions: usize = 16;
-        /// Replication factor for stores that do not set their own: 1, 2, 3 or 5, at most `expect`.
+        /// Replication factor for stores that do not set their own: 1, 2, 3 or 5, at most `expect`. A cluster
+        /// member logs a warning at startup if this key is not set.
         replication_factor: u8 as ReplicationFactor = 1, env("HYPERCACHE_REPLICATION_FACTOR"),
             flag("COUNT", "Default replication factor in a cluster: 1, 2, 3 or 5");
         /// Whether stores are sharded unless they set `sharded` themselves. Most job queues need false. A

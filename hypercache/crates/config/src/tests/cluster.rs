@@ -67,7 +67,7 @@ fn invalid_cluster_settings_are_rejected() {
 
 #[test]
 fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
-    let open = taking_part("  sharded: true\n  gossip_addr: 10.0.0.1:7946\n");
+    let open = taking_part("  sharded: true\n  replication_factor: 1\n  gossip_addr: 10.0.0.1:7946\n");
     let warnings = File::new(&open).load().unwrap().warnings;
     assert_eq!(warnings.len(), 1);
     let warning = warnings[0].to_string();
@@ -81,13 +81,18 @@ fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
 }
 
 #[test]
-fn a_member_without_cluster_sharded_is_warned_and_stays_sharded() {
+fn a_member_with_default_settings_is_warned_that_it_is_sharded_and_has_no_replicas() {
     let loaded = File::new(&taking_part("")).load().unwrap();
-    let [warning] = &loaded.warnings[..] else { panic!("{:?}", loaded.warnings) };
+    let [warning, replicas] = &loaded.warnings[..] else { panic!("{:?}", loaded.warnings) };
     assert!(warning.key == "cluster.sharded" && warning.message.contains("job queues"), "{warning}");
-    assert!(loaded.config.stores[0].sharded);
-    for value in ["true", "false"] {
-        assert_eq!(File::new(&taking_part(&format!("  sharded: {value}\n"))).load().unwrap().warnings, []);
+    assert!(
+        replicas.key == "cluster.replication_factor" && replicas.message.contains("no replicas"),
+        "{replicas}"
+    );
+    assert!(loaded.config.stores[0].sharded && loaded.config.stores[0].replication_factor == 1);
+    for (sharded, factor) in [(true, 1), (false, 3)] {
+        let text = taking_part(&format!("  sharded: {sharded}\n  replication_factor: {factor}\n"));
+        assert_eq!(File::new(&text).load().unwrap().warnings, []);
     }
 }
 

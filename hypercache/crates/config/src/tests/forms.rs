@@ -120,7 +120,9 @@ fn stores_inherit_the_eviction_policy_and_ttl_unless_they_set_their_own() {
 
 #[test]
 fn the_replication_factor_takes_effect_only_in_a_cluster() {
-    let file = File::new("stores: {a: {replication_factor: 3}, b: {replication_factor: 2}}");
+    let file = File::new(
+        "cluster: {replication_factor: 1}\nstores: {a: {replication_factor: 3}, b: {replication_factor: 2}}",
+    );
     for (clustered, factors, warnings) in [("no", [1, 1, 1], 1), ("yes", [1, 3, 2], 0)] {
         let found = Config::load(
             &file.flags(),

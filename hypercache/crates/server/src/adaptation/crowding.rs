@@ -26,7 +26,7 @@ const SATURATED: (f64, f64) = (0.9, 0.5);
 const STREAK_MAX: u32 = 2;
 /// The state is reset after this many consecutive samples with little load.
 const CALM_SAMPLES: u32 = 10;
-/// The bounds of the exponential backoff after a failed reduction, in samples.
+/// The backoff after a failed reduction starts at the first number of samples. It doubles up to the second number.
 const BACKOFF: (u32, u32) = (5, 600);
 /// A reduction that has lasted this many samples counts as a success, however it ends.
 const PROVEN_SAMPLES: u32 = 10;
