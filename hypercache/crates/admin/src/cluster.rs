@@ -176,7 +176,7 @@ const BAD_COUNT: ReplyError = ReplyError::err("Invalid number of keys");
 const LOCKED: ReplyError =
     ReplyError::err("The slot's keys are locked; run this command outside the transaction or script");
 
-/// How long a transaction or a script waits for a shard that it may have locked itself.
+/// How long a transaction or a script waits for a shard's lock, which the same transaction or script may hold.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Consecutive slots with the same leader.
@@ -299,7 +299,8 @@ fn nodes(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     Ok(Flow::Continue)
 }
 
-/// `CLUSTER REPLICAS` is always empty. Every node leads some slots, and clients treat a listed replica as a replica only.
+/// `CLUSTER REPLICAS` is always empty. Every node leads some slots, and clients treat a listed replica as a replica
+/// only.
 fn replicas(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     find(&Topology::of(cx.node)?.map, &args[2])?;
     reply.array(0);

@@ -177,7 +177,8 @@ pub(super) fn run(
     })
 }
 
-/// The newest `count` entries. Redis's reply has no place for a warning, so each missing node is an entry at the top.
+/// The newest `count` entries. Redis's reply has no place for a warning, so each node that did not reply is reported as
+/// an extra entry at the top.
 fn merge(logs: Survey<LogReply>, count: usize) -> Vec<Entry> {
     let is_merged = logs.replies.len() > 1;
     let mut entries: Vec<_> = logs.replies.into_iter().flat_map(|(_, log)| log.entries).collect();

@@ -231,7 +231,7 @@ fn own(node: &NodeState) -> Vec<(String, String)> {
     found
 }
 
-/// The settings that a restart takes from the configuration again, for `hypercache migrate`.
+/// The settings that a restart would reset to their configured values. `hypercache migrate` reads them.
 fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
     let (users, saved) = (node.authenticator.users().everyone(), node.authenticator.configured());
     let unsaved =
@@ -426,7 +426,7 @@ fn change(pairs: &[Pair<'_>], shared: Values, editor: &Editor, node: &NodeState)
             }
         }
     }
-    // Keys must be protected before a policy or a limit of the same command can evict them.
+    // Apply `no-evict-prefixes` first, so that a policy or a limit in the same command cannot evict protected keys.
     changes.sort_by_key(|change| change.known.name() != no_evict::NAME);
     let changes = apply_persistence(changes, node)?;
     if let Some(is_set) = sets_max_memory {

@@ -50,7 +50,7 @@ impl Administration {
         if self.node.cluster.is_none() && !self.node.durability.loading.is_active() {
             return creation::create(&self.node, index, &requester).map(|()| true);
         }
-        // If forwarded commands precede this command, it is held for them, and comes back here afterwards.
+        // If forwarded commands precede this command, it waits for their replies and is then checked again.
         if session.routing.outbox.is_none() {
             session.hold = Some(Box::new(self.creations.begin(&self.node, index, requester)?));
         }

@@ -47,7 +47,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// The entry among the subcommands of `CLIENT`.
+/// The table entry of `CLIENT COSTS`.
 pub(super) const CLIENT_COSTS: Spec =
     Spec::node("COSTS", -2, &Handler::new(client_costs)).group(Group::Connection).with(FLAGS).stores(StoreAccess::None).doc(
         "7.2.0",

@@ -1,4 +1,5 @@
-//! `FT.CREATE`, `FT.DROPINDEX` and `FT._LIST`. They change only a store's definitions, which each node's indexes follow.
+//! `FT.CREATE`, `FT.DROPINDEX` and `FT._LIST`. They change only a store's definitions, which each node's indexes
+//! follow.
 
 mod definitions;
 pub mod flush;

@@ -40,7 +40,7 @@ impl Skipped {
         }
     }
 
-    /// The error message, if the file lacks anything. Logs and `INFO` must not name keys.
+    /// The error message, if any items were skipped. `names_keys` must be false for logs and `INFO`.
     fn message(&self, path: &Path, names_keys: bool) -> Option<String> {
         let reasons = Vec::from_iter(self.examples.iter().map(|(reason, example)| {
             if names_keys { format!("{example}: {reason}") } else { (*reason).to_owned() }

@@ -1,4 +1,5 @@
-//! Runs the commands that read an index on search threads while the client is parked, so that no other client waits for them.
+//! Runs the commands that read an index on search threads while the client is parked, so that no other client waits for
+//! them.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;

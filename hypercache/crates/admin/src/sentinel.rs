@@ -107,8 +107,8 @@ const SENTINEL: &[Spec] = &[
 const PER_NODE: &str = "O(N) where N is the number of nodes";
 const PER_STORE: &str = "O(N) where N is the number of stores";
 
-/// Queries are not in `@admin`, unlike Redis's: applications send them with their ordinary user. They also run while the
-/// node loads data or runs a long script, because redis-py does not try the next address after an error reply.
+/// Queries are not in `@admin`, unlike Redis's: applications send them with their ordinary user. They also run while
+/// the node loads data or runs a long script, because redis-py does not try the next address after an error reply.
 const fn query(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
     Spec::node(name, arity, handler)
         .group(Group::Cluster)

@@ -72,11 +72,11 @@ fn shutdown(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcom
     }
     let (file, is_persistent) = (cx.node.rdb_file.get(), cx.node.durability.storage_in_use().is_some());
     if let Some(file) = file.filter(|_| !abort && save == Some(true)) {
-        // The stop waits for a long script, and saves afterwards.
+        // If a long script is running, the shutdown waits for the script and saves afterwards.
         if cx.node.registry.script_gate().overdue().is_none() {
             // As in Redis, the server continues to run if it cannot write the file.
             match file.save_before_stop(is_persistent) {
-                // The snapshots were taken with the file.
+                // Writing the RDB file has also taken the snapshots.
                 Ok(()) => save = None,
                 Err(_) if is_forced => {}
                 Err(error) => return Err(ReplyError::text(format!("Errors trying to SHUTDOWN: {error}"))),

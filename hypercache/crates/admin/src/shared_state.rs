@@ -30,7 +30,7 @@ use crate::{Handler, NodeState, Outcome, background};
 
 /// How long the Raft group may take for one entry.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an edit is retried while other edits come first.
+/// How long an edit is retried if concurrent edits keep being committed before it.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time between two checks of a state that is about to change.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -122,7 +122,7 @@ pub fn run(call: &Call<'_>, session: &Session, node: &NodeState, reply: &mut Rep
 
 /// Blocks this thread with work that waits for another task.
 pub(super) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
-    // That task may be queued on this very worker.
+    // The awaited task may be queued on this worker thread, so the runtime must move it to another thread.
     if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
         tokio::task::block_in_place(work)
     } else {
@@ -170,8 +170,8 @@ fn edit_libraries(
     Ok(())
 }
 
-/// The result of a command whose change the table already has. Redis Cluster clients send these commands to every node, and
-/// expect each one to succeed.
+/// The result of a command whose change the table already has. Redis Cluster clients send these commands to every node,
+/// and expect each one to succeed.
 fn as_repetition(command: ScriptCommand, args: Args<'_>, table: &Table, node: &NodeState) -> Option<Preview> {
     if command == ScriptCommand::FunctionDelete {
         return table.was_deleted(std::str::from_utf8(&args[2]).ok()?).then(Preview::default);
@@ -182,8 +182,8 @@ fn as_repetition(command: ScriptCommand, args: Args<'_>, table: &Table, node: &N
     has_all.then(|| Preview { loaded: preview.loaded, ..Preview::default() })
 }
 
-/// Commits the edit that `compute` derives from a table, and waits until all reachable nodes have applied it. `compute` runs
-/// again if another edit came first. Blocks the thread.
+/// Commits the edit that `compute` derives from a table, and waits until all reachable nodes have applied it. `compute`
+/// runs again if another edit came first. Blocks the thread.
 fn commit<T>(
     node: &NodeState,
     kind: Kind,

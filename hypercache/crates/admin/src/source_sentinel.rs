@@ -13,7 +13,8 @@ use hypercache_redis_replication::follower::{Order, Phase, Report, Status};
 
 use crate::{Context, NodeState};
 
-/// How long a failover is expected after the link has failed. Sentinel's default `down-after-milliseconds` is 30 seconds.
+/// How long a failover is expected after the link has failed. Sentinel's default `down-after-milliseconds` is 30
+/// seconds.
 const FAILOVER_WINDOW: Duration = Duration::from_secs(90);
 
 const LEFT: ReplyError =
@@ -61,8 +62,8 @@ pub fn note_refusal(session: &Session, node: &NodeState) {
     }
 }
 
-/// The link as this client should see it. To a Sentinel, a node without all of the data has priority 0, and a node with
-/// priority 0 has a working link to the primary that it was last given.
+/// The link status to report to this client. For a Sentinel, a node that lacks some of the data reports priority 0. A
+/// node with priority 0 always reports a working link to its most recently assigned primary.
 pub(super) fn report(session: &Session, node: &NodeState) -> Option<Report> {
     let report = node.redis_replication.follower.report();
     if !session.client.is_sentinel() {
@@ -90,8 +91,8 @@ fn can_be_promoted(report: &Report) -> bool {
     report.priority > 0 && report.is_complete
 }
 
-/// Whether to answer `INFO` with null, because a reconfiguration is expected. A Sentinel then asks again at each tick of
-/// its timer, and sees the reconfiguration immediately instead of a second later.
+/// Whether to answer `INFO` with null, because a reconfiguration is expected. A Sentinel then asks again at each tick
+/// of its timer, and sees the reconfiguration immediately instead of a second later.
 pub(super) fn withholds_info(session: &mut Session, node: &NodeState) -> bool {
     let follower = &node.redis_replication.follower;
     if !session.client.is_sentinel() {

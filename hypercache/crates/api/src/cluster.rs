@@ -107,7 +107,8 @@ fn partitions(status: &Status, reports: &Reports) -> Value {
             .filter(|(index, rules)| !rules.is_shadow() && rules.group(**index) == *group);
         let described = partitions.iter().enumerate().map(|(index, partition)| {
             let phase = |node| phase(status, reports, PartitionId { group: *group, number: index as u16 }, node);
-            // While there is a leader, it is about to drop the nodes that are down, have restarted or cannot persist.
+            // The leader is about to remove the nodes that are down, have restarted or cannot persist from the in-sync
+            // set, so they are not shown as in sync.
             let is_in_sync = |node: &NodeId| partition.leader.is_none() || phase(*node).is_in_sync();
             let holders = partition.replicas.iter().chain(&partition.in_sync);
             json!({

@@ -148,9 +148,9 @@ impl Availability {
         &self.status.metadata.map
     }
 
-    /// Whether this node has joined the Raft group, and every voter was then a cluster member. A node that returns
-    /// without its data directory is a new member. While its old identity still votes, stopping another node could cost
-    /// the quorum.
+    /// Whether this node has, at any time, been in the Raft group while every voter was a cluster member. A node that
+    /// restarts without its data directory is a new member. While its old identity is still a voter, stopping another
+    /// node could lose the quorum.
     fn has_joined_raft(&self, state: &HttpState) -> bool {
         let Status { me, view, .. } = &self.status;
         let is_member = |node: &NodeId| self.map().members.contains_key(node);
@@ -173,7 +173,8 @@ impl Availability {
         partitions.all(|partition| partition.leader.is_none())
     }
 
-    /// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
+    /// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them
+    /// count.
     fn unavailable_partitions(&self) -> usize {
         let is_served = |leader: NodeId| self.has_quorum && !self.unreachable_leaders.contains(&leader);
         self.map().used_partitions().filter(|partition| !partition.leader.is_some_and(is_served)).count()

@@ -81,7 +81,7 @@ pub fn description() -> Value {
 
 fn operation(path: &str, method: &str, endpoint: &Endpoint) -> Operation {
     let mut attribute = (endpoint.attribute)();
-    // Client generators name a method after its path if it has no ID. An ID would rename it.
+    // Without an operation ID, client generators name the method after its path. Adding an ID would rename the method.
     attribute.operation_id = None;
     let mut operation = Operation { json: json!(attribute), schemas: Vec::new() };
     for response in operation.responses(|status| status >= "400") {

@@ -67,7 +67,7 @@ pub async fn node(context: Context<StatsQuery>) -> Result<Json<Value>, Problem> 
 pub(super) struct NodeReport {
     stats: Value,
     health: Value,
-    /// An older version does not report them.
+    /// The replication lag of each replica. Empty in the report of an older version.
     #[serde(default)]
     replicas: Vec<Value>,
 }

@@ -53,7 +53,7 @@ impl Source {
         priority: Priority,
         sender: &Sender,
     ) -> Result<(), ImageError> {
-        // The caller repeats the request, which keeps its place among the waiting work.
+        // If the claim fails, the caller repeats the request. The backup keeps its place in the queue meanwhile.
         let claim = self.registry.captures().try_claim(Work::Backup, self.scope_of(partition));
         let (source, claim) = (self.clone(), claim.ok_or(ImageError::Busy)?);
         self.registry.note_backup();
@@ -215,7 +215,7 @@ impl Capture {
             } else if progressed.elapsed() > STALL_TIMEOUT {
                 return Err(ImageError::failed("timed out waiting for a shard"));
             } else {
-                // A script holds the lock, or the keys were flushed and the thread that frees them captures them.
+                // Either a script holds the lock, or the keys were flushed and the freeing thread is capturing them.
                 std::thread::sleep(Duration::from_millis(1));
             }
         }
@@ -273,7 +273,8 @@ impl Capture {
         })
     }
 
-    /// Empties `frames` into the outbox. A slow reader may delay the capture only while that harms no other work.
+    /// Moves `frames` into the outbox. Waits for a slow reader, unless the capture was asked to hurry or the old values
+    /// fill half of their buffer. In those cases the pages are spooled.
     fn send(&self, frames: &mut Vec<u8>, outbox: &mut Outbox) -> Result<(), ImageError> {
         let is_hurried = || {
             self.check()?;

@@ -1,8 +1,8 @@
 //! The archives in a destination.
 //!
 //! A scheduled backup has up to three entries there. `OWNER-TIME.hcb` is the archive. Its marker, with the suffix
-//! `.pending`, exists from before the first byte is written until the archive has a receipt. The receipt, with the suffix
-//! `.json`, is written once the archive has been read back. An archive that has neither is never deleted.
+//! `.pending`, exists from before the first byte is written until the archive has a receipt. The receipt, with the
+//! suffix `.json`, is written once the archive has been read back. An archive that has neither is never deleted.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -5,7 +5,7 @@
 
 use crate::listing::Receipt;
 
-/// The most seconds that a backup is expected to begin after its scheduled time.
+/// The longest expected delay between a backup's scheduled time and its start, in seconds.
 const DELAY_MAX: u64 = 3600;
 
 fn replaces(newer: &Receipt, older: &Receipt) -> bool {

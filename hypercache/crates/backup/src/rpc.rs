@@ -41,7 +41,7 @@ enum Call {
         #[serde(rename = "factor")]
         group: PlacementGroup,
         number: u16,
-        /// Older builds ignore it.
+        /// The capture's priority. Older builds ignore this field.
         #[serde(default)]
         priority: Priority,
     },

@@ -57,7 +57,7 @@ pub struct Dependencies {
     pub cluster: Option<Arc<Cluster>>,
     pub telemetry: Telemetry,
     pub status: Arc<Status>,
-    /// Runs a capture, which holds shard locks and so must not have a low priority.
+    /// The runtime for captures. A capture holds shard locks, so it must not run at a low priority.
     pub runtime: Handle,
 }
 
@@ -130,7 +130,7 @@ struct Scheduler {
     peers: Peers,
     /// This process has begun a backup.
     has_written: bool,
-    /// Nothing but `backup.name` connects this node with the archives of its series.
+    /// This node has continued an existing series only because `backup.name` matches, and has not written to it yet.
     has_only_name: bool,
     /// The time of the last archive if that archive has gone missing. Other nodes may still report it.
     lost: Option<u64>,

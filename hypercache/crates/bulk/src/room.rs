@@ -62,7 +62,7 @@ impl Room {
             human::bytes(needed),
             self.node,
             human::bytes(free.max(0.0)),
-            // A limit also leaves a reserve.
+            // Advise twice the shortfall, because part of a higher limit goes to the reserve.
             human::bytes(2.0 * (needed - free + self.step_bytes as f64)),
             self.remedy,
         ))

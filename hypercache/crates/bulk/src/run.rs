@@ -35,7 +35,7 @@ const BATCHES_PER_SECOND: u64 = 20;
 const BATCHES_PER_PAGE: u64 = 4;
 /// The most keys that a job scans per second, unless a client waits for it.
 const SCAN_RATE: u64 = 1_000_000;
-/// How much lost time a job may make up for.
+/// A job that is behind its rate may catch up by at most this long.
 const CATCH_UP: Duration = Duration::from_millis(2);
 
 /// How long a step is retried, as during a failover.
@@ -190,7 +190,8 @@ impl Range {
         Self { epoch: page.epoch, next: Some(Cursor::default()), progress, growth: 0 }
     }
 
-    /// Starts again in the epoch of `page`. Only the keys that the new scan cannot match stay counted.
+    /// Restarts the scan in the epoch of `page`. Keys that were already changed stay counted only if the new scan
+    /// cannot match them again.
     fn restart(&mut self, page: &Page, request: &Request, is_counting: bool) {
         let before = std::mem::replace(self, Self::new(page)).progress;
         if !is_counting && (request.action == Action::Delete || request.action.is_nx()) {
@@ -316,7 +317,7 @@ impl<'a> Run<'a> {
             let mut counted = 0;
             self.retry(|run| {
                 let result = run.change(keys);
-                // A retried `EXPIRE` counts its keys again.
+                // A retried `EXPIRE` reports the same keys again, so the count is capped at the batch size.
                 let changed = run.client.take_sum().min(keys.len() as u64 - counted);
                 counted += changed;
                 run.ranges[index].progress.changed += changed;
@@ -393,7 +394,8 @@ impl<'a> Run<'a> {
         let flushed = self.client.flush();
         flushed.and(sent).map_err(|failure| {
             let reason = format!("{} {}", failure.error.prefix, failure.error.text).trim_start().to_owned();
-            // A retry would change nothing, and so would not prove that the first attempt was persisted.
+            // A WAL failure is final: a retry would change no key, so its success would not prove that the first
+            // attempt was persisted.
             if failure.error.is(Cause::WalFailure) {
                 StepError::Final(reason)
             } else {

@@ -60,7 +60,7 @@ impl Lookup {
     }
 
     pub fn one(user: Option<&Arc<Identity>>, id: &[u8]) -> Self {
-        // An id has 16 bytes, so a longer argument stays unknown.
+        // A job ID has 16 bytes, so truncating a longer argument to 32 bytes cannot make it match a job.
         let id = String::from_utf8_lossy(&id[..id.len().min(32)]).into_owned();
         Self { id: Some(id), ..Self::all(user) }
     }

@@ -185,7 +185,8 @@ fn leave(node: &str, wait: Duration, connection: &Connection) -> Result<(), Stri
 /// How many partitions still move, have a replica that is not in sync, or are led by the node that is `leaving`.
 fn unsettled_partitions(status: &Value, leaving: Option<&str>) -> Option<u64> {
     let is_leaving = |node: &Value| leaving.is_some_and(|name| *node == name);
-    // A restart ends a drain, and an older node confirms a drain before `misplaced` reflects it.
+    // The leaving node counts as unsettled while its state is `up`: a restart cancels a drain, and an older node
+    // confirms a drain before `misplaced` reflects it.
     let mut unsettled = u64::from(leaving.is_some_and(|name| is_up(status, name)));
     for partition in status["partitions"].as_array()? {
         let (replicas, in_sync) = (partition["replicas"].as_array()?, partition["in_sync"].as_array()?);
@@ -206,7 +207,7 @@ impl Connection {
             if response["enabled"] != true {
                 return Err(table(&response).trim_end().to_owned());
             }
-            // A restart ends a drain. A single reply may only be out of date.
+            // A restart cancels a drain. One reply that shows the node as up may just be stale.
             let returned = node.filter(|name| is_up(&response, name));
             if let Some(name) = returned.filter(|_| was_up) {
                 let result =
@@ -230,7 +231,7 @@ impl Connection {
                 println!("{}", progress.join("\n"));
                 printed = progress;
             }
-            // Moves that are still under way can free the memory.
+            // Fail only if no partition is still moving, because a move can free the missing memory.
             if let (Some(missing @ 1..), Some(0)) =
                 (response["memory_missing_bytes"].as_u64(), response["misplaced"].as_u64())
             {

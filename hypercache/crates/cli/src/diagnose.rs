@@ -116,7 +116,7 @@ impl DiagnoseArgs {
                 && starts.iter().all(|known| known.abs_diff(start) > COMPARED_MS / 10)
             {
                 starts.push(start);
-                // A problem is noticed a little after it has begun.
+                // A problem is detected a little after it begins, so the compared period starts 10 seconds earlier.
                 let end = it["ended"].as_u64().unwrap_or(u64::MAX).clamp(start, start + COMPARED_MS);
                 let [from, to] = [start.saturating_sub(10_000), end].map(|time| time.to_string());
                 comparisons.push(self.ask(COMPARE, &[Some(&from), Some(&to)])?);

@@ -100,7 +100,7 @@ pub fn parse() -> Invocation {
 fn parse_from(line: &[OsString]) -> Result<Invocation, clap::Error> {
     let as_server = line.first().is_some_and(|program| redis_server::is_server(program));
     let mut arguments = line.get(1..).unwrap_or_default().to_vec();
-    // A file alone may be YAML, which `check_config` finds out.
+    // A file without further arguments may be YAML, so `check_config` detects its format.
     let mut checks = false;
     if let [command, rest @ ..] = arguments.as_slice()
         && command == "check-config"

@@ -1,4 +1,5 @@
-//! `hypercache migrate`: moves the data of a running Redis, Valkey or Redis Cluster, and says when it is safe to switch.
+//! `hypercache migrate`: moves the data of a running Redis, Valkey or Redis Cluster, and says when it is safe to
+//! switch.
 
 mod capacity;
 mod compare;

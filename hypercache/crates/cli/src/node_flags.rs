@@ -9,7 +9,7 @@ use hypercache_config::{Overrides, setting};
 /// The name by which other arguments refer to all of these flags.
 const GROUP: &str = "NodeFlags";
 
-/// The values are parsed together with the configuration file, so that errors read the same.
+/// The node's flags. Their values are parsed with the configuration file, so that both give the same errors.
 #[derive(Debug)]
 pub struct NodeFlags {
     pub overrides: Overrides,

@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::Client;
 
-/// Two row limits. From the first limit on, a new source is counted without its host, name and user. From the second
-/// on, it also loses its command, store and pattern, so all new sources share one row.
+/// Two limits on the number of rows. Once the table has `SOURCES_MAX[0]` rows, a new row omits the host, client name
+/// and user. Once the table has `SOURCES_MAX[1]` rows, all events without a row are counted in one shared row.
 const SOURCES_MAX: [usize; 2] = [1500, 1790];
 /// A thread samples the first `EXACT_EVENTS` events of a stream in each second, and then the n-th event with
 /// probability `EXACT_EVENTS / n`.
 const EXACT_EVENTS: f64 = 64.0;
-/// A command with more keys is represented by this many of them.
+/// The maximum number of keys per command that activity is attributed to.
 const KEYS_MAX: usize = 8;
 
 named_enum! {

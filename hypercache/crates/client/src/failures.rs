@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::Client;
 use crate::usage::Owner;
 
-/// After a longer pause, a failure has ended, and the next occurrence restarts the row's counts, except for `LOSSES`.
+/// A gap longer than this ends a failure. The next occurrence resets the row's counts, unless the reason is in
+/// `LOSSES`.
 pub const PAUSE_SECONDS_MAX: u64 = 30;
 /// How long a row is reported after its last occurrence.
 const REPORTED_SECONDS: u64 = 60;
@@ -151,8 +152,8 @@ impl Failures {
         }
     }
 
-    /// Notes the error of a command with which clients probe for a capability. A connection's first such error is
-    /// normal, unless it `is_doubtful` and the client gives up after it.
+    /// Records the error of a command that clients use to probe for a capability. The first such error on a connection
+    /// is not a failure, unless `is_doubtful` is set and the client then gives up.
     #[cold]
     pub fn note_probe(&self, client: &Client, (id, is_doubtful): (u16, bool), occurrence: Occurrence<'_>) {
         let mut guard = client.meter.notes.lock();
@@ -172,7 +173,8 @@ impl Failures {
     /// Notes the end of a RESP connection, whatever the reason.
     pub fn note_end(&self, client: &Client, reason: &'static str) {
         let notes = client.meter.notes.lock().take().unwrap_or_default();
-        // A client that has to authenticate, and leaves without it, has failed whatever it sent last.
+        // After `NOAUTH`, a client has given up if it never authenticated. After another error, a client has given up
+        // if the probe was its last command.
         let gave_up = |(id, _, reason): &(u16, Box<str>, &str)| {
             if *reason == "NOAUTH" { client.user().is_none() } else { *id == client.last_command() }
         };

@@ -63,7 +63,7 @@ impl OutputLimit {
 /// The state that all clients share: their limits, their total memory and the disconnection counters.
 #[derive(Debug)]
 pub struct ClientPool {
-    /// By class, the fields of `OutputLimit`.
+    /// For each client class, the three fields of its `OutputLimit`.
     output: [[AtomicU64; 3]; CLASSES.len()],
     pub(super) held_bytes: AtomicUsize,
     /// `maxmemory-clients`: bytes, or a percentage of `maxmemory` if negative.

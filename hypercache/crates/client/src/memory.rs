@@ -148,7 +148,8 @@ impl Client {
     #[inline]
     pub fn output_limit(&self) -> OutputLimit {
         let limit = self.pool.output_limit(self.class());
-        // Push messages grow with other clients' activity, so the replica limit applies if the client's class has none.
+        // Other clients' activity produces push messages, so the replica limit applies if this client's class has no
+        // limit.
         let unasked = self.is_monitor() || self.mailbox.waiting_bytes() > 0;
         if unasked && limit.hard_bytes == 0 && limit.soft_bytes == 0 {
             return self.pool.output_limit(ClientClass::Replica);

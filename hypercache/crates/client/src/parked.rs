@@ -57,7 +57,8 @@ impl Answer {
 #[derive(Debug)]
 enum State {
     Waiting,
-    /// The request is being recalled from another node. This is its answer, unless that node has run it.
+    /// The request is being recalled from another node. The `Answer` is used unless that node has already run the
+    /// request.
     Recalled(Answer),
     Answered(Answer),
     /// The client has taken the answer or disconnected.

@@ -14,7 +14,7 @@ pub struct PendingCommit {
     pub replicated: SmallVec<[Awaited; 1]>,
     /// The group of the last store whose unsynced writes a command may have read.
     pub read_from: Option<PlacementGroup>,
-    /// Whether the reply counts subscribers of other nodes, to which the message is still on its way.
+    /// Whether the reply counts subscribers on other nodes, which the published message may not have reached yet.
     pub has_messages: bool,
 }
 

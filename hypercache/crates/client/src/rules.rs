@@ -1,7 +1,7 @@
 //! Temporary client rules, which refuse or delay the commands of some clients.
 //!
-//! A rule is applied on the node that the client is connected to, before a command is forwarded, so its limit is per node.
-//! `diagnosis::client_rules` stores the rules, and passes them to `ClientRules::replace`.
+//! A rule is applied on the node that the client is connected to, before a command is forwarded, so its limit is per
+//! node. `diagnosis::client_rules` stores the rules, and passes them to `ClientRules::replace`.
 
 mod active;
 mod definition;
@@ -49,7 +49,7 @@ impl ClientRules {
         for rule in rules {
             match ended.iter().position(|known| known.rule == rule) {
                 Some(at) => active.push(ended.remove(at)),
-                // A rule that this build cannot apply exactly is not applied.
+                // Skip a rule that this build cannot apply exactly.
                 None => active.extend(ActiveRule::new(rule).ok().map(Arc::new)),
             }
         }

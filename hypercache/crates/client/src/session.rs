@@ -483,7 +483,7 @@ impl Session {
         }
     }
 
-    /// The stamp of the next request.
+    /// The time and the random seed for the next request.
     #[inline]
     pub fn stamp(&mut self) -> Stamp {
         split_mix::advance(&mut self.seed);

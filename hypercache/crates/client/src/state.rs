@@ -33,7 +33,7 @@ pub struct Labels {
 }
 
 impl Labels {
-    /// The name for logs and other nodes. They hold many copies of it, so a very long name is truncated.
+    /// The client's name for logs and other nodes. A very long name is truncated, because it is copied many times.
     pub fn short_name(&self) -> Option<&str> {
         const BYTES_MAX: usize = 1024;
         self.name.as_deref().map(|name| &name[..name.floor_char_boundary(BYTES_MAX)])

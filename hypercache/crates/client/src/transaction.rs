@@ -32,7 +32,8 @@ impl Transaction {
         self.bytes + self.queued.capacity() * size_of::<Queued>()
     }
 
-    /// Checks that `args` can be queued, and that the whole transaction can then be copied twice, as forwarding it does.
+    /// Checks that `args` can be queued, and that the whole transaction can then be copied twice, as forwarding it
+    /// does.
     #[inline]
     pub fn check_memory(&self, args: Args<'_>) -> Result<(), Refused> {
         let before = self.bytes + size_of_val(self.queued.as_slice());

@@ -133,7 +133,8 @@ impl ClockCheck {
         state.stepped_at
     }
 
-    /// Waits until the node knows the cluster time and the map says whether it is skewed, if the cluster checks clocks.
+    /// If the cluster checks clocks, waits until this node knows the cluster time and the map records whether this node
+    /// is skewed.
     pub(crate) async fn passed(&self, mut metadata_updates: watch::Receiver<Arc<ClusterMetadata>>) {
         if !*self.is_pending.borrow() {
             return;
@@ -283,8 +284,8 @@ impl Checker {
         tokio::time::sleep(if is_urgent { SHORT_INTERVAL } else { INTERVAL }).await;
     }
 
-    /// Finds out whether a majority of the clocks steps with this node's. A clock that is skewed already gets one
-    /// comparison, so that an erratic clock cannot hold commands again and again.
+    /// Checks whether a majority of the clocks has stepped together with this node's clock. An already skewed clock
+    /// gets only one comparison, so that an erratic clock cannot hold commands repeatedly.
     async fn confirm_step(&self) {
         let (check, began) = (self.check(), Instant::now());
         let was_skewed = check.offset().is_skewed;

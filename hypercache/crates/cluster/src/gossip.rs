@@ -291,8 +291,8 @@ impl Gossip {
         }
     }
 
-    /// The addresses, other than seeds, whose last process belongs to another lineage, or has ended without becoming a
-    /// member there.
+    /// The addresses to avoid: those, other than seeds, whose last process belongs to another lineage, or had moved to
+    /// that address and ended before the cluster recorded the move.
     fn strangers(&self, chitchat: &Chitchat) -> BTreeSet<SocketAddr> {
         let (claim, seeded, seeds) = (self.claim(), self.seeded_lineages(), self.socket.seeds.addresses());
         let live: BTreeSet<&ChitchatId> = chitchat.live_nodes().collect();
@@ -353,7 +353,8 @@ impl Gossip {
         let parsed = live.iter().filter_map(|(id, state)| Some((id.gossip_advertise_addr, parse(state)?)));
         let (processes, seeds): (Vec<_>, _) = (parsed.collect(), self.socket.seeds.addresses());
         let at_seeds = processes.iter().filter(|(address, _)| seeds.contains(address));
-        // A copied node claims the original's lineage until it has forked, and its last claim outlives its process.
+        // Ignore the claims of moved nodes. A copied node claims the original cluster's lineage until it has forked,
+        // and gossip keeps that claim after the process ends.
         let settled = at_seeds.map(|(_, process)| process.claim()).filter(|claim| !claim.is_moved);
         let seeded: BTreeSet<u64> = settled.filter_map(|claim| Some(claim.lineage?.id())).collect();
         let (claim, mut nodes, mut foreign) = (own.claim(), LiveNodes::new(), BTreeSet::new());

@@ -11,7 +11,8 @@
 //! - The Raft leader marks a node down only after its leases have expired, and grants it none from before the proposal
 //!   until the outcome is known. The change carries the leader's term, and is refused if another leader has taken over.
 //! - A stopping node ends its lease for good, even one from an earlier leader, and then releases it. The leader of
-//!   the term that the release names need not wait: no later process of that node can have a lease from an earlier term.
+//!   the term that the release names need not wait: no later process of that node can have a lease from an earlier
+//!   term.
 //! - While a node holds a lease, no other node takes over its partitions, unless the node has stopped serving them and
 //!   requested a handover.
 //!
@@ -30,7 +31,8 @@ use serde::{Deserialize, Serialize};
 pub struct Terms {
     /// The longest lease.
     pub length: Duration,
-    /// The longest interval between renewals. A Raft heartbeat in its last third brings the renewal forward.
+    /// The longest interval between renewals. A Raft heartbeat in the last third of the interval triggers an early
+    /// renewal.
     pub renewal: Duration,
     /// How long a node has to request its first lease from a new grantor.
     pub grace: Duration,

@@ -25,7 +25,7 @@ impl Shared {
             self.raft_group.hand_over_to(next).await;
         }
         self.lease.end();
-        // Without a quorum the map stays as a crash would leave it.
+        // If this stop loses the quorum, the lease is not released, so the map stays as a crash would leave it.
         if !self.metadata().map.is_losing_quorum() {
             let released = timeout(DOWN_TIMEOUT, self.release_lease(had_lease));
             // If this fails, the lease expires.
@@ -59,7 +59,7 @@ impl Shared {
         loop {
             let leader = self.raft_group.view().leader;
             self.lease.release().await;
-            // A leader that found no successor leaves no quorum behind.
+            // If this node still leads Raft, it found no successor, so no quorum will remain to mark it down.
             if !waits || leader == Some(me) {
                 return;
             }

@@ -202,8 +202,8 @@ impl Cluster {
         self.shared.raft_group.metadata_updates()
     }
 
-    /// Whether this node has returned with metadata that the other nodes have forgotten in a rollback. They may then have
-    /// used the same generations for other leaders.
+    /// Whether this node has returned with metadata that the other nodes have forgotten in a rollback. They may then
+    /// have used the same generations for other leaders.
     pub fn has_returned_from_fork(&self) -> bool {
         self.metadata_updates().borrow().has_rolled_back_member()
             && self.shared.raft_group.has_replaced_entries()
@@ -294,7 +294,7 @@ impl Cluster {
         self.shared.awaited.send_replace(0)
     }
 
-    /// Stops or resumes the renewal of the lease. Without it, other nodes take over this node's partitions.
+    /// Stops or resumes the renewal of the lease. Once the lease expires, other nodes take over this node's partitions.
     pub fn pause_lease(&self, is_paused: bool) {
         self.shared.lease.pause(is_paused);
     }
@@ -406,7 +406,7 @@ impl Shared {
         let own = async {
             self.awaited.send_modify(|awaited| *awaited = version.max(*awaited));
             drop(self.followed.subscribe().wait_for(|seen| *seen >= version).await);
-            // Only now is the member list current.
+            // Read the members again, because the local metadata includes `version` only now.
             let after = Arc::clone(&metadata_updates.borrow());
             join_all(after.map.live().filter(|node| *node != me && !before.map.is_live(*node)).map(call))
                 .await

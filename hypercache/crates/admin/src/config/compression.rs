@@ -10,7 +10,7 @@ use crate::config::values::{Apply, word_of};
 
 pub const PARAMETERS: &[Parameter] = &[settable("cache.value_compression", get, set)];
 
-/// Whether a store can have a setting other than the default, which older builds cannot parse.
+/// Whether the cluster allows a non-default value. Older builds cannot parse such a value.
 pub fn is_settable(node: &NodeState) -> bool {
     let is_upgraded = |level| level >= features::VALUE_COMPRESSION;
     node.cluster.as_ref().is_none_or(|cluster| is_upgraded(cluster.metadata_updates().borrow().feature_level))

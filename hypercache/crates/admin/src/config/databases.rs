@@ -1,4 +1,5 @@
-//! The cluster-wide parameters that map to settings of the numbered databases: eviction, value compression and persistence.
+//! The cluster-wide parameters that map to settings of the numbered databases: eviction, value compression and
+//! persistence.
 
 use hypercache_cluster::features;
 use hypercache_cluster::metadata::ClusterMetadata;
@@ -33,7 +34,7 @@ pub fn rewrites(
             let key = match scope::find(name.as_bytes())?.target {
                 Target::Setting(_) => return None,
                 Target::Eviction => "eviction",
-                // Below this level, every store has the default, and no other value is accepted.
+                // Below this feature level, every store has the default value, and no other value is accepted.
                 Target::ValueCompression if metadata.feature_level < features::VALUE_COMPRESSION => {
                     return None;
                 }
@@ -98,8 +99,8 @@ pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Re
     Ok(())
 }
 
-/// Completes a persistence setting from the metadata. `disabled` carries no details, so they come from the
-/// configuration and the cluster-wide settings.
+/// Completes a persistence setting that comes from the cluster metadata. The mode `disabled` has no other fields there,
+/// so those fields come from the configuration and the cluster-wide settings.
 fn effective(node: &NodeState, settings: &Settings, agreed: Persistence) -> Persistence {
     let Some(default) = node.config.stores.first().filter(|_| agreed.mode == PersistenceMode::Disabled)
     else {

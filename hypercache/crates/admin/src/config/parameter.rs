@@ -32,7 +32,7 @@ type Set = for<'a, 'b> fn(&'a NodeState, &'b str) -> Result<Apply<'a>, String>;
 
 #[derive(Clone, Copy)]
 enum Get {
-    /// The value in the slot.
+    /// The current value of the `changeable` setting.
     Live,
     Number(fn(&NodeState) -> i64),
     Text(fn(&NodeState) -> String),

@@ -40,7 +40,7 @@ pub const PARAMETERS: &[Parameter] = &[
     .only_if(|node, percent| has_wal_or(node, percent as u32 == node.config.persistence.rewrite_percentage)),
 ];
 
-/// The storage takes its settings from the configuration when it is opened, so they cannot change before then.
+/// Refuses a change while the storage is not open, because opening the storage reads the configured values.
 fn has_wal_or(node: &NodeState, is_unchanged: bool) -> Result<(), String> {
     if is_unchanged || node.durability.storage().is_some() { Ok(()) } else { Err(NO_WAL.to_owned()) }
 }

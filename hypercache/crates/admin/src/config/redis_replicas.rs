@@ -1,4 +1,5 @@
-//! The parameters that describe Redis replicas which the node cannot ask. They apply to a replica's next connection.
+//! The parameters that state what the node assumes about Redis replicas, because it cannot query a replica. A change
+//! applies to a replica's next connection.
 
 use hypercache_redis_replication::primary::{Assumptions, Primary};
 

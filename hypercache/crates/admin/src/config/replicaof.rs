@@ -1,4 +1,5 @@
-//! The parameters of the link to a Redis primary. The credentials and the announced address apply to its next connection.
+//! The parameters of the link to a Redis primary. The credentials and the announced address apply to its next
+//! connection.
 
 use hypercache_config::{ReplicaOf, Secret, ServerAddress};
 

@@ -43,8 +43,8 @@ const OF_DATABASES: &[(&str, Target)] = &[
     ("rdbcompression", Target::Persistence),
 ];
 
-/// The cluster-wide parameters of the link to a primary. They count as having no key, because a node logs the values of
-/// the keys that the cluster overrides.
+/// The cluster-wide parameters of the link to a primary. They are not mapped to their configuration keys, because a
+/// node logs the value of each overridden key, and the credentials must not be logged.
 const OF_LINK: [&str; 3] = ["masterauth", "masteruser", "tls-replication"];
 
 /// The cluster-wide parameters, except `requirepass`, which changes a user.

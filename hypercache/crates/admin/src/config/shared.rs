@@ -111,7 +111,8 @@ impl<'a> Request<'a> {
         Ok(Some(Self { node, cluster, values }))
     }
 
-    /// Proposes the change, unless `is_deferred`, and waits until all reachable nodes have applied it. Blocks the thread.
+    /// Proposes the change, unless `is_deferred`, and waits until all reachable nodes have applied it. Blocks the
+    /// thread.
     pub(super) fn submit(self, is_deferred: bool) -> Submitted<'a> {
         let shared = &self.node.shared_settings;
         let proposing = (!is_deferred).then(|| shared.proposing.lock());
@@ -133,7 +134,7 @@ impl<'a> Request<'a> {
 impl Submitted<'_> {
     /// Whether the caller has to apply a cluster-wide parameter to this node itself.
     pub(super) fn is_left_to_caller(&self, parameter: &ClusterWide) -> bool {
-        // A node that is still loading follows the metadata only later. Its stores cannot change before then.
+        // A node that is still loading applies the metadata only later. Its stores cannot change before then.
         self.committed.is_none_or(|version| {
             self.state.version < version && matches!(parameter.target, Target::Setting(_))
         })
@@ -191,7 +192,7 @@ fn try_commit_pending(node: &NodeState, cluster: &Cluster) -> bool {
         let state = shared.state.lock();
         (state.pending.clone(), state.applied.revision)
     };
-    // The revision ensures that the node has seen every change that replaces a pending change.
+    // The proposal is refused if the revision is outdated, so it cannot overwrite a change that this node has not seen.
     let is_committed = values.is_empty() || propose(node, cluster, &values, Some(revision)).is_ok();
     if is_committed {
         shared.state.lock().pending.retain(|name, value| values.get(name) != Some(&*value));
@@ -225,7 +226,7 @@ pub fn follow(node: &NodeState, metadata: &ClusterMetadata) {
     }
 }
 
-/// Applies the changed parameters, except the rules of the databases, which it returns.
+/// Applies the changed parameters. Parameters that map to store settings are not applied, but returned.
 fn apply_settings(node: &NodeState, state: &mut State, settings: Settings) -> Vec<&'static ClusterWide> {
     let (me, mut rules) = (node.cluster.as_ref().map(|cluster| cluster.me()), Vec::new());
     for parameter in CLUSTER_WIDE.iter() {

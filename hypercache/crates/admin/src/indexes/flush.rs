@@ -1,7 +1,8 @@
 //! Drops the index definitions of the stores that a client flushes.
 //!
-//! The flush handlers know nothing of this, so a flush that is replayed or replicated drops no index. A plain flush is held
-//! until the definitions are gone. A transaction or a script drops them after it has released its locks, before it replies.
+//! The flush handlers know nothing of this, so a flush that is replayed or replicated drops no index. A plain flush is
+//! held until the definitions are gone. A transaction or a script drops them after it has released its locks, before it
+//! replies.
 
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ pub fn hold(
     if ids.is_empty() || !will_run_now() {
         return Ok(None);
     }
-    // If forwarded commands precede the flush, it is held for them, and comes back here afterwards.
+    // If forwarded commands precede the flush, the flush waits for their replies and is then checked again.
     if session.routing.outbox.is_none() {
         let (sender, progress) = watch::channel(None);
         let (node, editor) = (Arc::clone(node), Editor::of(session));

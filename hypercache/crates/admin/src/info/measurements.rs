@@ -47,7 +47,7 @@ impl Memory {
         Self { used: of("allocated"), active: of("active"), resident_in_allocator: of("resident"), resident }
     }
 
-    /// From the used, active, allocator-resident and resident bytes.
+    /// Builds the statistics from four sizes in bytes.
     #[cfg(test)]
     pub fn of([used, active, resident_in_allocator, resident]: [u64; 4]) -> Self {
         Self { used, active, resident_in_allocator, resident }
@@ -266,7 +266,7 @@ fn traffic(facts: &Facts<'_>, page: &mut Page) {
     page.line("avg_pipeline_length", ratio(counts.sums.batched_commands, counts.sums.batches));
 }
 
-/// In seconds. There are no child processes.
+/// Writes the `CPU` section, in seconds. The node has no child processes.
 pub fn cpu(_: &Facts<'_>, page: &mut Page) {
     let seconds = |time: Duration| format!("{}.{:06}", time.as_secs(), time.subsec_micros());
     let used = process::CpuTime::read();

@@ -60,7 +60,8 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
     page.line("repl_backlog_histlen", length);
 }
 
-/// The fields of Redis 8.8's replica, in its order. Members have no single connection whose history they could report.
+/// Writes the fields of a Redis 8.8 replica, in Redis's order. A cluster member has no single replication connection,
+/// so it has no connection history to report.
 fn member_link(Link { master, phase }: &Link, offset: u64, page: &mut Page) {
     let is_up = *phase == Phase::Connected;
     link_head((&master.host, master.port), *phase, if is_up { 0 } else { -1 }, offset, page);

@@ -1,4 +1,5 @@
-//! The roles of `cluster.report_roles`: a store has the master that `SENTINEL` names, and every other node is its replica.
+//! The roles of `cluster.report_roles`: a store has the master that `SENTINEL` names, and every other node is its
+//! replica.
 
 use hypercache_client::Session;
 use hypercache_client::session::Port;
@@ -9,7 +10,8 @@ use crate::NodeState;
 use crate::role::{Link, Role, ShownReplica};
 use crate::sentinel::topology::{Topology, address_of};
 
-/// The node's role for the selected store, without Redis replicas. Returns none if the setting does not apply to the client.
+/// The node's role for the selected store, without Redis replicas. Returns none if the setting does not apply to the
+/// client.
 pub(super) fn role(session: &Session, node: &NodeState) -> Option<Role> {
     let is_enabled = node.registry.settings().get(const { Slot::of("cluster.report_roles") }) != 0;
     // On the cluster port every node is a master. A real Sentinel would try to reconfigure the replicas.

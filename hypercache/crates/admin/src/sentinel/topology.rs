@@ -170,7 +170,8 @@ impl Topology {
     }
 }
 
-/// An unknown address is `?` and 0, not the last known one: Lettuce connects to a master whatever its flags say.
+/// The address of an instance, or `?` and port 0 if there is no instance. The last known address is not reported,
+/// because Lettuce connects to a master even if it is flagged as down.
 pub(crate) fn address_of(instance: Option<&Instance>) -> Endpoint {
     instance.map_or_else(|| Endpoint { host: "?".to_owned(), port: 0 }, |instance| instance.address.clone())
 }

@@ -50,8 +50,9 @@ impl Placement {
         })
     }
 
-    /// Starts, changes or cancels the resharding of a store, and changes its other `rules` in the same Raft entry. An option that
-    /// is absent keeps the store's present value. Returns the present and the requested group. Blocks the thread.
+    /// Starts, changes or cancels the resharding of a store, and changes its other `rules` in the same Raft entry. An
+    /// option that is absent keeps the store's present value. Returns the present and the requested group. Blocks the
+    /// thread.
     pub(super) fn apply(
         &self,
         (cluster, registry): (&Cluster, &Arc<Registry>),

@@ -71,7 +71,7 @@ pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Skips the indexes that an earlier attempt has created.
+/// Creates the search indexes of a store, except those that an earlier attempt has created.
 async fn create_indexes(
     context: &RequestContext,
     store: &Store,
@@ -93,7 +93,8 @@ async fn create_indexes(
 #[derive(Default)]
 struct Created {
     stores: Vec<String>,
-    /// `STORE CREATE` takes the lowest free index, so these fill the gaps below a store's index for a moment.
+    /// Temporary stores that fill the free indexes below the wanted index, because `STORE CREATE` takes the lowest free
+    /// index.
     placeholders: Vec<String>,
 }
 

@@ -3,7 +3,7 @@
 use hypercache_store::compression::{Figure, Stats};
 use serde_json::Value;
 
-/// The name of the member that holds them.
+/// The name of the JSON member that holds the statistics.
 pub(super) const MEMBER: &str = "value_compression_stats";
 
 pub(super) fn describe(stats: &Stats) -> Value {

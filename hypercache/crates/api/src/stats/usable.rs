@@ -51,7 +51,7 @@ fn led_bytes(store: &Value) -> u64 {
     })
 }
 
-/// The smallest size at which a node's share reaches its `limit_bytes`, or 0 if no node has a limit.
+/// The smallest dataset size at which some node reaches its `limit_bytes`, or 0 if no node has a limit.
 fn capacity<'a>(nodes: impl Iterator<Item = (&'a Value, f64)>) -> u64 {
     let sizes = nodes.filter_map(|(part, share)| {
         let limit = part["limit_bytes"].as_f64().filter(|limit| *limit > 0.0 && share > 0.0)?;

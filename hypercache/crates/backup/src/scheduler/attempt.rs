@@ -1,4 +1,5 @@
-//! One scheduled backup: it writes the archive, reads it back, writes the receipt, and only then deletes older archives.
+//! One scheduled backup: it writes the archive, reads it back, writes the receipt, and only then deletes older
+//! archives.
 
 use std::io;
 use std::io::Read;

@@ -55,7 +55,8 @@ impl Retrying for LocalOrigin<'_> {
         PATIENCE
     }
 
-    /// The node already logs the failover or the snapshot, and the last reason becomes the error.
+    /// Logs nothing: the node already logs the failover or the snapshot, and the last reason becomes the backup's
+    /// error.
     fn report_retry(&self, _: &str) {}
 
     fn pause(&mut self, time: Duration, _: bool) -> Result<(), String> {

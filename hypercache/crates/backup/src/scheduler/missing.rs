@@ -42,7 +42,7 @@ impl Scheduler {
     pub(super) fn report_missing(&mut self, listing: &Listing, has_rival: bool) {
         let Some(last) = self.record.last.clone() else { return };
         if !has_rival && listing.receipts().any(|receipt| receipt.sequence > last.sequence) {
-            // Another node has applied retention since.
+            // Another node has run a newer backup, and its retention may have deleted the expected archives.
             return;
         }
         let mut expected = self.record.kept.clone();

@@ -16,9 +16,9 @@ use crate::listing::marker_name;
 use crate::scheduler::Dependencies;
 use crate::upload::UploadOutput;
 
-/// The limits are checked before each run of this many bytes.
+/// The memory and disk limits are checked each time this many bytes have been written.
 const CHECK_BYTES: usize = 1 << 20;
-/// This much of the data directory's file system stays free, or a tenth if that is less.
+/// The free space to leave on the data directory's file system. At most a tenth of the file system is reserved.
 const DISK_RESERVE_BYTES: u64 = 256 << 20;
 
 enum Target {
@@ -44,7 +44,7 @@ pub(super) struct LimitedOutput<'a> {
 }
 
 impl<'a> LimitedOutput<'a> {
-    /// Also writes the archive's marker.
+    /// Creates the output, and writes the archive's marker.
     pub fn create(
         node: &'a Dependencies,
         destination: &Destination,

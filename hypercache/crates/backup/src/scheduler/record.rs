@@ -26,7 +26,8 @@ const INHERITED_AGE_MAX: u64 = 30 * 24 * 3600;
 /// Where a process has run. A block-level clone has the original's `Origin`, but not its mount.
 #[derive(Debug, Serialize, Deserialize)]
 struct Place {
-    /// The boot ID and the device number. If they are unchanged, the directory's lock proves that the previous process has ended.
+    /// The boot ID and the device number. If they are unchanged, the directory's lock proves that the previous process
+    /// has ended.
     mount: Option<(String, u64)>,
     /// The announced host, or else the host name.
     host: String,
@@ -64,7 +65,7 @@ pub(super) struct Record {
     /// The last archive, so that its age is known after a restart even if the destination is unreachable.
     pub last: Option<Receipt>,
     pub series: Option<Series>,
-    /// No backup of this node began after this time. None in the file of a release without series.
+    /// An upper bound on the start time of this node's last backup. None if a release without series wrote the file.
     pub attempted: Option<u64>,
     /// The archives that retention has kept, if this node has run the last backup.
     pub kept: BTreeSet<String>,
@@ -88,7 +89,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// `has_keys` is whether the node has loaded any keys.
+    /// Loads or creates the record. `has_keys` is whether the node has loaded any keys.
     pub fn load(config: &Config, location: &Location, has_keys: bool, now: u64) -> Self {
         let (directory, place) = (&config.node.data_dir, Place::present(config));
         let origin = origin(directory).ok();

@@ -94,7 +94,7 @@ impl Scheduler {
             self.set_series(Some(theirs));
         }
         let is_same = self.record.series == Some(theirs);
-        // A member that has stayed in place shows that the cluster is no clone, wherever this node has started.
+        // If another member has not moved, the cluster is not a clone, even if this node has moved.
         if let Some(until) =
             other.inherited_until.filter(|until| is_same && *until < self.record.inherited_until)
         {

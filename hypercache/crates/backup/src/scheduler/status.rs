@@ -63,7 +63,7 @@ impl State {
 
     /// Records a newer archive that began at `time`. Returns whether that ends the failures.
     pub(super) fn confirm(&mut self, time: u64, is_current: bool) -> bool {
-        // The first archive that a process learns of may be older than its failures.
+        // The first archive that this process learns of may predate the failures, and then does not reset them.
         let is_success = self.confirmed.replace(time).is_some()
             || is_current
             || self.failing_since.is_some_and(|since| since <= time);

@@ -8,10 +8,10 @@
 //!
 //! - A node sets its claim, and then asks every member that is not down. It starts only if all reply, and none has a
 //!   claim. Of two nodes that ask each other, at least one sees the other's claim.
-//! - It holds a lease from before it asks until the backup ends, or else abandons the backup. A node is marked down only
-//!   after its lease has expired, so a node that is not asked runs no backup.
-//! - Each reply must come from a map that is at least as new as the node's own. The other node then knows that this one is
-//!   up, and asks it in turn.
+//! - It holds a lease from before it asks until the backup ends, or else abandons the backup. A node is marked down
+//!   only after its lease has expired, so a node that is not asked runs no backup.
+//! - Each reply must come from a map that is at least as new as the node's own. The other node then knows that this one
+//!   is up, and asks it in turn.
 
 use std::sync::Arc;
 use std::time::Instant;

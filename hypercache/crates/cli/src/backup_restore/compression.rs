@@ -17,7 +17,7 @@ const BLOCKS_MAX: usize = 32;
 const ZSTD_LEVEL: i32 = 9;
 /// Allows for the sampling error, so that the estimate stays a lower bound.
 const MARGIN: f64 = 0.85;
-/// A node does not compress a value that keeps more than this share of its size.
+/// A node stores a value uncompressed if its compressed size exceeds this share of its original size.
 const RATIO_MAX: f64 = 0.875;
 /// A node's usual compression level.
 const NODE_ZSTD_LEVEL: i32 = 3;
@@ -29,7 +29,7 @@ const DATA_DIVISOR: u64 = 64;
 const TRAINING_DIVISOR: usize = 8;
 /// One value in this many is left out of the training, and compressed to measure the ratio.
 const TRIED_STEP: usize = 3;
-/// What the allocator's size classes add on average, with a margin.
+/// The average overhead of the allocator's size classes, as a factor, with a margin.
 const ROUNDING: f64 = 1.125;
 
 /// The values of one store that the target could compress.
@@ -43,7 +43,7 @@ pub struct Candidates {
     /// One in `2^halvings` blocks is kept.
     halvings: u32,
     blocks: Vec<Block>,
-    /// `lower_ratio` and `upper_ratio`.
+    /// The cached results of `lower_ratio` and `upper_ratio`.
     ratios: (OnceCell<f64>, OnceCell<f64>),
 }
 

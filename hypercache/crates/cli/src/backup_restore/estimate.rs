@@ -21,7 +21,7 @@ use crate::backup_restore::survey::{SLOT_BYTES, Survey, Usage};
 const LFU_BYTES: f64 = 4.0;
 /// The most bytes that each key adds to a key filter.
 const FILTER_BYTES: f64 = 4.0;
-/// How much the hash table's bytes per key depend on how full it is.
+/// How much the hash table's bytes per key can vary with its load factor.
 const TABLE_VARIATION_BYTES: f64 = 16.0;
 /// A measurement is outdated if the store has grown by more than this factor during the backup.
 const GROWTH_MAX: f64 = 1.0625;
@@ -31,9 +31,9 @@ pub type Sizes = BTreeMap<usize, Usage>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
-    /// The data cannot take less.
+    /// The data needs at least this much memory.
     Lower,
-    /// The data takes this much, or a little less.
+    /// The data needs this much memory, or a little less.
     Upper,
 }
 
@@ -62,7 +62,7 @@ fn contains<'a>(indexes: impl IntoIterator<Item = &'a StoredIndex>, index: &Stor
 }
 
 impl<'a> Estimate<'a> {
-    /// For keys that cannot be read in advance. It leaves out search indexes and sessions.
+    /// Estimates from the survey alone, for keys that cannot be read in advance. Omits search indexes and sessions.
     pub fn of_keys(plan: &'a Plan, survey: &'a Survey) -> Self {
         let mut estimate = Self { plan, survey, table_bytes: BTreeMap::new() };
         estimate.stores().for_each(|(source, store)| estimate.add_tables(source, store, None));

@@ -70,7 +70,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// The directory, if there is one, holds an unpacked copy.
+    /// Opens the archive. A returned `Scratch` directory holds an unpacked copy of the archive.
     pub(super) fn open(&self) -> Result<(Location, ArchiveFile, Option<Scratch>), String> {
         const HINT: &str = "`hypercache backup --list` shows the archives";
         let mut location = Location::parse(&self.file)?;

@@ -105,7 +105,7 @@ impl Merge {
         }
         prepare(client, &plan, &libraries, options)
             .map_err(|reason| format!("{reason}. No keys were written"))?;
-        // A merge reserves no memory, because the applications' writes must not be refused for it.
+        // A merge reserves no memory, because a reservation could make the target refuse the applications' writes.
         let keys = upload::run(self, client, dataset, &plan, (survey.scanned_bytes, room.batch_bytes()))
             .map_err(|reason| format!("{reason}. The merge is incomplete; fix the cause and run it again"))?;
         Ok(summary("merged", &keys))

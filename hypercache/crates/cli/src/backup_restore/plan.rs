@@ -84,7 +84,7 @@ impl Plan {
         }
         let sources: Vec<_> =
             survey.contents.stores.iter().filter(|store| !survey.excluded.contains(&store.index)).collect();
-        // Names first, so that a numbered database does not take the place of a named store.
+        // Match stores by name first, so that a numbered database does not take the index of a named store.
         for source in sources.iter().filter(|source| source.index != 0) {
             if let Some((index, _)) = plan.stores.iter().find(|(_, store)| store.name == source.name) {
                 plan.destinations.insert(source.index, *index);

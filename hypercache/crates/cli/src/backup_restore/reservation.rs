@@ -18,7 +18,7 @@ pub struct Reservation {
 
 #[derive(Debug)]
 struct Progress {
-    /// What a node needs for all keys.
+    /// The memory that one node needs for all keys of the store.
     node_bytes: u64,
     /// The uncompressed size of all keys. `sent_bytes` is the part that has been sent.
     total_bytes: u64,

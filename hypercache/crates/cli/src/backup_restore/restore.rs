@@ -205,7 +205,8 @@ struct Upload<'a> {
 }
 
 impl Upload<'_> {
-    /// Writes the keys in the dataset's order. If `is_ordered`, it reads the dataset twice, to write the large ones first.
+    /// Writes the keys in the dataset's order. If `is_ordered`, it reads the dataset twice, to write the large ones
+    /// first.
     fn add_all(
         &mut self,
         (dataset, survey): (&mut dyn Dataset, &Survey),

@@ -62,7 +62,7 @@ impl Estimate<'_> {
             let is_exact = !self.plan.stores().any(compresses);
             let upper = self.sizes(Bound::Upper, compresses);
             if loading == Loading::Restore || !is_exact {
-                // The last write can take a store over its limit, and a restore may do the same.
+                // An ordinary write can take a store slightly over its limit, so a restore gets some slack too.
                 let slack = |limit: u64, held: u64| {
                     let excess = if protects_restores(target) { held.saturating_sub(limit) } else { 0 };
                     let slack = RESTORE_EXCESS.of(limit).max(excess.min(REPLACED_EXCESS.of(limit)));

@@ -21,7 +21,8 @@ const TABLE_BYTES: u64 = 4;
 const EXPIRY_BYTES: u64 = 2;
 /// The bytes that field TTLs add to a hash.
 const FIELD_EXPIRY_BYTES: u64 = 34;
-/// A value is serialized to measure it only if this multiple of its memory exceeds the target's limit.
+/// The assumed maximum ratio of a value's serialized size to its memory. A value is serialized for measuring only if it
+/// could exceed the target's size limit at this ratio.
 const SERIALIZED_RATIO_MAX: u64 = 8;
 
 /// The size of one store.

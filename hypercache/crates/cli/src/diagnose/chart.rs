@@ -7,10 +7,13 @@ use serde_json::Value;
 
 use crate::json::{list, text};
 
-/// The edges of the plot, in a picture of 560 by 190.
+/// The left edge of the plot, in an SVG image of 560 by 190 units.
 const LEFT: f64 = 62.0;
+/// The right edge of the plot.
 const RIGHT: f64 = 548.0;
+/// The top edge of the plot.
 const TOP: f64 = 20.0;
+/// The bottom edge of the plot.
 const BOTTOM: f64 = 168.0;
 /// The style sheet has this many line colors.
 const LINES_MAX: usize = 8;
@@ -36,7 +39,7 @@ fn amount(value: f64, unit: &str) -> String {
     }
 }
 
-/// The lowest round number whose half is round too.
+/// The top of the value axis: the lowest round number that is at least `peak` and whose half is round too.
 fn ceiling(peak: f64, unit: &str) -> f64 {
     if peak <= 0.0 {
         return 1.0;
@@ -89,7 +92,7 @@ impl<'a> Charts<'a> {
         ticks.collect()
     }
 
-    /// A finding is a numbered band, and a change a dashed line.
+    /// Draws each finding as a numbered band, and each change as a dashed line.
     fn marks(&self, timeline: &Value) -> String {
         let (findings, mut marks, mut label_x) = (list(&timeline["findings"]), String::new(), 0_f64);
         for (at, finding) in findings.iter().enumerate().skip(findings.len().saturating_sub(MARKS_MAX)) {
@@ -111,7 +114,7 @@ impl<'a> Charts<'a> {
         marks
     }
 
-    /// Each value is a step, and a missing one interrupts the line.
+    /// Draws a series as a step line. A missing value leaves a gap.
     fn path(&self, values: &[Value], top: f64) -> String {
         let (step, mut path, mut is_drawing) =
             (millis(&self.history["step_seconds"]) * 1000, String::new(), false);

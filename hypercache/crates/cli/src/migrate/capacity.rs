@@ -38,7 +38,7 @@ const MARGIN: f64 = 1.03;
 struct Group {
     /// The sizes on the source. A key of unknown size counts as one byte.
     usage: Usage,
-    /// The keys that were picked for the sample, and their size on the source.
+    /// The number of keys that were picked for the sample, and their total size on the source.
     picked: (u64, u64),
     /// The size of the measured keys on the source and on the target.
     measured: (u64, u64),
@@ -121,7 +121,8 @@ impl Census {
                         let access = Access { touched: 0, written: 0, hits: 0 };
                         let entry = Entry::again(&key.name, value.into(), dumped.deadline, access);
                         let Group { measured, candidates, .. } = self.groups.entry(id).or_default();
-                        // One shard, because a sample has too few keys to fill the shapes of many.
+                        // Count all keys in one shard, because a sample is too small to show how values share shapes in
+                        // many shards.
                         let saved = self.sharing.saved_bytes(database as usize, 0, entry.value());
                         let bytes = (entry.footprint() - saved) as u64;
                         *measured = (measured.0 + weight(key), measured.1 + bytes + SLOT_BYTES);

@@ -35,7 +35,8 @@ impl Migration<'_> {
             if let Some("connected" | "sync") = link.text("master_link_state")
                 && let Some(followed) = followed_address(&link)
             {
-                // A plain `REPLICAOF` may have made the link. An older build refuses `GUARD`.
+                // Add the guard, in case a plain `REPLICAOF` created the link. An older build refuses `GUARD`, which is
+                // ignored.
                 self.target.try_call(["REPLICAOF", &followed.host, &followed.port.to_string(), "GUARD"])?;
                 return Ok(());
             }
@@ -99,7 +100,7 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// The parameters by which the target connects as this command does.
+    /// The parameters that make the target connect to the source with this command's credentials and TLS setting.
     fn link_settings(&self) -> Vec<(&'static str, Vec<u8>)> {
         let primary = &self.source.nodes[0].server;
         let settings = [
@@ -124,7 +125,8 @@ impl Migration<'_> {
         if self.args.cut_over {
             std::thread::sleep(QUIET_TIME.saturating_sub(began.elapsed()));
         }
-        // The checks below cover the time that the operator takes to answer.
+        // Review the settings first, so that the checks below also cover writes made while the operator answers a
+        // prompt.
         self.review_settings(self.args.cut_over)?;
         let link = self.catch_up()?;
         link.text("master_link_warnings").into_iter().for_each(|text| eprintln!("warning: {text}"));
@@ -242,7 +244,7 @@ impl Migration<'_> {
 
     fn stop_full_syncs<T>(&mut self) -> Result<T> {
         if self.progress.has_attached {
-            // The reply reports the incomplete data.
+            // The target may reply with an error because its data is incomplete. That error is ignored.
             self.target.try_call(["REPLICAOF", "NO", "ONE"])?;
             self.progress.stage.set(Stage::Detached);
             self.unset_link_settings()?;

@@ -11,11 +11,12 @@ use crate::migrate::error::Result;
 use crate::migrate::peer::Peer;
 use crate::migrate::source::Source;
 
-/// A cautious speed of a full sync, in bytes per second.
+/// A conservative estimate of the speed of a full sync, in bytes per second.
 const SYNC_SPEED: u64 = 20 << 20;
-/// Redis's defaults for a replica: the hard limit, the soft limit and its seconds.
+/// Redis's default output buffer limits for a replica. The first is the hard limit in bytes. The second is the soft
+/// limit in bytes. The third is the number of seconds for which the soft limit may be exceeded.
 const DEFAULT_BUFFER_LIMITS: [u64; 3] = [256 << 20, 64 << 20, 60];
-/// The link and its lag probe.
+/// The number of connections that the target opens to the source: the replication link and its lag probe.
 const TARGET_CONNECTIONS: u64 = 2;
 
 /// The effects of reading every key.
@@ -119,7 +120,8 @@ fn resource_warnings(info: &Info) -> Vec<String> {
     warnings
 }
 
-/// In bytes per second. Without a backlog the replication offset stands still, so all requests count instead.
+/// The source's write rate, in bytes per second. Without a backlog, the replication offset does not advance, so the
+/// bytes of all requests are counted instead.
 fn write_rate(node: &mut Peer, window: Duration) -> Result<u64> {
     let (section, field) = match node.initial.number("repl_backlog_active") {
         Some(1) => ("replication", "master_repl_offset"),

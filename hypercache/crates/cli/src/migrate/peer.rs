@@ -31,7 +31,7 @@ pub(super) struct Timeouts {
 
 pub(super) struct Peer {
     pub server: Server,
-    /// The default sections, at the first connection.
+    /// The default `INFO` sections, as read on the first connection.
     pub initial: Info,
     /// Whether reads leave the access times and counters alone.
     pub has_no_touch: bool,

@@ -17,7 +17,8 @@ use crate::migrate::libraries::Libraries;
 use crate::migrate::source::followed_address;
 use crate::migrate::{Method, Migration, QUIET_TIME, impact, peer, target};
 
-/// The newest versions whose formats are known, with the field of `INFO` that has the version.
+/// The newest server versions whose formats are known. Each entry has the server's name, the `INFO` field with its
+/// version, and the major and minor version.
 const NEWEST: [(&str, &str, [u32; 2]); 2] =
     [("Valkey", "valkey_version", [9, 1]), ("Redis", "redis_version", [8, 10])];
 /// How long the source's write rate is measured.

@@ -23,7 +23,7 @@ pub(super) struct Sentinels {
 /// What one Sentinel knows.
 pub(super) struct Service {
     pub primary: ServerAddress,
-    /// These include the former primaries.
+    /// The replicas, including former primaries.
     pub replicas: Vec<ServerAddress>,
     epoch: u64,
     /// A failover is due, and has not promoted a replica yet.

@@ -92,7 +92,7 @@ impl Migration<'_> {
     pub(super) fn check_settings(&mut self) -> Result<Option<String>> {
         let (source, target) = self.read_settings()?;
         let (args, mut comparison) = (self.args, compare(&source, &target));
-        // A carry-over does not change the target's configuration.
+        // A carry-over does not change the target's configuration file, so a loss that needs such a change still fails.
         let fails = |it: &Difference| args.strict && it.is_loss && it.instruction.is_some();
         comparison.differences.retain(|it| !args.corrects(it) || fails(it));
         self.report(&comparison);
@@ -110,7 +110,7 @@ impl Migration<'_> {
         }
     }
 
-    /// Persistence comes before the data, so that the WAL has every key.
+    /// Carries the persistence settings over. This runs before the data is copied, so that the WAL has every key.
     pub(super) fn carry_over_persistence(&mut self) -> Result<()> {
         if !self.args.carries(Group::Persistence) {
             return Ok(());
@@ -151,7 +151,8 @@ impl Migration<'_> {
         Ok(true)
     }
 
-    /// Copies the source's users. The user of this connection is last, and changes only if the command can log in again.
+    /// Copies the source's users. The user of this connection is last, and changes only if the command can log in
+    /// again.
     fn carry_over_users(&mut self, source: &Settings, target: &Settings) -> Result<()> {
         let (mut users, own) = (source.users_missing_from(target), user_of(&self.target.server));
         users.sort_by_key(|(name, _)| *name == own);

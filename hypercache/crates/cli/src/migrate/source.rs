@@ -29,9 +29,9 @@ pub(super) struct Source {
     /// If the source is a replica, the server that accepts the writes.
     pub upstream: Option<Peer>,
     pub sentinels: Option<Sentinels>,
-    /// Whether it has `PEXPIRETIME`, which came with Redis 7.0.
+    /// Whether the source supports `PEXPIRETIME`, which Redis 7.0 added.
     pub has_exact_ttls: bool,
-    /// Empty unless it is a cluster.
+    /// The slot ranges. Empty unless the source is a Redis Cluster.
     slots: Slots,
 }
 
@@ -107,7 +107,7 @@ impl Source {
         !self.slots.is_empty()
     }
 
-    /// The default sections of the first node, at the time of the connection.
+    /// The first node's default `INFO` sections, as read when connecting.
     pub(super) fn info(&self) -> &Info {
         &self.nodes[0].initial
     }
@@ -117,7 +117,8 @@ impl Source {
         self.nodes.iter().filter_map(|node| node.initial.text("run_id")).collect()
     }
 
-    /// Fails unless these servers still have all writes: no failover has begun, and a replica keeps up with its primary.
+    /// Fails unless these servers still have all writes: no failover has begun, and a replica keeps up with its
+    /// primary.
     pub(super) fn check_current(&mut self) -> Result<()> {
         let moved = || Err(Error::Unavailable("the source is failing over".to_owned()));
         if let Some(sentinels) = &self.sentinels
@@ -215,8 +216,8 @@ impl Source {
         Ok(activity)
     }
 
-    /// Each counter can also move without a write, so one unchanged counter is enough. A source that reports neither
-    /// counter counts as idle.
+    /// Whether the source has received no write since `before`. Either counter can change without a write, so one
+    /// unchanged counter is enough. A source that reports neither counter counts as idle.
     pub(super) fn is_idle_since(&mut self, before: &Activity) -> Result<bool> {
         let Activity { changes, write_calls } = self.activity()?;
         Ok((changes.is_some() && changes == before.changes)
@@ -225,7 +226,7 @@ impl Source {
     }
 }
 
-/// None if the server has no command statistics. An unknown command may be a write.
+/// The total calls of write commands, or none without command statistics. Unknown commands count as writes.
 fn write_calls(statistics: &Info) -> Option<u64> {
     let calls = statistics.fields().filter_map(|(name, line)| {
         let command = table().find(name.strip_prefix("cmdstat_")?.as_bytes());
@@ -240,7 +241,8 @@ pub(super) fn statistic(line: &str, name: &str) -> Option<u64> {
     line.split(',').find_map(|item| item.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
 }
 
-/// The primary in a replica's `INFO replication`. A cluster member that forwards writes to its leader counts as a primary.
+/// The primary in a replica's `INFO replication`. A cluster member that forwards writes to its leader counts as a
+/// primary.
 pub(super) fn followed_address(info: &Info) -> Option<ServerAddress> {
     if info.number("replica_forwards_writes") == Some(1) {
         return None;

@@ -19,7 +19,8 @@ const DIAGNOSED_MAX: usize = 5;
 const REPORTED: [&str; 4] = ["node-missing", "cluster-fault", "memory-pressure", "store-full"];
 
 named_enum! {
-    /// The sort column of the command table, with its title. Numbers sort in descending order, names in ascending order.
+    /// The sort column of the command table, with its title. Numbers sort in descending order, names in ascending
+    /// order.
     #[derive(Default)]
     pub enum Sort as column {
         #[default]

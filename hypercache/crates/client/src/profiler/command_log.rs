@@ -214,8 +214,8 @@ impl Log {
         });
     }
 
-    /// Once entries with `has_only_waited` fill half of a full log, a new such entry displaces the oldest such entry,
-    /// because one slow command can make any number of other commands wait.
+    /// Inserts an entry. If entries with `has_only_waited` fill half of a full log, a new entry of that kind replaces
+    /// the oldest one of that kind. Otherwise the commands that waited for one slow command could fill the log.
     fn insert(&self, entry: LogEntry) {
         let (mut state, entries_max) = (self.state.lock(), self.entries_max());
         let id = state.next_id;

@@ -20,9 +20,9 @@ use crate::profiler::Measured;
 use crate::usage::Owner;
 use crate::{Client, Clients, Session};
 
-/// A command that uses this much CPU time is expensive, in nanoseconds.
+/// The CPU time from which a command counts as expensive, in nanoseconds.
 pub const EXPENSIVE_NS: u64 = 1_000_000;
-/// A command with more keys is represented by its first ones.
+/// The maximum number of keys per command that execution time is attributed to. The first keys are used.
 const KEYS_MAX: usize = 32;
 
 thread_local! {
@@ -96,7 +96,8 @@ impl Costs {
         }
     }
 
-    /// Unlike the patterns' CPU time, activity is counted where a command runs. Only that node can exclude preemption.
+    /// Counts a command's activity on the node that runs it, because only that node can exclude preemption from the CPU
+    /// time. The CPU time of key patterns is counted on the receiving node instead.
     fn count_activity(&self, call: &Call<'_>, session: &Session, measured: Measured, weight: f64) {
         let bytes = call.args.extent() + measured.reply_bytes;
         let Some(weight) =
@@ -110,7 +111,7 @@ impl Costs {
             ns if session.in_transaction => {
                 (ns.min(nanoseconds(cpu_time().saturating_sub(CPU_MARK.get().1))), bytes)
             }
-            // `judge` has counted its CPU time.
+            // `judge` has already counted the CPU time of an expensive command.
             _ => (0, bytes),
         };
         let amounts = &[
@@ -187,7 +188,8 @@ impl Costs {
         Some((Owner::of(&client), script_name(call.command, call.args)?, began.elapsed()))
     }
 
-    /// Notes a command that this thread has just run for `ns`, if it was expensive. Returns an upper bound of its CPU time.
+    /// Notes a command that this thread has just run for `ns`, if it was expensive. Returns an upper bound of its CPU
+    /// time.
     ///
     /// A command also takes long if its thread is preempted or waits for a lock, so only CPU time counts here.
     #[cold]
@@ -239,8 +241,8 @@ fn cpu_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-/// The thread's CPU time since the last call. Reading it is a system call, so it is not done for every command. Sampled
-/// commands move the mark, which keeps it within a few hundred commands of any other.
+/// The thread's CPU time since the last call. Reading the CPU time is a system call, so not every command does it.
+/// Sampled commands also update `CPU_MARK`, so the mark is at most a few hundred commands old.
 #[inline]
 fn cpu_ns_since_mark(now: UnixMillis) -> u64 {
     let used = cpu_time();

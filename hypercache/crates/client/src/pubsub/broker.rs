@@ -229,8 +229,8 @@ impl Broker {
         self.names(topic).read().len()
     }
 
-    /// The estimated memory of all subscriptions, and of the counts that the nodes share. It overestimates names with many
-    /// subscribers.
+    /// The estimated memory of all subscriptions, and of the counts that the nodes share. It overestimates names with
+    /// many subscribers.
     pub fn held_bytes(&self) -> usize {
         self.subscription_bytes() + self.mirror.held_bytes()
     }

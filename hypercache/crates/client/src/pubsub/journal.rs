@@ -1,7 +1,7 @@
 //! This node's subscriber counts in the order of their changes, from which the other nodes update their mirrors.
 //!
-//! Each name has one entry, under the version of its last change. A reader therefore needs only a cursor, whether it reads
-//! the whole table or the latest changes, and a lost page is simply read again.
+//! Each name has one entry, under the version of its last change. A reader therefore needs only a cursor, whether it
+//! reads the whole table or the latest changes, and a lost page is simply read again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -43,7 +43,7 @@ impl Cursor {
         Self { epoch: self.epoch, ..Self::default() }
     }
 
-    /// The reader needs no removal up to this version.
+    /// The version up to which the reader no longer needs the journal's removals.
     fn position(self) -> u64 {
         self.after.max(self.base)
     }

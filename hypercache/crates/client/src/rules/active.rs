@@ -13,7 +13,7 @@ use crate::Client;
 use crate::rules::definition::is_exempt;
 use crate::rules::{Action, InvalidRule, Rule};
 
-/// Clients that have stayed below a limit may use this much of the limit's allowance without a delay.
+/// The burst allowance. Clients that have stayed below a limit may run this much time's worth of commands undelayed.
 const BURST: Duration = Duration::from_millis(100);
 /// Clients that have exceeded a limit are delayed for at most this long afterwards, unless one command has cost more.
 const DEBT_MAX: Duration = Duration::from_secs(1);
@@ -48,7 +48,8 @@ pub struct ActiveRule {
     pub rule: Rule,
     network: Option<IpNet>,
     command_ids: Vec<u16>,
-    /// The time at which the limit's allowance covers everything that has run, as in the generic cell rate algorithm.
+    /// The time at which all commands so far are paid for at the limit's rate: the theoretical arrival time of the
+    /// generic cell rate algorithm.
     paid_at: Mutex<Instant>,
     counts: Mutex<Counts>,
 }

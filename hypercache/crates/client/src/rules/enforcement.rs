@@ -19,7 +19,7 @@ use crate::rules::{Action, ActiveRule, ClientRules, Counts, DELAY_MAX};
 
 /// A client that has watched keys for this long has probably abandoned its transaction, and is delayed again.
 const WATCH_TIME_MAX: Duration = Duration::from_secs(1);
-/// A `SessionRules::checked` that no generation equals.
+/// The value of `SessionRules::checked` that forces a check, because no generation equals it.
 const UNCHECKED: u64 = u64::MAX;
 
 #[derive(Debug, PartialEq)]
@@ -28,14 +28,14 @@ pub enum Verdict {
     /// The command is to be checked again at this time.
     Wait(Instant),
     Refuse(ReplyError),
-    /// The client has left during a delay, so the command must not take an element for it.
+    /// The client has disconnected during a delay, so its command must not consume an element.
     Close,
 }
 
 /// The rules that apply to one session.
 #[derive(Debug, Default)]
 pub struct SessionRules {
-    /// The generation of the node's rules in which none applied to the session.
+    /// The last generation of the node's rules in which no rule applied to the session.
     checked: u64,
     is_exempt: bool,
     limited: Option<Box<Limited>>,
@@ -109,7 +109,7 @@ impl ClientRules {
         }
         let mut rules = if state.is_exempt || is_sentinel_port { Vec::new() } else { self.active() };
         rules.retain(|active| active.applies_to(client));
-        // `has_input_ended` must outlive the rule that caused the delay.
+        // Keep the state while `has_input_ended` is set, even if the rule that caused the delay has ended.
         if rules.is_empty() && !state.limited.as_ref().is_some_and(|limited| limited.has_input_ended) {
             (state.checked, state.limited) = (generation, None);
             return;
@@ -213,7 +213,8 @@ impl Limited {
         cause.cloned()
     }
 
-    /// Whether the session has sent `WATCH` or `MULTI`, after which a delay would make its transaction abort more often.
+    /// Whether the session has sent `WATCH` or `MULTI`, after which a delay would make its transaction abort more
+    /// often.
     fn is_in_transaction(&mut self, session: &Session, now: Instant) -> bool {
         let watches = session.watched.is_some() || session.routing.remote.is_some();
         self.watching_since = watches.then(|| self.watching_since.unwrap_or(now));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// The longest delay of a pipeline. A longer delay could outlast a lock, or a timeout whose retry repeats a write.
 pub const DELAY_MAX: Duration = Duration::from_millis(250);
-/// A pipeline is long if the arguments after its first delay have this size.
+/// A pipeline counts as long once the commands after its first delay total this many bytes.
 const LONG_BYTES: usize = 1 << 20;
 /// The pause that ends a long pipeline.
 const PAUSE: Duration = Duration::from_millis(10);

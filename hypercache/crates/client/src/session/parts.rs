@@ -36,7 +36,7 @@ pub struct Routing {
     pub reads_replicas: bool,
     /// The client has read from a replica, and the leader may not have counted that access yet.
     pub has_unreported_reads: bool,
-    /// When the last batch arrived that found this node to be the leader of an unsharded store, and that store.
+    /// The last time that a batch found this node to be the leader of an unsharded store, and that store.
     pub led: Option<(Instant, Selected)>,
     /// `routing::Outbox`, while the current batch has commands to forward.
     pub outbox: Slot,

@@ -45,7 +45,7 @@ impl Controller {
             && self.raft_group.view().voters.iter().eq([&self.me()])
     }
 
-    /// Forks the lineage if no live member has its recorded address. Returns whether new addresses may be recorded.
+    /// Forks the lineage if no live member is at its recorded address. Returns whether new addresses may be recorded.
     pub(super) async fn fork_if_moved(&self, live_nodes: &LiveNodes, metadata: &ClusterMetadata) -> bool {
         let has_stayed = metadata.map.members.values().any(|member| {
             live_nodes.get(&member.id).is_some_and(|node| node.endpoints.rpc == member.endpoints.rpc)

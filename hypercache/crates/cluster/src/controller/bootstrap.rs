@@ -120,7 +120,7 @@ impl Controller {
             return Err("two nodes have the same name; give each node a unique node.id".to_owned().into());
         }
         let mut nodes: Vec<&Announcement> = live_nodes.values().collect();
-        // This node promises first: after a crash, its promise shows that it may have asked others.
+        // This node promises first, so that after a crash its own promise shows that it may have invited other nodes.
         nodes.sort_by_key(|node| node.id != self.me());
         // A conflict is found before any node commits itself.
         let offers = self.survey(&nodes).await?;

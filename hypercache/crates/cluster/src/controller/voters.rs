@@ -36,8 +36,8 @@ impl Controller {
     }
 }
 
-/// Whether a draining node remains a voter when `staying` nodes stay. Two staying nodes are a quorum without the third
-/// voter, and until that voter leaves, either of the two may fail.
+/// Whether a draining node remains a voter, given the number of nodes that stay. It does if two nodes stay: three
+/// voters tolerate one failure, and the two nodes still form a quorum after the draining node stops.
 pub fn keeps_draining_voter(staying: usize) -> bool {
     staying == 2
 }

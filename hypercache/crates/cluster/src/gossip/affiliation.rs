@@ -152,8 +152,8 @@ impl Referrals {
         self.current().any(|referral| referral.to != Affiliation::Older)
     }
 
-    /// The affiliation that the most seeds have, with the hops to a member. None after a tie between clusters, as when
-    /// another cluster has taken the address of a seed.
+    /// The affiliation that the most seeds have, with the number of hops to a member. Returns none if two clusters tie,
+    /// as when another cluster has taken the address of a seed.
     pub fn choose(&self, promise: Option<ClusterId>) -> Option<(Affiliation, u8)> {
         let is_possible = |referral: &&Referral| match referral.to {
             _ if referral.hops > HOPS_MAX => false,

@@ -122,7 +122,8 @@ impl Contacts {
                 (Some(Affiliation::Cluster { id, lineage: (!state.is_moved).then_some(lineage) }), 0)
             }
             _ => match (state.referrals.choose(promise), promise.filter(|_| state.has_formed)) {
-                // Referrals among founders come back with more hops, but the cluster has not died.
+                // Founders refer to each other, which raises the hop count. A node in the Raft group therefore reports
+                // one hop, so that its cluster is not mistaken for a dead one.
                 (Some((affiliation, hops)), formed) => (Some(affiliation), formed.map_or(hops, |_| 1)),
                 (None, formed) => (formed.map(|id| Affiliation::Cluster { id, lineage: None }), 1),
             },

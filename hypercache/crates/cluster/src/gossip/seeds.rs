@@ -85,9 +85,9 @@ impl Seeds {
         self.failing(|(_, last)| last.elapsed() < SILENCE)
     }
 
-    /// The seeds that a cluster must wait for before it forms, because they may already belong to a cluster. A silent
-    /// minority is not awaited if the first seed answers and `expect` is a majority of the seeds: two such groups
-    /// cannot exist.
+    /// The seeds that must answer before a cluster forms, because they may already belong to a cluster. A silent
+    /// minority is not awaited if the first seed answers and `expect` is a majority of the seeds, because two separate
+    /// groups of nodes cannot both meet that condition.
     pub fn awaited(&self, expect: usize) -> Vec<&str> {
         let silent = self.failing(|(first, last)| last - first >= STEADY && last.elapsed() < SILENCE);
         let half = self.names.len() / 2;
@@ -95,7 +95,7 @@ impl Seeds {
         if has_first && expect > half && self.names.len() - silent.len() > half { Vec::new() } else { silent }
     }
 
-    /// The seeds with an address that is not a live node's, and whose answers are not sufficient.
+    /// The seeds that do not resolve, or that have an address with neither a live node nor sufficient answers.
     fn failing(&self, is_sufficient: impl Fn((Instant, Instant)) -> bool) -> Vec<&str> {
         let state = self.state.lock();
         let answers = |address: &SocketAddr| {

@@ -62,8 +62,8 @@ struct Leases {
 }
 
 impl Leases {
-    /// The time until which one check per heartbeat is enough. It is `LATE` before the first lease ends, so a stall
-    /// that lasts from then until that end is noticed.
+    /// The time until which one check per heartbeat is enough: `LATE` before the earliest lease ends. The margin lets
+    /// this node detect a stall that lasts until the lease ends.
     fn safe_until(&self) -> Option<Instant> {
         self.leases.values().map(|(_, end)| *end).min()?.checked_sub(LATE)
     }
@@ -146,8 +146,8 @@ impl Grantor {
             self.check_wanted.notify_one();
             return Err("the node is marked down until the cluster metadata records its return".to_owned());
         }
-        // A renewal often follows the quorum's response immediately. Without the cap, its lease would be longer
-        // than one renewed at a random time, and so would a failover.
+        // A renewal often arrives just after the quorum's response. Without the cap, such a lease would be longer than
+        // one renewed at a random time, and a failover would take longer.
         let left = (acked + self.terms.length).saturating_duration_since(now).min(self.terms.length * 9 / 10);
         if left.is_zero() {
             return Err("a quorum of the cluster is unreachable".to_owned());

@@ -117,7 +117,7 @@ impl Holder {
             let is_due = |(grantor, at): (NodeId, Instant)| leader != Some(grantor) || at.elapsed() >= pause;
             if let Some(leader) = leader.filter(|_| asked.is_none_or(is_due)) {
                 if asked.is_some_and(|(grantor, _)| grantor != leader) {
-                    // This node has heard from the winner of an election, which grants leases only later.
+                    // A new leader counts as contact with the cluster, although that leader grants leases only later.
                     self.view.note_contact(Instant::now().into_std());
                 }
                 asked = Some((leader, Instant::now()));
@@ -191,7 +191,7 @@ impl Holder {
         if !self.is_released.load(Relaxed) && end.is_none_or(|end| end < until) {
             *end = Some(until);
             self.view.lease_until(until.into_std());
-            // The lease ends one length after a quorum last answered the grantor.
+            // The lease ends `length` after a quorum last answered the grantor, which gives the time of that contact.
             let contact = until.checked_sub(self.terms.length).map_or(sent, |contact| contact.min(sent));
             self.view.note_contact(contact.into_std());
         }

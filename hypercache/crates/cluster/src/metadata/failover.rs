@@ -112,7 +112,8 @@ impl Partition {
         self.recovery.reports.retain(|node, _| map.is_live(*node));
         let Verdict::Elect(node, outcome) = self.verdict(map) else { return };
         let reports = std::mem::take(&mut self.recovery.reports);
-        // A winner that was started without `--recover-to` undoes the recovery, and the other replicas must learn that.
+        // Electing a node that was started without `--recover-to` undoes the point-in-time recovery. The outcome must
+        // show that to the other replicas.
         let has_later_data = |report: &&Report| !report.rewound && report.integrity > Integrity::Missing;
         let outcome = match reports.get(&node).filter(has_later_data).map(|report| report.integrity) {
             _ if outcome != Outcome::Rewound || level < features::SAFEGUARDS => outcome,

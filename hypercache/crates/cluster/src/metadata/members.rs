@@ -48,12 +48,13 @@ impl ClusterMetadata {
 
     /// Whether a member may have acknowledged writes to a persistent store that no other node is known to have.
     pub fn has_only_copy(&self, node: NodeId) -> bool {
-        // `Rules::store` would give a result that depends on the build.
+        // Read the raw setting, because the result of `Rules::store` depends on the build and nodes must agree.
         self.stores_needing(node)
             .any(|store| store.get("persistence") != Some(PersistenceMode::Disabled.word()))
     }
 
-    /// The stores with a partition whose latest writes only this member is known to have, unless their loss is accepted.
+    /// The stores with a partition whose latest writes only this member is known to have, unless their loss is
+    /// accepted.
     pub(crate) fn stores_needing(&self, node: NodeId) -> impl Iterator<Item = &Rules> {
         let is_intact = |report: &Report| report.integrity >= Integrity::Unsynced || report.rewound;
         let needs_node = move |partition: &Partition| {

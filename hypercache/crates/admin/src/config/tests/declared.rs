@@ -53,7 +53,7 @@ fn numbers_and_booleans_have_one_range() {
                 .map(|(word, is_valid)| (word.to_owned(), is_valid)),
             Kind::Integer(least, most) | Kind::Memory(least, most) => {
                 let (least, most) = (i128::from(least), i128::from(most));
-                // The key's own least value is 0 where the parameter also takes -1.
+                // If the parameter accepts -1, the minimum in the configuration file is still 0.
                 [(least - 1, false), (least.max(0), true), (most, true), (most + 1, false)]
                     .map(|(number, is_valid)| (number.to_string(), is_valid))
             }

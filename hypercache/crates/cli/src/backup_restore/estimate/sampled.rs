@@ -10,7 +10,7 @@ use hypercache_search::{Definition, Index};
 
 use crate::backup_restore::survey::has_expired;
 
-/// An index is built up to this size. Its later documents share more terms, so the extrapolation errs upwards.
+/// The sample index is built up to this size. Later documents share more terms, so the extrapolation overestimates.
 const SAMPLE_BYTES: usize = 8 << 20;
 /// One session in this many is counted.
 const SESSION_STEP: u64 = 16;

@@ -30,7 +30,7 @@ struct Upload<'a> {
     plan: &'a Plan,
     overwrite: bool,
     batch_bytes: usize,
-    /// The target before the first key.
+    /// The target's inventory before the first key was written.
     before: Inventory,
     clock: Clock,
     last_check: Instant,
@@ -129,7 +129,8 @@ impl Upload<'_> {
         removed.map(drop)
     }
 
-    /// Ignores a store that receives no keys and has its own limit, because that limit explains its evictions.
+    /// Checks the target for evictions. Ignores a store that receives no keys and has its own memory limit, because
+    /// that limit explains the store's evictions.
     fn check_evictions(&mut self) -> Result<(), String> {
         let after = self.client.inventory()?;
         self.last_check = Instant::now();

@@ -10,7 +10,8 @@ use smallvec::SmallVec;
 /// Client IDs in ascending order.
 pub type Readers = SmallVec<[u64; 2]>;
 
-/// The number of entries per allocated chunk. Only the index grows by doubling, and it has five bytes per slot.
+/// The number of entries per allocated chunk. Entries grow by one chunk at a time. Only the hash index, with five bytes
+/// per slot, grows by doubling.
 const CHUNK_ENTRIES: usize = 256;
 /// The position that means "no entry".
 const NONE: u32 = u32::MAX;
