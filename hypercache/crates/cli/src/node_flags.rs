@@ -11,7 +11,7 @@ const GROUP: &str = "NodeFlags";
 /// The heading of these flags in the help.
 const HEADING: &str = "Node options";
 
-/// The values are parsed together with the configuration file, so that errors read the same.
+/// The node's flags. Their values are parsed with the configuration file, so that both give the same errors.
 #[derive(Debug)]
 pub struct NodeFlags {
     pub overrides: Overrides,
