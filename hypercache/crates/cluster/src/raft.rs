@@ -212,13 +212,14 @@ impl RaftGroup {
         Ok(raft_group)
     }
 
-    /// Subscribes to the metadata. It is empty until this node has caught up with its state before the restart.
+    /// Subscribes to the metadata. After a restart, the metadata is empty until this node has caught up with its
+    /// earlier state.
     pub fn metadata_updates(&self) -> watch::Receiver<Arc<ClusterMetadata>> {
         self.metadata_updates.subscribe()
     }
 
-    /// Waits until this node sends heartbeats or receives a Raft message. Periodic work that runs then needs no wake-up of
-    /// its own.
+    /// Waits until this node sends heartbeats or receives a Raft message. Periodic work that runs then needs no wake-up
+    /// of its own.
     pub async fn next_heartbeat(&self) {
         self.heartbeats.notified().await;
     }
@@ -435,7 +436,8 @@ impl RaftGroup {
         self.setup.transport.identity.node()
     }
 
-    /// Restarts Raft when it has failed, and with empty state after a fork or when the cluster has entered a later epoch.
+    /// Restarts Raft when it has failed, and with empty state after a fork or when the cluster has entered a later
+    /// epoch.
     async fn supervise(self: Arc<Self>) {
         loop {
             let running = self.running.load_full();
@@ -461,8 +463,8 @@ impl RaftGroup {
         }
     }
 
-    /// Waits for a fork. A node that has already acted on its metadata cannot go back to older metadata, so this
-    /// function then logs an error and never returns.
+    /// Waits until this node's log is found to have forked. If the node has already published metadata, it cannot go
+    /// back to older metadata, so this function logs an error and never returns.
     async fn must_leave_fork(&self, running: &Running) {
         running.forked.notified().await;
         if self.metadata_updates.borrow().version > 0 {

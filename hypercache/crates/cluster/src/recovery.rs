@@ -50,7 +50,7 @@ pub struct Rank {
 pub struct Report {
     pub rank: Rank,
     pub integrity: Integrity,
-    /// Its keys in all stores.
+    /// The number of the replica's keys in all stores.
     pub keys: u64,
     /// None of the partition's stores is persistent.
     pub volatile: bool,
@@ -87,7 +87,7 @@ named_enum! {
 /// A leader that was chosen from reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Election {
-    /// The generation that it began.
+    /// The generation that the election began.
     pub generation: u32,
     /// The new leader's position.
     pub rank: Rank,
@@ -116,7 +116,7 @@ impl Recovery {
         *self == Self::default()
     }
 
-    /// Whether a replica may hold acknowledged writes that an election gave up.
+    /// Whether a replica may hold acknowledged writes that an elected leader lacked.
     pub fn has_passed_over(&self, replica: &Report) -> bool {
         let is_unknown = replica.is_unranked() || replica.integrity == Integrity::Damaged;
         let passed_over = |election: &Election| {
@@ -142,7 +142,7 @@ pub enum Verdict {
 }
 
 impl Partition {
-    /// The nodes without which no write was acknowledged.
+    /// The nodes that took part in every acknowledged write: the in-sync set and the eligible nodes.
     pub fn candidates(&self) -> BTreeSet<NodeId> {
         self.in_sync.iter().chain(&self.recovery.eligible).copied().collect()
     }

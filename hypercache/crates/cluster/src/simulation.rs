@@ -189,7 +189,7 @@ impl Simulation<'_> {
         setup.disk = setup.disk.crash(tear);
         if setup.flaw == Some(InjectedBug::Forgets) {
             setup.disk.edit(Path::new("/cluster/consensus.log"), Vec::clear);
-            // With format 1 the node does not notice, and keeps its identity.
+            // With identity format 1, the node does not notice the loss of its log, and keeps its ID.
             setup.disk.edit(Path::new("/cluster/identity.json"), |bytes| {
                 let mut identity: serde_json::Value =
                     serde_json::from_slice(bytes).expect("the identity file is JSON");

@@ -1,7 +1,7 @@
 //! Sends a query to every node of the cluster, and collects the replies and the names of the missing nodes.
 //!
-//! To add a query, implement `Query`, register it in `node::surveys`, and call `Scope::ask`. The node that serves the client
-//! checks its permissions; the other nodes trust that node.
+//! To add a query, implement `Query`, register it in `node::surveys`, and call `Scope::ask`. The node that serves the
+//! client checks its permissions; the other nodes trust that node.
 
 mod asking;
 mod responder;

@@ -120,8 +120,8 @@ impl View {
         self.until.store(0, Release);
     }
 
-    /// Whether the node has held or released the lease within this time. If so, it or another node will soon serve its
-    /// keys, unless the quorum is lost.
+    /// Whether the node has held or released the lease within this time. If so, this node or another node will soon
+    /// serve this node's keys, unless the quorum is lost.
     pub fn held_within(&self, time: Duration) -> bool {
         let last = self.until.load(Acquire).max(self.released_at.load(Relaxed));
         self.nanos(now().checked_sub(time).unwrap_or(self.began)) <= last
@@ -180,7 +180,7 @@ impl View {
         &self.clock
     }
 
-    /// Calls `observer` with each later map, before `map` returns it. Only the first call counts.
+    /// Calls `observer` with each later map, before `map` returns that map. Only the first observer is registered.
     pub fn before_each_map(&self, observer: impl Fn(&ClusterMap) + Send + Sync + 'static) {
         self.observer.get_or_init(|| Observer(Box::new(observer)));
     }

@@ -611,7 +611,8 @@ impl<'a> Context<'a> {
         false
     }
 
-    /// Why a value could not be changed in place. It is still compressed only if it is damaged.
+    /// Why a value could not be changed in place. A change expands a compressed value, so a value that is still
+    /// compressed is damaged.
     #[cold]
     fn refusal(&self, key: HashedKey<'_>, at: usize) -> ReplyError {
         if self.locks[at].data.compressed(key).is_some() { Damaged.into() } else { error::WRONG_TYPE }
@@ -638,7 +639,7 @@ fn string(entry: Seen<'_>) -> Result<StrRef<'_>, ReplyError> {
     entry.value()?.as_str().ok_or(error::WRONG_TYPE)
 }
 
-/// The bytes of a string, with a copy of their own if they are compressed.
+/// The bytes of a string. A compressed string is decompressed into a copy.
 fn string_bytes(entry: Seen<'_>) -> Result<Cow<'_, [u8]>, ReplyError> {
     let bytes = match entry.plain() {
         Some(value) => value.as_str().map(StrRef::bytes),

@@ -26,7 +26,7 @@ pub struct ReplyError {
     verdict: Verdict,
 }
 
-// Every handler returns one by value.
+// Keep the error small, because every handler returns this result by value.
 const _: () = assert!(size_of::<Result<(), ReplyError>>() <= 48);
 
 /// Compares what a client sees, for tests. The server uses `not_run`, `is_outcome_unknown`, `is` and the error code.

@@ -78,7 +78,7 @@ pub fn count(context: &Context<'_>, call: &Call<'_>, sampled: Sampled) {
             is_missed_get: outcome != Figure::Hits && (usage == Some(Figure::Gets) || kind == Usage::Exists),
             writer: None,
         };
-        // A client that follows its write with `EXPIRE` leaves no key without a TTL.
+        // `EXPIRE` counts as -1, which cancels the client's preceding write without a TTL.
         let mut without_ttl = -f64::from(usage == Some(Figure::Expires));
         if stored.is_some() && !access.has_ttl {
             without_ttl = 1.0;
@@ -105,7 +105,7 @@ fn describe_write(
     amounts: &mut Amounts,
 ) -> bool {
     let kind = call.command.spec.usage;
-    // The reply of these writes is rarely what the application wants. Other writes, like `INCR` and `LPOP`, are also
+    // A write is blind if the application rarely needs its reply. Other writes, like `INCR` and `LPOP`, also serve as
     // reads.
     let is_blind = matches!(usage, Some(Figure::Puts | Figure::Pushes | Figure::Adds | Figure::Expires))
         && !(kind == Usage::GetSet || kind == Usage::Set && has_option(call.args.from(3), &["GET"]));
@@ -155,7 +155,7 @@ impl Expiry {
     /// Why the expiry is probably a mistake.
     fn oddity(self, now: UnixMillis) -> Option<Figure> {
         let Self { amount, unit_ms, is_absolute } = self;
-        // The caller adds its TTL to the present time.
+        // Whether `amount` looks like a Unix time, as when the client has added its TTL to the current time.
         let is_time = |per_second: u64, ahead_days: u64| {
             let seconds = now / 1000;
             (seconds.saturating_sub(60)..seconds + ahead_days * DAY_SECONDS).contains(&(amount / per_second))
@@ -168,7 +168,7 @@ impl Expiry {
                 .then_some(Figure::TtlsInThePast)
                 .or(is_in_millis.then_some(Figure::TtlsOfUnixTime));
         }
-        // Round numbers, like 21 days in milliseconds, can be near the Unix time too.
+        // A round number is not reported: a real TTL, like 21 days in milliseconds, can also be near the Unix time.
         let is_round = amount.is_multiple_of(100_000);
         if !is_round && (is_time(1000, 400) || is_time(1, if unit_ms == 1 { 8 } else { 400 })) {
             return Some(Figure::TtlsOfUnixTime);
@@ -177,7 +177,8 @@ impl Expiry {
             let is_whole = amount.is_multiple_of(if amount < 1000 { 60 } else { 1800 });
             return (is_whole && !amount.is_multiple_of(1000)).then_some(Figure::TtlsTooShort);
         }
-        // Whole minutes in milliseconds are rarely whole days in seconds, but six hours are 250 days.
+        // A TTL in seconds that looks like whole minutes in milliseconds probably has the wrong unit. Whole days are
+        // accepted, except multiples of 250 days, which are multiples of six hours in milliseconds.
         let is_minutes = amount.is_multiple_of(60_000) && amount <= 30 * DAY_SECONDS * 1000;
         let is_days = amount.is_multiple_of(DAY_SECONDS) && !amount.is_multiple_of(250 * DAY_SECONDS);
         (is_minutes && !is_days).then_some(Figure::TtlsTooLong)

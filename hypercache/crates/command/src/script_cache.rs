@@ -50,7 +50,7 @@ impl<T> Cached<T> {
 #[derive(Debug)]
 pub struct ScriptCache<T> {
     by_digest: HashMap<Arc<str>, Arc<Cached<T>>>,
-    /// A lookup here is faster than computing the digest.
+    /// The scripts by source. A lookup here is faster than computing the digest.
     by_source: HashMap<Arc<[u8]>, Arc<Cached<T>>>,
     /// The scripts that are not pinned, in the order of their insertion.
     evictable: Vec<Arc<Cached<T>>>,

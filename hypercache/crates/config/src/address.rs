@@ -167,8 +167,8 @@ impl Read for Permissions {
         const MODES: std::ops::RangeInclusive<u32> = 0o600..=0o777;
         let octal = |digits: &str| u32::from_str_radix(digits, 8).ok();
         let mode = match &node.value {
-            // YAML has converted `0o770` to 504 already, whereas `770` arrives as written. The ranges are
-            // disjoint.
+            // YAML has already converted `0o770` to 504, whereas `770` arrives as written. The two forms cannot be
+            // confused, because the first gives 384 to 511 and the second 600 to 777.
             Value::Integer(number) => u32::try_from(*number)
                 .ok()
                 .filter(|mode| MODES.contains(mode))

@@ -1,4 +1,4 @@
-//! The password that the image which replaces Redis takes from a variable such as `REDIS_PASSWORD`.
+//! The password from a variable such as `REDIS_PASSWORD`, in the container image that replaces a Redis image.
 
 use crate::notice::Notice;
 use crate::{Secret, Security};
@@ -8,7 +8,8 @@ use crate::{Secret, Security};
 /// same value.
 pub const VARIABLE: &str = "HYPERCACHE_IMAGE_PASSWORD";
 
-/// Records the other forms and the origin of the password, unless a directive has replaced it. Returns the warning.
+/// Records the password's other forms and its variable, unless a directive has replaced the password. Returns a warning
+/// if the original image may have ignored that variable.
 pub fn apply(value: &str, security: &mut Security) -> Option<Notice> {
     let mut lines = value.split('\n');
     let (variable, password) = lines.next().zip(lines.next())?;

@@ -80,7 +80,7 @@ pub struct Loaded {
     pub other_data_dirs: OtherDataDirs,
 }
 
-/// Where the node would have its data with other flags. Empty if `--data-dir` or the file names the data directory.
+/// The data directories that other flags would select. Empty if `--data-dir` or the file names the data directory.
 #[derive(Debug, Clone, Default)]
 pub struct OtherDataDirs {
     /// The data directories with and without Redis directives. One of them may be the selected one.
@@ -232,7 +232,7 @@ fn drop_image_variables(settings: &mut Vec<Assignment>) -> Option<Notice> {
     (!names.is_empty()).then(|| Notice::new(None, "", message))
 }
 
-/// Reads a YAML file. If it is another kind of file, one error says so in place of the errors about its content.
+/// Reads a YAML file. A file in another format gets one error that says so, instead of errors about its content.
 fn read_document(path: &Path, text: &str, reader: &mut Reader) -> File {
     let earlier_faults = reader.faults.len();
     let file = read_yaml(path, text, reader);

@@ -114,7 +114,7 @@ impl MemoryLimit {
         self.under(smallest(root.into_iter().flat_map(of_groups).chain(of_machine(root)))).process
     }
 
-    /// The kernel's limit caps the configured one.
+    /// Computes the effective limits from this configured limit, which the kernel's limit caps.
     fn under(self, of_kernel: ProcessLimit) -> EffectiveLimits {
         let process = match self {
             Self::Auto => of_kernel,
@@ -129,7 +129,7 @@ impl MemoryLimit {
     }
 }
 
-/// On a tie, the earlier source is the more informative.
+/// The smallest nonzero limit. On a tie the first limit wins, so callers list the more informative source first.
 fn smallest(limits: impl IntoIterator<Item = ProcessLimit>) -> ProcessLimit {
     limits.into_iter().filter(|limit| limit.bytes != 0).min_by_key(|limit| limit.bytes).unwrap_or(NO_LIMIT)
 }
@@ -161,7 +161,7 @@ impl Config {
     }
 }
 
-/// What follows from the kernel's limit.
+/// The limits that result from the configuration and the kernel's limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EffectiveLimits {
     pub process: ProcessLimit,
@@ -169,7 +169,7 @@ pub struct EffectiveLimits {
     pub default_max_memory: u64,
 }
 
-/// The cgroup files that limited the process at startup, or could have.
+/// The cgroup limit files that existed at startup, including those that set no limit then.
 #[derive(Debug)]
 pub struct ContainerLimit {
     configured: MemoryLimit,
@@ -236,8 +236,8 @@ fn of_groups(root: &Path) -> impl Iterator<Item = ProcessLimit> {
     limit_files(root).into_iter().filter_map(read)
 }
 
-/// The readable limit files of the process's cgroups and their ancestors. In a container, a cgroup's path often refers to
-/// the host's hierarchy. Its directories are then missing, and the mount root is the container's cgroup.
+/// The readable limit files of the process's cgroups and their ancestors. In a container, a cgroup's path often refers
+/// to the host's hierarchy. Its directories are then missing, and the mount root is the container's cgroup.
 fn limit_files(root: &Path) -> Vec<(LimitSource, PathBuf)> {
     let text = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let (mounts, mut files) = (root.join("sys/fs/cgroup"), Vec::new());

@@ -18,7 +18,7 @@ pub enum Place {
     Variable(String),
     /// A flag of the command line, with its dashes.
     Flag(&'static str),
-    /// A flag of `redis-server`, with its dashes, or its defaults.
+    /// A flag of `redis-server` with its dashes, or the text that names Redis's defaults.
     Argument(String),
 }
 
@@ -155,7 +155,8 @@ fn distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
-/// A value for a message. Control and invisible characters are escaped, but combining marks are not, unlike with `{:?}`.
+/// A value for a message. Control and invisible characters are escaped, but combining marks are not, unlike with
+/// `{:?}`.
 pub(crate) fn in_quotes(text: &str) -> String {
     let parts: Vec<_> = text.split('\'').map(|part| part.escape_debug().to_string()).collect();
     format!("\"{}\"", parts.join("'"))

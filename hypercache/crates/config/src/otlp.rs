@@ -115,8 +115,8 @@ impl<'a> Url<'a> {
         match protocol {
             Protocol::Auto => self.has_path() || self.port == Some(HTTP_PORT),
             Protocol::Grpc => false,
-            // Earlier releases ignored the protocol, so working deployments may combine it with the gRPC
-            // port.
+            // The gRPC port without a path still selects gRPC. Earlier releases ignored the protocol, so working
+            // deployments may combine `http/protobuf` with that port.
             Protocol::Http => self.has_path() || self.port != Some(GRPC_PORT),
         }
     }
@@ -133,7 +133,7 @@ pub(super) fn resolve(telemetry: &mut Telemetry, findings: &Findings) {
     if is_general {
         otlp.endpoint.clone_from(&telemetry.tracing.endpoint);
     }
-    // The specification gives a per-signal variable without a path the root path.
+    // The OpenTelemetry specification uses the root path if the URL in a per-signal variable has no path.
     for signal in Signal::ALL {
         let Selected { key, protocol, .. } = telemetry.select(signal);
         let variable = format!("OTEL_EXPORTER_OTLP_{}_ENDPOINT", signal.name().to_uppercase());

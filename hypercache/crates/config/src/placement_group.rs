@@ -67,7 +67,7 @@ impl PlacementGroup {
         self.0
     }
 
-    /// The replication factor of its stores.
+    /// The replication factor of the group's stores.
     #[inline]
     pub fn factor(self) -> u8 {
         match self.0.checked_sub(FIRST_UNSHARDED) {
@@ -76,14 +76,14 @@ impl PlacementGroup {
         }
     }
 
-    /// Whether its keys are split into partitions by hash slot.
+    /// Whether the group's keys are split into partitions by hash slot.
     #[inline]
     pub const fn is_sharded(self) -> bool {
         self.0 < FIRST_UNSHARDED
     }
 
-    /// What an unsharded group belongs to, whatever its factor: 0 for the numbered databases, otherwise a
-    /// named store.
+    /// The owner of an unsharded group, whatever the group's factor. 0 means the numbered databases, and any other
+    /// number means a named store.
     pub fn owner(self) -> Option<u8> {
         Some(self.0.checked_sub(FIRST_UNSHARDED)? / FACTORS)
     }
@@ -114,10 +114,10 @@ impl Store {
 /// Identifies a partition: a set of keys with one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PartitionId {
-    /// The placement group of the stores whose keys it has.
+    /// The placement group of the stores whose keys the partition holds.
     #[serde(rename = "factor")]
     pub group: PlacementGroup,
-    /// Its index in the group.
+    /// The partition's index in the group.
     pub number: u16,
 }
 

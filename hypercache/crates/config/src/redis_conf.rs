@@ -45,7 +45,7 @@ pub fn is_directive(name: &str) -> bool {
 
 /// The other name of the parameter with this canonical name.
 pub fn alias(name: &str) -> Option<&'static str> {
-    // The directives that are ignored together share no value.
+    // Ignored directives that share a table row are not aliases of each other.
     let mut directives = table::all().filter(|it| !matches!(it.action, table::Action::Ignored));
     directives.find(|it| it.canonical == name && it.name != name).map(|it| it.name)
 }

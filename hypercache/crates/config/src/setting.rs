@@ -117,7 +117,7 @@ impl Setting {
         Self { is_live: true, ..self.changeable_by_hook() }
     }
 
-    /// For any other type of value: the hook for the key reads, parses and applies it.
+    /// As `changeable`, for any other type of value. The hook for the key reads, parses and applies the value.
     pub(crate) const fn changeable_by_hook(self) -> Self {
         assert!(!self.redis_names.is_empty(), "`changeable` must follow `redis`");
         Self { is_changeable: true, ..self }

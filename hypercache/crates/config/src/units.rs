@@ -112,7 +112,7 @@ const DURATION_UNITS: [(&str, u64); 7] = [
     ("ns", 1),
 ];
 
-/// About 584 years, which any clock can add to the present time.
+/// The longest duration: about 584 years, which any clock can add to the present time.
 const NANOSECONDS_MAX: u128 = u64::MAX as u128;
 
 /// Describes the duration syntax in error messages.
@@ -184,7 +184,8 @@ impl fmt::Display for HumanDuration {
     }
 }
 
-/// The length of a unit. `humantime` does not get the number: it rejects `.5s` and `0.001h`, and panics on some sums.
+/// The length of a unit. Only the unit is passed to `humantime`, because that crate rejects `.5s` and `0.001h`, and
+/// panics on some sums.
 fn one(unit: &str) -> Option<Duration> {
     humantime::parse_duration(&format!("1{unit}")).ok()
 }

@@ -10,8 +10,8 @@ const CACHE_LINE: usize = 64;
 /// The most bytes that `prefetch_start` loads. Beyond this size, the CPU's own prefetcher keeps up with a copy.
 const START_BYTES_MAX: usize = 2048;
 
-/// Prefetches the start of a string that is about to be copied. A short string is skipped, because it has arrived with its
-/// entry.
+/// Prefetches the start of a string that is about to be copied. A short string is skipped, because it has arrived with
+/// its entry.
 #[inline(always)]
 pub fn prefetch_start(bytes: &[u8]) {
     if bytes.len() > CACHE_LINE {

@@ -86,8 +86,8 @@ impl ClusterMetadata {
         if !may_drop && partition.candidates().iter().any(|node| !in_sync.contains(node)) {
             return Err(Refused::Changed(id));
         }
-        // The leader acknowledges no write while too few replicas are in sync, so the nodes that leave the set miss
-        // none.
+        // The leader acknowledges no write while too few replicas are in sync, so the nodes that leave the set then
+        // miss no acknowledged write.
         let left =
             partition.candidates().into_iter().filter(|node| keeps_eligible && !in_sync.contains(node));
         partition.recovery.eligible = left.collect();

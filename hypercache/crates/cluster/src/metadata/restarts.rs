@@ -1,6 +1,6 @@
-//! A model of one partition after a crash of all nodes. It tracks what each disk holds, and tries every order in which
-//! nodes restart, are marked down, report, and are synced by the leader, and find their clocks wrong. The decisions
-//! come from the real `ClusterMetadata`.
+//! A model of one partition after a crash of all nodes. The model tracks what each disk holds. It tries every order of
+//! restarts, lease expiries, reports, syncs by the leader and clock errors. The decisions come from the real
+//! `ClusterMetadata`.
 
 use std::collections::HashSet;
 
@@ -14,7 +14,7 @@ use crate::recovery::{Integrity, Outcome, Rank, Report};
 
 /// The writes that were acknowledged before the crash.
 const ACKNOWLEDGED: u64 = 2;
-/// The number of the start that the crash has ended.
+/// The start number of the run that ended in the crash.
 const START: u64 = 2;
 /// Added to a wiped node's ID to get the ID of its replacement.
 const REPLACEMENT: u32 = 100;
@@ -92,7 +92,8 @@ struct State {
 struct Model {
     factor: u8,
     level: features::Level,
-    /// The number of replicas that had left the in-sync set, and missed the last write unless the set was short.
+    /// The number of replicas that had left the in-sync set before the crash. They missed the last write, unless the
+    /// remaining set was too small to acknowledge writes.
     lagging: usize,
     disk_states: &'static [DiskState],
     /// Whether clocks may be wrong, and the recovered leader may fail.
@@ -126,7 +127,7 @@ impl State {
         self.partition().recovery.elections.last().map(|election| election.outcome)
     }
 
-    /// Whether a new leader is skewed, and a node with a right clock is as good in all other respects.
+    /// Whether the new leader has a wrong clock, although an in-sync node with the same data has a correct clock.
     fn has_better_leader(&self, leader: &Node) -> bool {
         let (map, partition) = (&self.metadata.map, self.partition());
         let is_better = |node: &Node| {
@@ -333,7 +334,7 @@ impl Model {
         state.leader().is_none() && !is_waiting && state.started().any(has_proof)
     }
 
-    /// Returns the number of states, and for each kind of fault the shortest way to it.
+    /// Returns the number of states, and for each kind of fault the shortest sequence of steps that causes it.
     fn search(&self) -> (usize, BTreeMap<&'static str, Vec<Step>>) {
         let (mut seen, mut faults) = (HashSet::new(), BTreeMap::new());
         let mut queue = VecDeque::from([(self.crashed(), Vec::new())]);

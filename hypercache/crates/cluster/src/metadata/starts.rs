@@ -14,8 +14,8 @@ pub struct Start {
     number: u64,
     is_rolled_back: bool,
     /// The partitions that have had no leader since an earlier run, each with the node's progress at the end of that
-    /// run. The node has acknowledged nothing for them since, so its correct files still count after a start with
-    /// outdated files.
+    /// run. The node has acknowledged no write to these partitions since. Files that reach this progress therefore
+    /// still count, even if the node has started with outdated files in between.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     waiting: Vec<(PartitionId, Progress)>,
 }
@@ -38,13 +38,14 @@ impl ClusterMetadata {
         self.starts.get(&node).map_or(0, |start| start.number)
     }
 
-    /// Whether any member's last start was from rolled-back data. Its vote may have elected a Raft leader that lacks
-    /// entries.
+    /// Whether any member's last start was from rolled-back data. That member's vote may have elected a Raft leader
+    /// that lacks entries.
     pub fn has_rolled_back_member(&self) -> bool {
         self.starts.values().any(|start| start.is_rolled_back)
     }
 
-    /// Compares the data that a node has loaded with its last start, and with the progress that the voters have recorded.
+    /// Compares the data that a node has loaded with its last start, and with the progress that the voters have
+    /// recorded.
     pub fn compare_start(&self, node: NodeId, loaded: Loaded, witnessed: Progress) -> Comparison {
         let previous = witnessed.max(Progress { start: self.last_start(node), ..Progress::default() });
         let waiting = self.starts.get(&node).into_iter().flat_map(|start| &start.waiting);

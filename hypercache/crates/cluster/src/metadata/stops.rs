@@ -1,8 +1,8 @@
 //! Planned stops. A node announces its stop before it hands over, so that Raft orders the stop against every handover
 //! and every change of an in-sync set.
 //!
-//! Nodes that crash together all stay candidates, and any of them can lead after a restart. The rules here give nodes that
-//! stop together the same result.
+//! Nodes that crash together all stay candidates, and any of them can lead after a restart. The rules here give nodes
+//! that stop together the same result.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +43,9 @@ impl ClusterMap {
         !voters.is_empty() && 2 * voters.iter().filter(|node| self.stays(**node)).count() <= voters.len()
     }
 
-    /// Whether these nodes may become the only candidates of a partition. At least one of them must continue to serve
-    /// it, or else the partition would wait for them after a restart of the other candidates.
+    /// Whether these nodes may become the only candidates of a partition. At least one of the nodes must continue to
+    /// serve the partition. Otherwise, after a restart of the former candidates, the partition would wait for the
+    /// stopped nodes.
     pub fn may_rely_on(&self, nodes: &[NodeId]) -> bool {
         !self.is_losing_quorum() && !nodes.iter().all(|node| self.is_stopping(*node))
     }

@@ -22,13 +22,13 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// `Knowledge::patience` is at least the duration in the first element. The second element is the minimum patience as a
 /// number of election timeouts.
 const PATIENCE: (Duration, u32) = (Duration::from_secs(15), 5);
-/// Raft restarts after a failure and runs until its next write, so a failure is remembered for this long.
+/// How long a Raft failure is remembered. Raft restarts after a failure and appears healthy until its next write.
 const RAFT_FAILURE_REMEMBERED: Duration = Duration::from_secs(5);
 /// The size limit of a `Trouble`, which must leave space for the rest of the announcement.
 const TROUBLE_BYTES_MAX: usize = 2560;
 const ERROR_BYTES_MAX: usize = 200;
 
-/// What the cluster module cannot see of its own node.
+/// The parts of this node's state that the cluster module cannot read itself.
 #[derive(Debug, Default)]
 pub struct LocalState {
     /// Whether the HTTP port requires TLS.
@@ -45,7 +45,8 @@ pub struct LocalState {
 /// Reads the `LocalState` for a map. It must not block.
 pub type Observer = Box<dyn Fn(&ClusterMap) -> LocalState + Send + Sync>;
 
-/// Whether the node has a lease, the live nodes with their readiness, and the generations of the partitions without a
+/// The state whose changes reset `Knowledge::unchanged_for`. The first element is whether the node has a lease. The
+/// second lists the live nodes with their readiness. The third lists the generations of the partitions without a
 /// leader.
 type Situation = (bool, Vec<(NodeId, bool)>, Vec<u32>);
 

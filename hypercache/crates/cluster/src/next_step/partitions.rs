@@ -11,7 +11,7 @@ use crate::next_step::{Kind, Knowledge, NextStep, namesakes, quoted};
 use crate::recovery::Verdict;
 use crate::{NodeId, features, placement};
 
-/// The most urgent problem comes first.
+/// The step for the most urgent problem, if there is a problem.
 pub(super) fn decide(known: &Knowledge) -> Option<NextStep> {
     without_leader(known)
         .or_else(|| unreachable_leaders(known))
@@ -58,7 +58,7 @@ fn without_leader(known: &Knowledge) -> Option<NextStep> {
         None => command(known, "recover --accept-data-loss"),
     };
     if is_data_lost {
-        // Any member may still have an older replica, which is better than none.
+        // Any member that is down may still have an older replica, which is better than no data.
         absent.extend(map.down());
     }
     let (lost, awaited): (Vec<NodeId>, Vec<NodeId>) = absent.iter().partition(|node| known.is_lost(**node));
@@ -109,7 +109,7 @@ fn bring_back(known: &Knowledge, effect: &str, nodes: &[NodeId], otherwise: &str
     let without_lease = || {
         let names = known.names(running.iter().copied());
         let problem = format!("{effect} {} no lease.", subject(&names, "has", "have"));
-        // Gossip also takes some seconds to notice that a process has ended.
+        // These nodes may have ended without gossip noticing yet, so wait before blaming the network.
         if known.is_overdue() { repair_network(known, problem, &running) } else { wait(problem) }
     };
     repair_disk(known, effect, nodes)
@@ -146,7 +146,7 @@ fn too_few_replicas(known: &Knowledge) -> Option<NextStep> {
     if lacks_nodes {
         behind.extend(map.down());
     }
-    // A replacement is already running for a node that is lost.
+    // Do not wait for a lost node, because its replacement is already running.
     let behind: Vec<NodeId> = behind.into_iter().filter(|node| !known.is_lost(*node)).collect();
     let otherwise = "start a replacement for each, with the same node.id and an empty data directory.";
     bring_back(known, &effect, &behind, otherwise)
@@ -178,7 +178,7 @@ fn add_capacity(known: &Knowledge, effect: &str, lacks_nodes: bool) -> Option<Ne
     Some(NextStep { command: Some(command(known, &format!("join {}", quoted(name)))), ..step })
 }
 
-/// A failing disk is an outage only while its node leads a partition that it cannot persist.
+/// The step for a failing disk. The failure is an outage only while the node leads a partition that it cannot persist.
 fn failing_disk(known: &Knowledge) -> Option<NextStep> {
     let map = known.map();
     let is_stuck = |id, node| matches!(known.reports.phase(map, id, node), Phase::Failing | Phase::Stalled);

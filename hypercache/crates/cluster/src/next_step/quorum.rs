@@ -107,7 +107,8 @@ fn as_latest(known: &Knowledge, uncompared: &[&Announcement]) -> NextStep {
         risk +=
             &format!(" {} may have a later Raft entry, so compare with --dry-run first.", list(&uncompared));
     }
-    // While the survivor is stopped, the empty nodes have no other way to learn that a cluster exists.
+    // Enough empty nodes would form a new cluster while the survivor is stopped, because only the survivor tells them
+    // that a cluster exists.
     let (first, last) = match lost.len() >= known.expect {
         true => (format!("{}, which could otherwise form a new cluster, and then ", list(&lost)), "them"),
         false => (String::new(), "it"),
@@ -138,7 +139,8 @@ fn with_majority(known: &Knowledge, running: &[NodeId]) -> NextStep {
         }
         false => wait(format!("{NO_QUORUM} An election is in progress.")),
     };
-    // Every member counts as behind when it loses the quorum during a change.
+    // Check disk errors first. `is_behind` is weaker evidence, because every member sets it when the quorum is lost
+    // during a change.
     let has_disk_error = |node: &&NodeId| known.trouble(**node).is_some_and(|it| it.disk_error.is_some());
     let failing: Vec<NodeId> = running.iter().filter(has_disk_error).copied().collect();
     repair_disk(known, NO_QUORUM, &failing)

@@ -31,8 +31,8 @@ pub(super) fn command(known: &Knowledge, arguments: &str) -> String {
     format!("hypercache cluster {arguments} --url {}", quoted(&known.url))
 }
 
-/// The step that starts nodes which are down. A node cannot distinguish them from unreachable nodes. `otherwise` says
-/// what to do if they are gone for good.
+/// The step that starts the `down` nodes. This node cannot distinguish stopped nodes from unreachable nodes.
+/// `otherwise` says what to do if the nodes are permanently lost.
 pub(super) fn start(known: &Knowledge, problem: &str, down: &[NodeId], otherwise: &str) -> NextStep {
     let nodes = known.names(down.iter().copied());
     let problem = format!("{problem} {} down or unreachable.", subject(&nodes, "is", "are"));
@@ -50,7 +50,7 @@ pub(super) fn start(known: &Knowledge, problem: &str, down: &[NodeId], otherwise
     NextStep { risk, ..safe(Kind::StartNodes, problem, action, nodes) }
 }
 
-/// Adds the seeds to a list of things to check. Empty if all seeds answer.
+/// The advice to check the seeds that do not answer. Empty if all seeds answer.
 pub(super) fn seed_advice(known: &Knowledge) -> String {
     if known.silent_seeds.is_empty() {
         return String::new();
@@ -62,7 +62,7 @@ pub(super) fn seed_advice(known: &Knowledge) -> String {
     )
 }
 
-/// Repairs the connections to running nodes.
+/// The step that repairs the connections to running nodes.
 pub(super) fn repair_network(known: &Knowledge, problem: String, nodes: &[NodeId]) -> NextStep {
     let addresses = nodes.iter().filter_map(|node| known.map().members.get(node));
     let mut addresses: Vec<String> = addresses.map(|member| member.endpoints.rpc.to_string()).collect();
@@ -75,8 +75,8 @@ pub(super) fn repair_network(known: &Knowledge, problem: String, nodes: &[NodeId
     safe(Kind::RepairNetwork, problem, action, known.names(nodes.iter().copied()))
 }
 
-/// The step that repairs the disk of the first of these nodes, by name, that reports a problem. `effect` precedes the
-/// description of that problem.
+/// The step that repairs a disk. Of the `nodes` that report a problem, the step names the first in alphabetical order.
+/// `effect` precedes the description of the problem.
 pub(super) fn repair_disk(known: &Knowledge, effect: &str, nodes: &[NodeId]) -> Option<NextStep> {
     let faulty = nodes.iter().filter_map(|node| {
         let (name, trouble) = (&known.live.get(node)?.name, known.trouble(*node));

@@ -106,7 +106,7 @@ impl Knowledge {
         self.edit(|metadata| metadata.map.members.get_mut(&NodeId(id)).unwrap().standing = standing)
     }
 
-    /// These processes have ended. Only a cluster with a quorum records that.
+    /// Ends the processes of these nodes. The map marks them down only if the cluster has a quorum.
     fn stopped(self, nodes: &[u32]) -> Self {
         nodes.iter().fold(self, |mut known, id| {
             known.live.remove(&NodeId(*id));

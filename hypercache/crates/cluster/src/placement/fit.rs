@@ -13,7 +13,7 @@ use crate::{ClusterMap, NodeId};
 /// For each group and partition, the nodes that should hold it.
 pub(super) type Targets = Vec<Vec<Vec<NodeId>>>;
 
-/// Replaces or removes the targets that do not fit. Returns the memory that each node lacks for those it removed.
+/// Replaces or removes the targets that do not fit. Returns the memory that each node lacks for its removed targets.
 pub(super) fn adjust(
     map: &ClusterMap,
     gone: &BTreeSet<NodeId>,
@@ -29,7 +29,7 @@ pub(super) fn adjust(
         }
         wanted.push((partition, bytes, target));
     }
-    // Restoring replicas comes before balancing, and the most exposed partition comes first.
+    // Restoring replicas comes before balancing, and the partition with the fewest remaining replicas comes first.
     wanted.sort_by_cached_key(|(partition, _, target)| {
         let remaining = partition.replicas.iter().filter(|node| planner.stays(**node)).count();
         (remaining >= target.len(), remaining)
@@ -86,7 +86,8 @@ impl Planner<'_> {
         }
     }
 
-    /// A node that already has the partition, or else the one with the most free memory, preferably in another zone.
+    /// Chooses a replacement for a target that does not fit: a node that already has the partition, or else the node
+    /// with the most free memory, preferably in another zone.
     fn substitute(&self, partition: &Partition, bytes: u64, target: &[NodeId]) -> Option<NodeId> {
         let is_candidate = |node: &NodeId| self.stays(*node) && !target.contains(node);
         let zone = |node: &NodeId| self.map.members.get(node).map(|member| &member.zone);

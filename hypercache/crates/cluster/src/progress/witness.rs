@@ -118,7 +118,7 @@ impl Shared {
         serde_json::from_slice(&self.wire.call(node, request).await.ok()?).ok()
     }
 
-    /// Repeats a call until it succeeds. Pauses while the node is down.
+    /// Repeats a call to the witness `node` until the call succeeds. Pauses while that node is down.
     async fn reach_witness(&self, node: NodeId, message: impl Fn() -> Message) -> Progress {
         loop {
             let map = Arc::clone(&self.view.map());
@@ -187,8 +187,8 @@ impl Cluster {
         answers.into_iter().flatten().flatten().max().unwrap_or_default()
     }
 
-    /// `on_recorded` receives each voter's recorded progress, before this process overwrites it. Needs
-    /// `features::STARTS`.
+    /// Creates the publisher of this node's progress. `on_recorded` receives each voter's recorded progress, before
+    /// this process overwrites that record. Needs `features::STARTS`.
     pub fn progress_publisher(&self, on_recorded: impl Fn(Progress) + Send + Sync + 'static) -> Publisher {
         Publisher {
             shared: Arc::clone(&self.shared),

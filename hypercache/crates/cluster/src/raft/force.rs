@@ -120,7 +120,8 @@ fn restarted(mut metadata: ClusterMetadata) -> Result<ClusterMetadata, Refused> 
     // The lost members can never announce a higher feature level, and recovery needs the higher level.
     let raise = Change::RaiseFeatureLevel { level: features::SUPPORTED, members: members().collect() };
     let down = Change::Down { nodes: members().collect(), term: metadata.term };
-    // A member that is still running may have fallen out of sync since, so it counts as restarted too.
+    // A member that is still running may have fallen out of sync since the survivor's last entry, so every member
+    // counts as restarted.
     let restart = |node| {
         [Change::Returned { node, kept: false }, Change::Down { nodes: vec![node], term: metadata.term }]
     };

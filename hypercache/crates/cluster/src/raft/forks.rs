@@ -17,7 +17,8 @@ fn contradict(one: LogPosition, other: LogPosition) -> bool {
     leaders != Ordering::Equal && leaders != one.index.cmp(&other.index)
 }
 
-/// The first and the last position that each recent leader has written to a log. The outline outlives the entries.
+/// The first and the last position that each recent leader has written to a log. The positions remain after the entries
+/// are purged.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Outline(Vec<LogPosition>);
 
@@ -56,7 +57,8 @@ pub(super) fn find(message: &Message, own_vote: Option<Vote>, applied: Option<Lo
         Message::Vote(candidacy) | Message::PreVote(candidacy) => {
             candidacy.outline.contradicts(applied).then_some(Fork::Candidate)
         }
-        // A deposed leader may have entries that were never committed. Raft rejects it by its vote.
+        // A deposed leader may have entries that were never committed, which is not a fork. Raft rejects that leader
+        // because its vote is outdated.
         Message::Append { vote, .. } | Message::Install { vote, .. }
             if own_vote.is_some_and(|own| (own.term, own.node) > (vote.term, vote.node)) =>
         {

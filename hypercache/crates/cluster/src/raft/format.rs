@@ -90,7 +90,7 @@ pub enum Message {
     Append {
         /// The leader's vote.
         vote: Vote,
-        /// The entry that precedes them.
+        /// The entry that precedes `entries`.
         after: Option<LogPosition>,
         entries: Vec<Entry>,
         /// The last committed entry.

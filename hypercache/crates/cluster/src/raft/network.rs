@@ -153,8 +153,9 @@ impl RaftPeer {
         }
     }
 
-    /// Converts the vote in a follower's reply to the leader `own`. The vote may name this node as the leader of a
-    /// later term. This node has then forgotten that term in a rollback, and must not resume it.
+    /// Converts the vote in a follower's reply. `own` is this leader's vote. If the follower's vote names this node as
+    /// the leader of a later term, this node has forgotten that term in a rollback. The result then does not count as
+    /// won, so that this node does not resume the term.
     fn follower_vote(vote: Vote, own: &VoteOf) -> VoteOf {
         let own = Vote::from(own);
         let is_forgotten = vote.node == own.node && vote.term > own.term;
@@ -279,7 +280,7 @@ pub(super) async fn read(running: &Running, body: &[u8], note_transfer: impl Fn(
     if envelope.epoch != transport.epoch {
         return Err("force-quorum was run on two nodes; stop one and run it again on the other".to_owned());
     }
-    // The applied entry is read first, because the vote is always at least as new.
+    // Read the applied entry before the vote, so that the vote is at least as new as the entry.
     let applied = machine.applied();
     if let Some(fork) = forks::find(&envelope.message, log.vote(), applied) {
         if fork == Fork::Leader {

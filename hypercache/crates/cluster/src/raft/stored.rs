@@ -135,7 +135,7 @@ fn start_empty(
             let copy = back_up(disk, directory)?;
             RaftStateDiscarded { path: &copy.to_string_lossy(), message }.emit();
         }
-        // After a crash before the last step, the log is missing and the node gets a new ID.
+        // A crash before the last step leaves no log, so the node gets a new ID at its next start.
         remove(disk, directory)?;
         meanwhile()?;
         file::write(

@@ -55,18 +55,18 @@ pub(super) struct NodeSetup {
     pub(super) nodes: usize,
     pub(super) founders: usize,
     pub(super) disk: FaultyDisk,
-    /// Its wall clock, which may jump backwards.
+    /// The node's wall clock, which may jump backwards.
     pub(super) clock: u64,
     /// The replication factors of the initial stores, and their number of partitions.
     pub(super) factors: &'static [u8],
     pub(super) partitions: usize,
-    /// Whether it generates load besides managing its partitions.
+    /// Whether the node generates load besides managing its partitions.
     pub(super) is_busy: bool,
     pub(super) election_timeout: Duration,
     pub(super) flaw: Option<InjectedBug>,
     /// Requests a clean shutdown.
     pub(super) must_stop: Arc<AtomicBool>,
-    /// Its map version while it considers the cluster healthy.
+    /// The node's map version, while the node considers the cluster healthy.
     pub(super) is_healthy: Arc<Mutex<Option<u64>>>,
     pub(super) ledger: Arc<Mutex<Ledger>>,
     pub(super) traffic: Arc<Traffic>,
@@ -176,12 +176,12 @@ impl Respond for Handler {
 struct Node {
     config: NodeSetup,
     shared: Arc<Shared>,
-    /// Partitions that it leads but has stopped serving.
+    /// The partitions that the node leads but has stopped serving.
     handing_over: Mutex<BTreeSet<PartitionId>>,
 }
 
 impl Node {
-    /// The partitions that it serves now.
+    /// The partitions that the node serves now.
     fn led(&self) -> Vec<PartitionId> {
         let (view, me) = (&self.shared.view, self.shared.identity.node());
         if !view.may_serve_at(Instant::now().into_std())
@@ -259,7 +259,7 @@ impl Node {
             sleep(Duration::from_millis(rand::random_range(100..3000))).await;
             let name = format!("{}-{}-{round}", name(self.config.number), self.config.clock);
             let change = Change::MakeStore(Rules::of(&config::Store::named(name.clone())));
-            // If the outcome is unknown, the store is not dropped.
+            // A store whose creation is not acknowledged is neither recorded nor dropped.
             let Ok(since) = propose(&self.shared.raft_group, change, WITHIN).await else { continue };
             self.config.ledger.lock().made(name.clone(), since);
             sleep(Duration::from_millis(rand::random_range(0..3000))).await;

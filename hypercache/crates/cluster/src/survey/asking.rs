@@ -48,7 +48,8 @@ pub(super) async fn ask_targets<Q: Query>(
     ask_all(targets, question, timeout).await.into_iter().map(decode).collect()
 }
 
-/// The future is boxed, because the code of an `async fn` is compiled into each crate that awaits it.
+/// Asks the targets concurrently. The future is boxed, because the code of an `async fn` is compiled into each crate
+/// that awaits it.
 fn ask_all(
     targets: Vec<Target>,
     question: Question,

@@ -18,7 +18,8 @@ type Handler = Arc<dyn Fn(&RawValue) -> Result<Bytes, String> + Send + Sync>;
 pub struct Responder(BTreeMap<&'static str, Handler>);
 
 impl Responder {
-    /// Adds a query. The reference to its source is weak, because a source may own the cluster that owns this responder.
+    /// Adds a query. The reference to its source is weak, because a source may own the cluster that owns this
+    /// responder.
     #[must_use]
     pub fn with<Q: Query>(mut self, source: &Arc<Q::Source>) -> Self {
         let source = Arc::downgrade(source);

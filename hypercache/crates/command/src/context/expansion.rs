@@ -18,10 +18,11 @@ use crate::{Context, ReplyError};
 const COMMANDS_PER_CHECK: u8 = 16;
 /// Expanding a value by this many bytes counts as one command.
 const COMMAND_BYTES: usize = 16 << 10;
-/// Up to this size, a copy of shared field names takes less than the field TTL itself, which a full store accepts.
+/// Shared field names up to this size are copied without a check. The copy is smaller than a field TTL, which even a
+/// full store accepts.
 const SHORT_NAMES_BYTES: usize = 32;
 
-/// What has happened under a set of locks.
+/// The commands and the memory growth under a set of locks.
 #[derive(Debug, Default)]
 pub(super) struct Expansion {
     /// Commands since the last check.
@@ -38,7 +39,8 @@ impl<'a> Locks<'a> {
         HeldShards(self.held.iter_mut().map(|lock| &mut lock.data).collect())
     }
 
-    /// Call this after each of several commands.
+    /// Counts a command, and checks the memory if a check is due. Call this after each command that shares its locks
+    /// with other commands.
     #[inline]
     pub fn admit_next(&mut self, registry: &Registry, arrival: Arrival) {
         self.expansion.unchecked = self.expansion.unchecked.saturating_add(1);
@@ -61,8 +63,8 @@ impl<'a> Locks<'a> {
 }
 
 impl Context<'_> {
-    /// Call this before a change that expands the value of `key` if it is compressed. Fails if this node or a replica has
-    /// no memory for it.
+    /// Charges the memory that a change needs to expand the value of `key`, if the value is compressed. Call this
+    /// before the change. Fails if this node or a replica lacks that memory.
     #[inline(always)]
     pub(super) fn charge_expansion(&mut self, key: HashedKey<'_>, at: usize) -> Result<(), ReplyError> {
         match self.locks[at].data.compressed(key) {
@@ -106,8 +108,8 @@ impl Context<'_> {
         self.require_room_to_expand(key)
     }
 
-    /// For a command that a full store accepts, but after which a value may stay uncompressed. Fails if the value of
-    /// `key` is compressed and the data is over its limit.
+    /// Fails if the value of `key` is compressed and the data is over its limit. Call this for a command that a full
+    /// store accepts, but that may leave a value uncompressed.
     pub fn require_room_to_expand(&self, key: &[u8]) -> Result<(), ReplyError> {
         let expands = self.budgeted && self.seen(key).is_some_and(|entry| entry.is_compressed());
         match expands.then(|| self.registry.expansion_limit(self.store)).flatten() {

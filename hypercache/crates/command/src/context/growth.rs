@@ -26,7 +26,8 @@ impl Context<'_> {
         self.admit_growth_in(self.store, (purpose, key, bytes), || true)
     }
 
-    /// As `admit_growth`, for an upper bound. `grows` may be slow, and is called only if the bound does not fit.
+    /// As `admit_growth`, where `bytes` is an upper bound. `grows` returns whether the command adds any bytes. It may
+    /// be slow, so it is called only if the bound does not fit.
     fn admit_growth_in(
         &self,
         store: &Store,
@@ -104,11 +105,11 @@ impl Context<'_> {
         if store.keyspace().by_session() && !self.joins_session(there, to) {
             bytes += ELEMENT_BYTES;
         }
-        // An index may cover only the new name.
+        // A search index may cover the new key name but not the old name, and then gains a document.
         if store.has_indexes() && !entry.is_string() {
             bytes += entry.footprint().min(BYTES_MIN);
         }
-        // Only the other store's table grows for a key that keeps its size.
+        // If a key moves to another store and keeps its size, only that store's table grows.
         let is_neutral = is_elsewhere && bytes == 0;
         let (purpose, bytes) =
             if is_neutral { (Purpose::Draining, SLOT_BYTES) } else { (Purpose::Bookkeeping, bytes) };

@@ -14,7 +14,8 @@ pub struct Lead {
     pub pinned: Option<Pinned>,
 }
 
-/// The decision that applies to all commands of a transaction or a script, so that no command is applied alone.
+/// The engine's decision for all commands of a transaction or a script. A shared decision prevents some commands from
+/// being applied while others are refused.
 #[derive(Debug, Clone, Copy)]
 pub struct Pinned {
     /// Whether a partition of the transaction or script had too few in-sync replicas.
@@ -22,7 +23,8 @@ pub struct Pinned {
 }
 
 impl Locks<'_> {
-    /// An empty set, for a command that locks one shard after another.
+    /// An empty set of locks with the leadership of all stores decided, for a command that locks one shard after
+    /// another.
     pub fn for_whole_node(registry: &Registry) -> Self {
         let mut locks = Self::none(registry);
         locks.decide_stores(registry, registry.all().map(Store::index));

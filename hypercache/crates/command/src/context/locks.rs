@@ -20,7 +20,8 @@ use crate::context::lead::{Lead, led};
 use crate::context::pending_writes::PendingWrites;
 use crate::context::{ahead, recorded};
 
-/// A set of shard locks, sorted by store and shard. `Context::try_empty` must check every field that needs to be dropped.
+/// A set of shard locks, sorted by store and shard. `Context::try_empty` must check every field that needs to be
+/// dropped.
 #[derive(Default)]
 pub struct Locks<'a> {
     /// The writes made under these locks. The first field, so that they are submitted before the locks are
@@ -167,7 +168,7 @@ impl<'a> Locks<'a> {
             wanted.iter().map(|place| (place.store, place.shard)).collect();
         shards.dedup();
         let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;
-        // Up to two keys were already prefetched with the keys of other requests.
+        // A command with one or two keys had them prefetched earlier, together with the keys of other requests.
         if wanted.len() > 2 {
             ahead::prefetch_keys(&held, &wanted);
         }
@@ -443,8 +444,8 @@ fn shards_of(
     })
 }
 
-/// Locks shards that are given in ascending order, and returns the wait time. If a script needs one of them
-/// out of order, releases all and starts again.
+/// Locks shards that are given in ascending order, and returns the wait time. If a script needs one of the shards out
+/// of order, this function releases all its locks and starts again.
 fn lock_in_order<'a>(
     registry: &'a Registry,
     wanted: impl Iterator<Item = (usize, usize)> + Clone,

@@ -14,7 +14,7 @@ use hypercache_store::{Registry, Store};
 use crate::context::{Locks, Place};
 use crate::{Context, ReplyError, error};
 
-/// Smaller writes are left to the memory pressure levels.
+/// A smaller write reserves no memory. Only the memory pressure levels limit such writes.
 pub const WRITE_BYTES_MIN: usize = 16 << 10;
 /// The estimated overhead of an element in a collection or an intermediate result.
 pub const ELEMENT_BYTES: usize = 96;
@@ -26,7 +26,7 @@ const RESTORE_COPIES: usize = 2;
 /// A reservation, or the error reply.
 pub type Reserved = Result<Reservation<'static>, ReplyError>;
 
-/// From this size, `stop_before_growth` stops a command.
+/// `stop_before_growth` stops a command that would add at least this many bytes.
 const LARGE_GROWTH_BYTES: usize = 1 << 20;
 
 thread_local! {
@@ -53,7 +53,7 @@ pub struct Memory<'a> {
 }
 
 impl Memory<'_> {
-    /// False during a replay and on a replica, which never refuse a command.
+    /// Whether the budget may refuse the command. False during a replay and on a replica.
     pub fn is_budgeted(self) -> bool {
         self.budgeted
     }
@@ -97,7 +97,7 @@ impl Memory<'_> {
         Ok(reservation)
     }
 
-    /// As `data`, after a command's first change. A replay can no longer be stopped then.
+    /// As `data`, after a command's first change. `stop_before_growth` cannot stop the command here.
     pub fn more_data(self, key: &[u8], bytes: usize) -> Reserved {
         if self.budgeted { self.data(key, bytes) } else { self.scratch(bytes) }
     }
@@ -202,14 +202,15 @@ impl Locks<'_> {
         reserve_on_replicas(registry, Place::within(store, key), (1 + REPLICA_COPIES) * bytes)
     }
 
-    /// Reserves `bytes`, and the copies that committing the earlier writes makes.
+    /// Reserves `bytes` until the commit, plus the memory for the copies that the commit makes of the earlier writes.
     pub fn reserve_until_commit(&mut self, purpose: Purpose, bytes: usize) -> Result<(), ReplyError> {
         let bytes = self.release_until_commit() + bytes;
         self.writes.hold(BUDGET.charge(purpose, bytes)?);
         Ok(())
     }
 
-    /// Releases what `reserve_until_commit` holds. Returns the size of the copies that committing the writes so far makes.
+    /// Releases the reservation of `reserve_until_commit`. Returns the size of the copies that the commit will make of
+    /// the writes so far.
     pub fn release_until_commit(&mut self) -> usize {
         self.writes.hold(Reservation::default());
         2 * self.writes.bytes()

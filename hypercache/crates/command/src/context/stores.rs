@@ -72,7 +72,8 @@ impl Context<'_> {
                 continue;
             }
             let keyspace = store.keyspace();
-            // The WAL has the same record for a partition's flush and for the start of its full sync.
+            // During recovery, a partition's flush may be the start of a full sync, because both have the same WAL
+            // record.
             let take = if part.is_some() && self.registry.is_recovering() {
                 Shard::take_for_sync
             } else {
@@ -158,7 +159,8 @@ impl Context<'_> {
                 registry.exchange_numbers(lower, upper);
             }
         };
-        // The manifest records the new numbers. If it cannot be written, they are exchanged back.
+        // Renumber first, because the manifest records the new numbers. If the manifest cannot be written, the numbers
+        // are exchanged back.
         renumber();
         self.exchange_on_disk(lower, upper).inspect_err(|_| renumber())?;
         [lower, upper].into_iter().filter_map(|index| registry.get(index)).for_each(Store::note_swap);

@@ -103,7 +103,7 @@ pub fn store_arguments(command: &Command, args: Args<'_>) -> impl Iterator<Item 
     command.spec.stores.filter(|_| names_database).unwrap_or(StoreAccess::None).named(args)
 }
 
-/// The value of the last `DB` option, which may itself be the word DB.
+/// The position of the value of the last `DB` option. A value may itself be the word `DB`.
 fn copy_destination(args: Args<'_>) -> Positions {
     let (mut at, mut last) = (3, None);
     while at < args.len() {
@@ -190,8 +190,8 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(())
 }
 
-/// Copies a value without sharing a long string. A shared string would take its own memory only when a snapshot is
-/// loaded, where nothing can be refused.
+/// Copies a value without sharing a long string. Loading a snapshot would give each copy of a shared string its own
+/// memory, and a load cannot refuse that memory.
 fn unshared_copy(value: ValueRef<'_>) -> Value {
     match value {
         ValueRef::Str(StrRef::Long(long)) => StrRef::Fixed(long.bytes()).to_str().into(),

@@ -116,7 +116,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Whether `new` may replace `old`. No deadline counts as infinitely late.
+    /// Whether `new` may replace `old`. A missing deadline counts as infinitely late.
     fn hold(&self, old: Option<UnixMillis>, new: i64) -> bool {
         let refused = match old.map(UnixMillis::cast_signed) {
             None => self.only_with || self.only_later,
@@ -184,7 +184,7 @@ fn reply_deadline(
     part: impl Fn(UnixMillis) -> UnixMillis,
 ) -> Outcome {
     let found = cx.inspect(&args[1]).is_some();
-    // A replica of a Redis primary still holds a key that has expired.
+    // An expired key counts as missing, although a replica of a Redis primary still holds the key and its deadline.
     reply.integer(match cx.deadline(&args[1]).filter(|_| found) {
         Some(deadline) => part(deadline).cast_signed(),
         None if found => -1,

@@ -96,15 +96,15 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// There is no such field.
+/// The reply for a field that does not exist.
 const NO_FIELD: i64 = -2;
-/// The field has no deadline.
+/// The reply for a field that has no deadline.
 const NO_DEADLINE: i64 = -1;
-/// The condition is not met.
+/// The reply for a field that does not meet the condition.
 const REFUSED: i64 = 0;
-/// The deadline was set or removed.
+/// The reply for a field whose deadline was set or removed.
 const DONE: i64 = 1;
-/// The deadline has already passed, so the field was deleted.
+/// The reply for a field that was deleted, because its new deadline has already passed.
 const DELETED: i64 = 2;
 
 const fn setter(name: &'static str, arity: i16, handler: Handler) -> Spec {
@@ -213,7 +213,7 @@ fn reply_deadlines(
     Ok(())
 }
 
-/// Reads a hash for a command that may change it. Redis emits no `keymiss` event for these.
+/// Reads a hash for a command that may change it. Redis emits no `keymiss` event for such commands.
 fn read_hash<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Hash>, ReplyError> {
     cx.read_quietly(key).map(|entry| entry.value()?.as_hash().ok_or(error::WRONG_TYPE)).transpose()
 }

@@ -61,8 +61,8 @@ fn combine(
         .map_err(|it| error_of(it, args))
 }
 
-/// The error for a command whose index does not exist. Libraries recognize it by its text, which differs between commands and
-/// between versions of Redis.
+/// The error for a command whose index does not exist. Libraries recognize it by its text, which differs between
+/// commands and between versions of Redis.
 pub fn no_such_index(args: Args<'_>) -> ReplyError {
     const SHOWN_MAX: usize = 128;
     let name = index_name(args).unwrap_or_default();

@@ -170,7 +170,7 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         None => {}
     }
     if popped == len {
-        // Removing the key counts as the remaining change.
+        // `remove` counts one change, so only the other members are counted here.
         let members = cx.seen_collection::<Set>(key).into_iter().flat_map(Set::iter);
         cx.memory().reply(reply, |reply| members.for_each(|member| write_element(reply, member)))?;
         cx.changed(popped.saturating_sub(1));

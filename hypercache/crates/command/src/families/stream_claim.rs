@@ -54,7 +54,7 @@ const ATTEMPTS_PER_CLAIM: usize = 10;
 struct Done {
     changes: usize,
     consumer_created: bool,
-    /// The pending entries that it claimed or dropped.
+    /// The pending entries that the command claimed or dropped.
     touched: Vec<Id>,
 }
 
@@ -109,7 +109,8 @@ impl Claimant {
     }
 }
 
-/// Runs `change` on an existing group, then counts and propagates its changes. It may make the `forced` entries pending.
+/// Runs `change` on an existing group, then counts and propagates the changes. `forced` lists the entries that `change`
+/// may make pending.
 fn change_group(
     cx: &mut Context<'_>,
     args: Args<'_>,
@@ -183,7 +184,7 @@ pub(crate) fn xclaim_with(
             let ids = claim.ids.iter();
             ids.filter(|id| claim_one(&claimant, &claim, **id, group, log, done, reply)).count()
         });
-        // Redis propagates `LASTID` with each claim, so it is a separate change only if there is no other.
+        // Redis propagates `LASTID` with each claim, so a new last ID counts as a change only if nothing else changed.
         done.changes += usize::from(skipped && done.changes == 0);
     })
 }

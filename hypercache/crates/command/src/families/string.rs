@@ -110,7 +110,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Searches only the options of `SET`, because its value may be any word.
+/// The key access of `SET`. Only the options are searched, because the value may look like an option.
 fn access(args: Args<'_>) -> Access {
     match args.from(3) {
         options if has_option(options, &["GET"]) => Access::READ_UPDATE,
@@ -220,8 +220,8 @@ fn write(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<U
 /// Deletes `key`, because the new value has expired already.
 #[cold]
 fn write_expired(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<UnixMillis>) {
-    // In a session store the time applies to the whole session. An older replica would store the value, and
-    // wait for the leader to expire it.
+    // Two cases still write the value. In a session store, the deadline applies to the whole session. A replica of an
+    // older release would store the value, and wait for the leader to expire it.
     if cx.store().keyspace().by_session() || cx.require_redis_8().is_err() {
         write(cx, key, value, deadline);
     } else {

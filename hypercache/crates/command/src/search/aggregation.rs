@@ -1,4 +1,5 @@
-//! The part of `FT.AGGREGATE` that follows its search, and `FT.CURSOR`. They run on the node that has the rows of all leaders.
+//! The part of `FT.AGGREGATE` that follows its search, and `FT.CURSOR`. They run on the node that has the rows of all
+//! leaders.
 
 use std::cell::Cell;
 

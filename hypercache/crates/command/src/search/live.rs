@@ -112,8 +112,8 @@ pub(super) struct LiveIndex {
     tracker: TrackerId,
     keys: Arc<Indexed>,
     state: RwLock<State>,
-    /// Whether each shard's build is complete. A flag changes under the write lock; clearing it also needs the shard's
-    /// lock.
+    /// Whether each shard's build is complete. Changing a flag needs the index's write lock. Clearing a flag also needs
+    /// the shard's lock.
     built: Box<[AtomicBool]>,
     /// The index size that was last charged to all shards. `None` if the index has been updated since.
     charged_bytes: Mutex<Option<usize>>,
@@ -123,8 +123,8 @@ pub(super) struct LiveIndex {
 }
 
 impl LiveIndex {
-    /// An index that `is_recovered` may have filled the process up to the limit for writes, so its build may exceed
-    /// that limit.
+    /// Creates an empty index. If `is_recovered`, the build may exceed the memory limit for writes, because the index
+    /// may have filled the process up to that limit before the restart.
     pub fn new(stored: &StoredIndex, shards: usize, is_recovered: bool) -> Result<Arc<Self>, Failure> {
         let invalid =
             |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
@@ -183,7 +183,7 @@ impl LiveIndex {
 
     fn update_from(&self, key: Box<[u8]>, entry: Option<Seen<'_>>, now: UnixMillis) -> Update {
         let document = self.with_document(entry, now, |document, _| Some(document));
-        // A field that has expired hides the later deadlines until it is removed.
+        // An expired field hides the later field deadlines until the field is removed, so check the key again soon.
         let fields_due = entry.and_then(|entry| entry.earliest_part()).map(|due| due.max(now + 1));
         Update { key, document, due: entry.and_then(Seen::deadline).into_iter().chain(fields_due).min() }
     }
@@ -322,7 +322,9 @@ impl LiveIndex {
         let document_bytes = bytes.checked_div(total).unwrap_or(0);
         for shard in 0..self.built.len() {
             let charged = shards.write(shard, Duration::ZERO, |data| {
-                // With pending changes the shard's own count is more recent, but it lacks the keys that a build adds.
+                // With pending changes, the shard's own document count is more recent than the index's count. During a
+                // build, the index's count is used anyway, because the shard's count lacks the keys that the build
+                // adds.
                 let is_current = data.pending_changes(self.tracker) == 0 || !self.built[shard].load(Relaxed);
                 data.charge_index(self.tracker, is_current.then(|| documents(shard)), document_bytes);
             });

@@ -19,7 +19,7 @@ pub(super) struct Measurements {
     pub queries: [u64; 4],
     pub building_since: Option<Instant>,
     nearest: Histogram,
-    /// As of the last scrape at which the index's lock was free.
+    /// The index's statistics as of the last scrape at which the index's lock was free.
     stats: Stats,
 }
 

@@ -19,11 +19,11 @@ use crate::search::page::{Page, Row};
 use crate::search::shards::Shards;
 use crate::search::{Failure, aggregation, catalog, cursors, index_name, page};
 
-/// How often a search runs if its hits keep being removed or changed before they are read.
+/// The most attempts of a search whose hits are removed or changed before they are read.
 const ATTEMPTS: usize = 3;
 /// How long a transaction or a script waits for another client's search.
 const BLOCKED_MAX: Duration = Duration::from_millis(500);
-/// The progress that `FT.INFO` reports if its figures lack some changes.
+/// The highest progress that `FT.INFO` reports while the index has not caught up with the store.
 const PROGRESS_BEHIND: f64 = 0.99;
 
 /// One command on an index.
@@ -34,7 +34,7 @@ pub struct Query<'a> {
     led: Vec<bool>,
     is_sharded: bool,
     began: Instant,
-    /// Zero means none.
+    /// The time limit of the command. Zero means no limit.
     timeout: Duration,
     /// Whether returning the fields of a key counts as an access.
     touches: bool,
@@ -76,7 +76,7 @@ struct Loaded {
 }
 
 impl<'a> Query<'a> {
-    /// `locks` has all shards of the store, or none.
+    /// Creates a query. `locks` must hold either all shards of the store or no shard.
     pub fn new(registry: &Registry, store: &'a Store, locks: &'a mut Locks<'_>) -> Self {
         let keyspace = store.keyspace();
         let led = (0..keyspace.shards()).map(|shard| locks.led(registry, store, shard)).collect();
@@ -93,7 +93,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// For a client that was parked at `began`.
+    /// Adapts the query to a client that was parked at `began`.
     #[must_use]
     pub fn for_client(self, began: Instant, touches: bool, is_awaited: &'a dyn Fn() -> bool) -> Self {
         Self { began, touches, is_awaited, ..self }
@@ -113,7 +113,7 @@ impl<'a> Query<'a> {
             return self.info(&index, is_part, reply);
         }
         if is(args, "FT.CURSOR") {
-            // The node that has merged the parts has the cursor.
+            // The cursor is on the node that has merged the parts, so each leader's part is empty.
             if is_part {
                 reply.bulk("");
                 return Ok(());
@@ -247,7 +247,7 @@ impl<'a> Query<'a> {
                     drop(BUDGET.charge(Purpose::Write, FREE_BYTES_MIN).map_err(|_| Failure::NoMemory)?);
                 }
                 Step::Worked => blocked_since = None,
-                // All other clients wait for the shards meanwhile.
+                // A transaction or a script blocks other clients while it holds the shards, so limit its wait.
                 Step::Blocked if !self.shards.held.is_empty() => {
                     if blocked_since.get_or_insert_with(Instant::now).elapsed() >= BLOCKED_MAX {
                         return Err(Failure::InUse);

@@ -53,7 +53,8 @@ impl Flags {
     /// Has an argument that may name a numbered database, which is created first if it is unused.
     pub const NAMES_DATABASE: Self = Self(1 << 22);
 
-    /// The HTTP API may run it, like every data command. Not for script calls, which may never end. Subcommands inherit it.
+    /// The HTTP API may run it, like every data command. Not for script calls, which may never end. Subcommands inherit
+    /// it.
     pub const HTTP: Self = Self(1 << 23);
 
     /// The command may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
@@ -65,7 +66,8 @@ impl Flags {
     /// A read that returns each result only once, so a node never sends it twice. Not reported by `COMMAND`.
     pub const CONSUMES: Self = Self(1 << 26);
 
-    /// Pads a value up to an offset, so its size says nothing about the memory that it takes. Not reported by `COMMAND`.
+    /// Pads a value up to an offset, so the request's size does not bound the memory that the command takes. Not
+    /// reported by `COMMAND`.
     pub const PADS: Self = Self(1 << 27);
 
     /// Empties stores, which also drops their search indexes. Not reported by `COMMAND`.
@@ -74,8 +76,8 @@ impl Flags {
     /// May be called without any key.
     pub const NO_MANDATORY_KEYS: Self = Self(1 << 17);
 
-    /// Refused while a replica loads a full sync. Such a command never has `LOADING`, which is what is
-    /// enforced.
+    /// Refused while a replica loads a full sync. The flag itself is not checked: such a command is refused because it
+    /// never has `LOADING`.
     pub const NO_ASYNC_LOADING: Self = Self(1 << 18);
 
     // `COMMAND` reports none of the following.
@@ -89,7 +91,7 @@ impl Flags {
     pub const WRITES_FILES: Self = Self(1 << 30);
     /// Any of its errors may repeat an argument without quotes, so logs and spans omit the message.
     pub const PRIVATE_ERRORS: Self = Self(1 << 31);
-    /// Cannot remove a key's TTL and leave the key.
+    /// Never removes the TTL of a key that continues to exist.
     pub const KEEPS_TTL: Self = Self(1 << 32);
     /// Changes every store, not only the selected one.
     pub const EVERY_STORE: Self = Self(1 << 33);

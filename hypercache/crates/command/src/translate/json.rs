@@ -113,8 +113,8 @@ impl<'a> Write<'a> {
         Ok(matches.into_iter().map(target).collect())
     }
 
-    /// Recreates an empty document. The source had the key, so it kept an emptied document although its version implies
-    /// otherwise.
+    /// Recreates an empty document for a missing key. The source server still had the key, so it retains emptied
+    /// documents, although its version implies that it deletes them.
     fn restore_emptied(&self, cx: &mut Context<'_>) -> Outcome {
         let empty: &[u8] = match self.path.steps() {
             Some([Step::Name(_), ..]) if self.sets() => b"{}",

@@ -24,7 +24,7 @@ pub struct Schedule {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Times {
-    /// The multiples of this many seconds, so that all nodes agree on them.
+    /// An interval in seconds. Backups are due at its multiples, so that all nodes agree on the times.
     Interval(u64),
     Cron(Box<Cron>),
 }

@@ -25,7 +25,8 @@ pub fn bind(translation: &mut Translation, place: &Place, values: &[String]) -> 
     Ok(())
 }
 
-/// `tls-protocols VERSION...`. Also accepting TLS 1.3 weakens nothing, but accepting TLS 1.2 may.
+/// `tls-protocols VERSION...`. A node always accepts TLS 1.2 and 1.3. A list without TLS 1.2 is refused, because the
+/// node would be less strict than the list. Adding TLS 1.3 weakens nothing.
 pub fn tls_protocols(translation: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
     let versions = list(values);
     if !versions.is_empty() && !versions.iter().any(|version| version.eq_ignore_ascii_case("TLSv1.2")) {

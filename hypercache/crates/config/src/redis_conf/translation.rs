@@ -87,7 +87,7 @@ impl Translation {
             }
             Action::Special(handler) => handler(self, place, values)?,
             Action::Only(accepted, reason) => {
-                // A later line may still override it.
+                // This line overrides any earlier line of the directive, so drop that line's error.
                 self.faults.retain(|fault| fault.key != name);
                 let value = values.join(" ");
                 if !accepted.iter().any(|word| word.eq_ignore_ascii_case(&value)) {
@@ -202,7 +202,7 @@ impl Translation {
     }
 }
 
-/// Valkey's `legacy` and `logfmt` have no equivalent, and no effect.
+/// `log-format FORMAT`. Valkey's `legacy` and `logfmt` have no equivalent, and no effect.
 pub(super) fn log_format(
     translation: &mut Translation,
     place: &Place,

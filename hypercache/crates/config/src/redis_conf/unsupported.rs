@@ -1,15 +1,15 @@
 //! Redis parameters for features that HyperCache lacks or does not let you tune.
 //!
-//! Those in `UNSUPPORTED` have one fixed value, and `CONFIG SET` rejects any other. Those in `IGNORED` only tune Redis's
-//! internals: `CONFIG SET` accepts any valid value, and logs that it has no effect.
-//! `redis.conf` ignores both kinds, unless `table` has a rule for the name.
+//! Those in `UNSUPPORTED` have one fixed value, and `CONFIG SET` rejects any other. Those in `IGNORED` only tune
+//! Redis's internals: `CONFIG SET` accepts any valid value, and logs that it has no effect. `redis.conf` ignores both
+//! kinds, unless `table` has a rule for the name.
 
 use crate::redis_conf::values::Kind::{Integer, Text, Word, YesNo};
 use crate::redis_conf::values::{Kind, MEMORY};
 
 /// A parameter that has no effect in HyperCache.
 pub struct Unsupported {
-    /// Lowercase.
+    /// The parameter's name, in lower case.
     pub name: &'static str,
     pub value: &'static str,
     /// Whether only its exact name matches it, as for Redis's hidden test parameters.
@@ -143,7 +143,7 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     hidden("watchdog-period", "the software watchdog is not implemented"),
 ];
 
-/// The tuning parameters. None of them can give a guarantee of durability or security that the node does not meet.
+/// The tuning parameters. Ignoring them weakens no guarantee of durability or security.
 pub const IGNORED: &[Unsupported] = &[
     unsupported("active-defrag-cycle-max", PERCENT, "25", NO_DEFRAG),
     unsupported("active-defrag-cycle-min", PERCENT, "1", NO_DEFRAG),

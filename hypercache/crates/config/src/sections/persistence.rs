@@ -42,8 +42,8 @@ settings! {
         import_from: Option<PathBuf>;
     }
     derived {
-        /// As in Redis, a database whose persistence is turned off retains its files, and each start loads them. This is
-        /// not a setting: it applies to a node that is started like `redis-server`.
+        /// As in Redis, a database whose persistence is turned off retains its files, and each start loads them. This
+        /// is not a setting: it applies to a node that is started like `redis-server`.
         retains_files: bool = false;
     }
 }

@@ -64,8 +64,9 @@ pub const fn time(least: Duration, most: Duration) -> Bound {
     Bound { unit: Unit::Nanoseconds, zero: false, least: least.as_nanos(), most: most.as_nanos() }
 }
 
-/// The limits of the two integer types of Redis's parameters.
+/// The maximum of a Redis parameter of type `int`.
 pub const INT_MAX: u64 = i32::MAX as u64;
+/// The maximum of a Redis parameter of type `long long`.
 pub const LONG_MAX: u64 = i64::MAX as u64;
 pub const KB: u64 = 1 << 10;
 pub const MB: u64 = 1 << 20;

@@ -88,7 +88,7 @@ pub trait Form<T> {
     fn print(field: &T) -> Printed;
 }
 
-/// A type that is its own form.
+/// A type that is parsed directly, and so is its own `Form`.
 pub trait Print: Clone {
     fn printed(&self) -> Printed;
 }
@@ -170,7 +170,7 @@ forms! {
     usize as Size => |it| it.0.try_into().unwrap_or(usize::MAX), |bytes| Size(*bytes as u64).printed();
     u32 as Permissions => |it| it.0, |mode| Printed::string(&format!("{mode:o}"));
     u8 as ReplicationFactor => |it| it.0, |factor| factor.printed();
-    // It applies to one start only.
+    // The recovery target is not printed, because it applies to one start only.
     Option<RecoverTo> as RecoverTo => |it| Some(*it), |_| Printed::Omitted;
     Vec<String> as Names => |it| it.0.clone(), |names| Printed::strings(names.clone(), None);
     Vec<Rename> as Renames => |it| it.0.clone(), |renames| {

@@ -389,7 +389,7 @@ proptest! {
                 let again = loaded(&config.to_yaml());
                 (config.security.requirepass, config.replicaof.password) = (None, None);
                 prop_assume!(!config.security.users.iter().any(User::has_passwords));
-                // New command names are secret too.
+                // The YAML output also redacts new command names, so they cannot round-trip.
                 prop_assume!(config.security.renamed_commands.iter().all(|rename| rename.to.0.is_empty()));
                 prop_assert_eq!(again, config);
             }

@@ -108,7 +108,7 @@ impl Entry {
         self.0.hash().and_then(Hash::earliest)
     }
 
-    /// Seconds since it was last read or written.
+    /// Seconds since the key was last read or written.
     pub fn idle_seconds(&self, now: UnixMillis) -> u64 {
         (self.idle_ticks(now) / TICKS_PER_SECOND).into()
     }
@@ -118,7 +118,7 @@ impl Entry {
         since(self.0.access().touched, now)
     }
 
-    /// When it was last read or written, in seconds since the Unix epoch.
+    /// When the key was last read or written, in seconds since the Unix epoch.
     pub fn last_access_second(&self, now: UnixMillis) -> u64 {
         unix_ticks(now).saturating_sub(self.idle_ticks(now).into()) / u64::from(TICKS_PER_SECOND)
     }
@@ -133,7 +133,7 @@ impl Entry {
         since(self.0.access().written, now)
     }
 
-    /// When and how often it was used.
+    /// When and how often the key was used.
     pub fn access(&self) -> Access {
         self.0.access()
     }
@@ -149,7 +149,7 @@ impl Entry {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
     }
 
-    /// By how much its `footprint` changes with this deadline.
+    /// The bytes by which `footprint` grows if the entry gets this deadline.
     pub(super) fn growth_with(&self, deadline: UnixMillis) -> usize {
         self.0.bytes_with(deadline).saturating_sub(self.0.bytes())
     }
@@ -159,8 +159,8 @@ impl Entry {
         self.0.bytes()
     }
 
-    /// The index of its type in `TYPE_NAMES`, its bin in that type's size histogram, and its `footprint`. The value
-    /// must not be compressed.
+    /// Returns the index of the value's type in `TYPE_NAMES`, the entry's bin in that type's size histogram, and the
+    /// entry's `footprint`. The value must not be compressed.
     #[inline(always)]
     pub(super) fn measure(&self) -> (u8, u8, usize) {
         if self.0.is_whole()
@@ -171,7 +171,8 @@ impl Entry {
         self.measure_own()
     }
 
-    /// Each arm knows its type, so a write pays for one dispatch instead of three.
+    /// As `measure`, for a separately allocated value. One `match` computes all three results, so a write pays for one
+    /// dispatch instead of three.
     #[inline(never)]
     fn measure_own(&self) -> (u8, u8, usize) {
         let ((kind, bin), own_bytes) = match self.value() {
@@ -221,8 +222,8 @@ impl Entry {
         self.0.set_access(Access { touched: ticks(now), hits: access.hits.saturating_add(1), ..access });
     }
 
-    /// Overwrites the value and the deadline, and resets the access metadata. Returns true only if the type, the length and
-    /// the footprint are unchanged.
+    /// Overwrites the value and the deadline, and resets the access metadata. Returns true only if the type, the length
+    /// and the footprint are unchanged.
     #[inline(always)]
     pub(super) fn rewrite(
         &mut self,
@@ -353,5 +354,5 @@ fn since(then: Ticks, now: UnixMillis) -> Ticks {
 #[cfg(test)]
 mod tests;
 
-// A released name.
+// An earlier name of `NewValue`, which a release has exported.
 pub use self::NewValue as Given;

@@ -18,7 +18,7 @@ use crate::value::size_class::size_class;
 const MARK_BITS: u32 = u16::BITS;
 /// What the index takes per key, if all keys have a deadline.
 pub(super) const BYTES_PER_KEY: usize = 2;
-/// The deadlines that a segment lists.
+/// The most deadlines that a segment lists.
 const LISTED_MAX: usize = 12;
 /// Later deadlines, beyond the year 10000, are clamped to this.
 const DEADLINE_MAX: UnixMillis = (u64::MAX >> MARK_BITS) - 1;
@@ -101,7 +101,7 @@ impl Timed {
         }
     }
 
-    /// Call this after changes. If no deadline is listed any more, lists the earliest deadlines of `all`.
+    /// Lists the earliest deadlines of `all`, if the list has run empty. Call this after changes.
     #[inline]
     pub fn refill<I: Iterator<Item = Due>>(&mut self, all: impl FnOnce() -> I) {
         if self.ordered.is_empty() {

@@ -91,7 +91,7 @@ impl<'a> LockedShard<'a> {
         self.shard.note_access(hash);
     }
 
-    /// Publishes all that releasing the lock would, and frees the copies that lookups have decompressed.
+    /// Publishes everything that an unlock publishes, and frees the copies that lookups have decompressed.
     pub fn publish(&mut self) {
         self.settle_compression();
         self.publish_sizes();

@@ -272,7 +272,7 @@ impl Keyspace {
     /// The shard that a hash belongs to.
     #[inline]
     pub fn shard_of(&self, hash: u64) -> usize {
-        // One shift would overflow with a single shard.
+        // Shift in two steps, because a keyspace with one shard would need a shift by 64 bits, which overflows.
         (hash >> 1 >> (63 - self.shard_bits)) as usize
     }
 

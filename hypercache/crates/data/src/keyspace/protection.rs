@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use crate::keyspace::shard::protection::Protected;
 use crate::keyspace::{Census, Keyspace};
 
-/// A shard's sizes as of its last unlock. Neither part is derived from the other, because a reader could then see no
-/// unprotected key while a protected key is removed.
+/// A shard's sizes as of its last unlock. The protected and the unprotected sizes are stored separately. If a reader
+/// derived one from the other, the removal of a protected key could briefly hide the unprotected keys.
 #[derive(Debug, Default)]
 pub(super) struct Published {
     has_prefixes: AtomicBool,
@@ -18,7 +18,7 @@ pub(super) struct Published {
 }
 
 impl Published {
-    /// `None` means that the shard has no protected prefixes.
+    /// Publishes the protected and the unprotected sizes. `None` means that the shard has no protected prefixes.
     pub(super) fn store(&self, sizes: Option<(Protected, Census)>) {
         if let Some((it, rest)) = sizes {
             let values =

@@ -27,7 +27,7 @@ use crate::simd::baseline;
 const WAYS: usize = 8;
 /// Initial bucket count, if the limit allows it.
 const BUCKETS_FIRST: usize = 64;
-/// One cache line. A smaller limit disables the history.
+/// The fewest buckets, which fill one cache line. A smaller limit disables the history.
 const BUCKETS_MIN: usize = 4;
 /// Growth factor.
 const GROWTH: usize = 4;

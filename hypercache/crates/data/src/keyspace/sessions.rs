@@ -17,7 +17,8 @@ use crate::keyspace::sessions::members::Members;
 
 /// Up to this many sessions, eviction examines all of them.
 const LOOKED_AT_MAX: usize = 16;
-/// The sample size for more sessions. It matches Redis's more accurate setting, `maxmemory-samples 10`.
+/// The number of sessions that eviction samples if there are more than `LOOKED_AT_MAX`. The number matches Redis's more
+/// accurate setting, `maxmemory-samples 10`.
 const DRAWN: usize = 10;
 /// Bytes per two-word `BTreeSet` element, including node overhead.
 pub(super) const NOTE_BYTES: usize = 24;
@@ -28,8 +29,8 @@ pub struct Sessions {
     /// How keys and their sessions are hashed.
     pub(super) hasher: KeyHasher,
     index: Index,
-    /// Sessions with a TTL, each scheduled at or before its deadline, so that an access need not reschedule
-    /// it.
+    /// The sessions with a TTL. Each is scheduled at or before its deadline, so that an access need not reschedule the
+    /// session.
     due: BTreeSet<(UnixMillis, u64)>,
     /// The number of keys in sessions with a TTL.
     pub(super) expiring: usize,

@@ -137,7 +137,7 @@ pub struct Shard {
     sessions: Option<Box<Sessions>>,
     /// Access frequencies, if the eviction policy needs them.
     usage: Option<Box<evict::Usage>>,
-    /// Set while values are compressed or wait for it.
+    /// Set while any value is compressed or is queued for compression.
     pub(super) compressing: Option<Box<Compressing>>,
     filtering: Filtering,
     removals: Removals,
@@ -460,7 +460,7 @@ impl Shard {
         self.table.ahead(hash, &self.removals)
     }
 
-    /// An entry as a scan shows it.
+    /// The entry of `key`, in the form that a scan yields.
     #[inline]
     pub fn see(&self, key: HashedKey<'_>) -> Option<Seen<'_>> {
         Some(Seen { entry: self.get(key)?, shard: self })

@@ -1,4 +1,4 @@
-//! Writes values. Those stored compactly use the compact encodings of Redis 7, if the format has them.
+//! Writes values. A value that is stored compactly gets a compact encoding of Redis 7, if the format has that encoding.
 
 use crate::rdb::listpack::Listpack;
 use crate::rdb::stream::write_stream;
@@ -164,7 +164,7 @@ fn write_hash(format: Format, hash: &Hash, writer: &mut Writer) {
             writer.number(earliest);
             let mut pairs: Vec<Pair<'_>> = hash.iter().collect();
             if !writer.is_exact {
-                // Redis keeps them in this order and relies on it.
+                // Redis relies on the fields being sorted by deadline.
                 pairs.sort_by_key(|pair| pair.deadline.unwrap_or(u64::MAX));
             }
             let elements = pairs.iter().flat_map(|pair| {

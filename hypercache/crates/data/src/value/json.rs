@@ -38,7 +38,7 @@ use crate::value::data_type::REDIS_8_LEVEL;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::shareable::Merge;
 
-/// The most arrays and objects inside one another. With the innermost value, a document has 128 levels.
+/// The maximum nesting depth of arrays and objects. With the innermost value, a document has 128 levels.
 pub const NESTING_MAX: usize = 127;
 /// The largest document, measured as JSON text without whitespace.
 pub const TEXT_BYTES_MAX: usize = 128 << 20;

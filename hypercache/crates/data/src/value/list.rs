@@ -182,8 +182,8 @@ impl List {
         }
     }
 
-    /// `range` maps the list's length to the indexes to replace. If this returns false, the form is no longer
-    /// `Integers`.
+    /// Replaces elements while the list has the form `Integers`. `range` maps the list's length to the indexes to
+    /// replace. After a result of false, the form is not `Integers`.
     #[inline(always)]
     fn try_put_integer(
         &mut self,

@@ -46,8 +46,8 @@ macro_rules! define_value {
         inline { $($inline_module:ident::$inline:ident $inline_accessors:tt,)* }
         boxed { $($boxed_module:ident::$boxed:ident $boxed_accessors:tt,)* }
     ) => {
-        /// A key's value. Types that are usually small store their head inline, and so in the key's entry.
-        /// The others are boxed.
+        /// A key's value. The head of a type that is usually small is stored inline, and therefore in the key's entry.
+        /// The other types are boxed.
         #[derive(Debug, Clone, PartialEq)]
         pub enum Value {
             Str(Str),

@@ -1,5 +1,5 @@
-//! Explores every order in which the nodes of a small cluster announce stops, hand over, drop replicas and are marked down.
-//! Leaders propose anything, as they would with an outdated map, so the metadata alone must enforce the rules.
+//! Explores every order in which the nodes of a small cluster announce stops, hand over, drop replicas and are marked
+//! down. Leaders propose anything, as they would with an outdated map, so the metadata alone must enforce the rules.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -84,7 +84,7 @@ impl Model {
         if to_stopping && (is_handover || new.in_sync.iter().any(stays)) {
             return Some(TO_STOPPING);
         }
-        // While the rest is down, no change commits at all.
+        // Once all stopping nodes are marked down, the quorum needs no check: without a quorum, no change commits.
         let is_anyone_stopping = after.stopping.iter().any(|node| after.metadata.map.is_live(*node));
         let keeps_quorum = 2 * self.all().filter(stays).count() > self.all().count() || !is_anyone_stopping;
         let is_served = keeps_quorum && new.in_sync.iter().any(stays);

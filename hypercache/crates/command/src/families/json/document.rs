@@ -29,8 +29,8 @@ pub fn reserve_values<'a>(
     memory.scratch(texts.into_iter().map(json::parse_bytes).sum())
 }
 
-/// Reserves the memory for a change to `document`. It may grow only while there is also room for its text, which a
-/// snapshot and a restart hold in one piece.
+/// Reserves the memory for a change to `document`. The document may grow only while its JSON text also fits in memory,
+/// because a snapshot and a restart hold that text in one piece.
 pub fn reserve_plan(
     memory: Memory<'_>,
     (key, document): (&[u8], Option<&Json>),

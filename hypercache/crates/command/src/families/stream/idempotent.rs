@@ -19,7 +19,7 @@ const CONFLICT: ReplyError =
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Idempotent<'a> {
     pub(super) producer: &'a [u8],
-    /// `None` if it is computed from the fields.
+    /// The request ID. `None` if the ID is computed from the fields.
     pub(super) request: Option<&'a [u8]>,
 }
 
@@ -119,8 +119,8 @@ pub(super) fn xidmprecord(cx: &mut Context<'_>, args: Args<'_>, reply: &mut Repl
     if request.is_empty() {
         return Err(ReplyError::err("idempotent ID must be non-empty"));
     }
-    // A source server may have expired a record that is still valid here, and keeps the records of deleted
-    // entries.
+    // Skip the checks for a replayed or replicated command. The source server may have expired a record that is still
+    // valid here, and it retains the records of deleted entries.
     let (now, is_checked) = (cx.now(), !cx.replays() && !cx.is_from_primary());
     let stream: &Stream = cx.peek_collection(key)?.ok_or(error::NO_SUCH_KEY)?;
     if is_checked && !stream.log().contains(id) {

@@ -4,7 +4,7 @@ use hypercache_protocol::budget::{BUDGET, Process, Purpose};
 
 use crate::test_bench::Bench;
 
-/// So large that the other tests, which share the budget, never reach it.
+/// A limit so large that the other tests, which share the budget, never reach it.
 const LIMIT: usize = usize::MAX / 2;
 
 thread_local! {
@@ -12,7 +12,7 @@ thread_local! {
     static CAN_EVICT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Has no room for writes while the calling thread says so.
+/// A process that has no memory for writes while the calling thread has set `IS_FULL`.
 struct FullProcess;
 
 impl Process for FullProcess {
@@ -34,7 +34,7 @@ fn a_search_makes_room_to_build_its_index_and_fails_only_if_it_cannot() {
     BUDGET.limit(LIMIT, FullProcess);
     let mut bench = Bench::new();
     bench.table(&[("HSET doc color red", ":1")]);
-    // The first definitions are those from startup, which fitted before.
+    // The first index counts as recovered at startup, so its build may exceed the limit for writes.
     bench.set_index("recovered ON HASH SCHEMA color TAG");
     IS_FULL.set(true);
     bench.table(&[("FT.SEARCH recovered @color:{red} NOCONTENT TIMEOUT 0", "*2 :1 $3 doc")]);

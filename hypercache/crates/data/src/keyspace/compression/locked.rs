@@ -66,7 +66,7 @@ impl LockedShard<'_> {
         before.saturating_sub(self.entry_bytes())
     }
 
-    /// Prepares a lookup of a compressed value. If it is a read at `now`, expands a value that has become hot.
+    /// Prepares a lookup of a compressed value. `now` is set for a read, which expands a value that has become hot.
     #[cold]
     pub(in crate::keyspace) fn prepare_read(&mut self, key: HashedKey<'_>, now: Option<UnixMillis>) {
         self.close();
@@ -77,7 +77,7 @@ impl LockedShard<'_> {
             && keyspace.has_room(growth, self.may_keep_hot())
         {
             self.expand_hot(key);
-            // One command can read any number of keys.
+            // Publish immediately, so that `has_room` sees this growth when the same command reads further keys.
             self.publish_sizes();
         }
     }

@@ -39,7 +39,8 @@ pub struct Access {
     pub hits: u16,
 }
 
-/// The largest `key_len` means that both lengths are in a word of their own.
+/// The start of every entry. If `key_len` has its maximum value, the key length and the text length are stored in a
+/// separate word.
 #[repr(C, packed)]
 struct Header {
     touched: u32,
@@ -106,7 +107,7 @@ pub(super) fn bytes_with_slot(key_len: usize, is_wide: bool, deadline: Option<u6
 
 fn allocate(layout: Layout) -> NonNull<u8> {
     debug_assert!(layout.size() > 0);
-    // SAFETY: neither a header nor a text that is apart is empty.
+    // SAFETY: the layout's size is not zero, because neither a header nor a separately allocated text is empty.
     NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout))
 }
 

@@ -219,8 +219,8 @@ impl Shard {
         true
     }
 
-    /// Makes the value of `key` raw, if the value is compressed and intact, and queues the value again. A value that
-    /// was in use counts as rewritten.
+    /// Expands the value of `key`, if the value is compressed and intact, and queues the value for compression again. A
+    /// value that was accessed recently is queued as a rewritten value.
     #[cold]
     pub fn expand_for_write(&mut self, key: HashedKey<'_>) {
         if self.expand(key.hash, |entry| entry.key() == key.bytes)
@@ -266,8 +266,8 @@ impl Shard {
         }
     }
 
-    /// As `take`, but the keyspace keeps its dictionary for now. Otherwise all its values would be compressed again for
-    /// each partition that is loaded.
+    /// As `take`, but the keyspace retains its dictionary for now. Otherwise all values of the keyspace would be
+    /// compressed again for each partition that a full sync loads.
     pub fn take_for_sync(&mut self, empty: Self) -> Self {
         let was_replaced = self.compressing.as_ref().is_some_and(|state| state.is_replaced);
         let taken = self.take(empty);

@@ -19,11 +19,12 @@ const NEWEST_SPARE: usize = 64;
 const UNPROVEN_WEIGHT: Rank = 8;
 /// The size weight of an entry whose footprint is the mean of its shard.
 const MEAN_WEIGHT: Rank = 16;
-/// The lowest size weight. Wider bounds would avoid few further misses, and would miss more bytes.
+/// The lowest size weight. A wider range of weights would barely improve the hit ratio, and would lower the byte hit
+/// ratio.
 const WEIGHT_MIN: Rank = MEAN_WEIGHT / 2;
 /// The highest size weight.
 const WEIGHT_MAX: Rank = MEAN_WEIGHT * 8;
-/// The LFU class of entries with a frequency of zero, which is above all others.
+/// The LFU class of entries with a frequency of zero. It is the highest class, so these entries are evicted first.
 const UNUSED_CLASS: Rank = 64;
 /// Bits of a rank that encode the last access time.
 const SINCE_BITS: u32 = 48;
@@ -34,7 +35,7 @@ pub struct Usage {
     pub(super) popularity: Popularity,
     /// Keys that have arrived since `grace_from` was last moved.
     arrived: usize,
-    /// Keys written after this are among the newest.
+    /// Keys written after this time are in their grace period.
     grace_from: Ticks,
     grace_next: Ticks,
     /// Hashes of new keys that await an admission decision, oldest first.
@@ -208,8 +209,8 @@ impl Shard {
         1
     }
 
-    /// The hash of the next key whose grace period has ended. Each gets one admission decision, as in
-    /// TinyLFU; random sampling would find few of them.
+    /// The hash of the next key whose grace period has ended. Each such key gets one admission decision, as in TinyLFU.
+    /// The keys are queued, because random sampling would find few of them.
     fn next_of_the_newest(&mut self) -> Option<u64> {
         let grace = self.len() / GRACE_SHARE;
         let usage = self.usage.as_mut()?;
@@ -279,7 +280,8 @@ impl Shard {
         let frequency = 2 * Rank::from(usage.popularity.estimate(hash).saturating_sub(u8::from(!proven)));
         let size_weight = self.size_weight(entry);
         if frequency == 0 {
-            // Here size only changes how long a key stays. Otherwise small unused keys would never be evicted.
+            // For an unused key, size weights only the idle time, not the class. Otherwise small unused keys would
+            // never be evicted.
             return (UNUSED_CLASS - Rank::from(proven)) << SINCE_BITS
                 | weighted_idle(entry, size_weight, now);
         }
@@ -311,8 +313,8 @@ fn weighted_idle(entry: &Entry, size_weight: Rank, now: UnixMillis) -> Rank {
     if proven { idle } else { UNPROVEN_WEIGHT * (idle + MEAN_WEIGHT / 2) }
 }
 
-/// The factors of √2 from `WEIGHT_MIN` to a size weight. Rounds toward the mean, so that entries of similar
-/// size rank equally.
+/// The number of factors of √2 between `WEIGHT_MIN` and a size weight. Rounds toward the mean, so that entries of
+/// similar size rank equally.
 fn half_doublings(size_weight: Rank) -> Rank {
     let squared = size_weight * size_weight;
     let log = if size_weight < MEAN_WEIGHT { squared.next_power_of_two().ilog2() } else { squared.ilog2() };

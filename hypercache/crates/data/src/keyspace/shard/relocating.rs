@@ -46,7 +46,7 @@ pub struct ShardCursor {
 
 #[derive(Debug)]
 struct Unfinished {
-    /// The hash of its key.
+    /// The hash of the value's key.
     hash: u64,
     has_moved: bool,
 }
@@ -59,8 +59,8 @@ impl ShardCursor {
 }
 
 impl Shard {
-    /// Defragments the next few dozen entries, or the next part of a large value, moving the allocations that `is_sparse`
-    /// selects. Returns `None` at the end of the shard.
+    /// Defragments the next few dozen entries, or the next part of a large value, moving the allocations that
+    /// `is_sparse` selects. Returns `None` at the end of the shard.
     pub fn relocate(
         &mut self,
         cursor: &mut ShardCursor,
@@ -114,7 +114,7 @@ impl Shard {
                 return;
             }
             let after = Noted::of(entry);
-            // A copy has no spare capacity.
+            // The entry may have shrunk, because a moved value has no spare capacity.
             if after.bytes != before.bytes {
                 *entry_bytes = *entry_bytes - before.bytes + after.bytes;
                 let hash = hasher.hash(entry.key());
@@ -141,7 +141,7 @@ impl Shard {
     }
 }
 
-/// Whether the value is neither a string nor compressed.
+/// Whether defragmentation walks the value's inner allocations. Strings and compressed values have none.
 fn is_walked(entry: &Entry) -> bool {
     entry.plain().is_some_and(|value| value.as_str().is_none())
 }

@@ -5,13 +5,13 @@ use fearless_simd::u8x16;
 
 use crate::simd::baseline;
 
-/// The digits of a SHA-256 hash.
+/// The most digits that are packed: the length of a SHA-256 hash.
 pub(super) const DIGITS_MAX: usize = 2 * BYTES_MAX;
 pub(super) const BYTES_MAX: usize = 32;
 pub(super) const UUID_CHARS: usize = 36;
 /// Packed bytes per step. It is also the smallest packed size of a text.
 const STEP: usize = 8;
-/// The groups of a UUID: where each begins among the digits, and its length.
+/// The groups of a UUID. The first element is a group's offset among the digits, and the second is its length.
 const GROUPS: [(usize, usize); 5] = [(0, 8), (8, 4), (12, 4), (16, 4), (20, 12)];
 
 #[inline(always)]
@@ -26,7 +26,7 @@ fn unpack_step(packed: &[u8], digits: &mut [u8]) {
     digits[..2 * STEP].copy_from_slice(&text.to_array());
 }
 
-/// Returns false if one of the characters is not a digit.
+/// Packs `2 * STEP` digits. Returns false if one of the characters is not a digit.
 #[inline(always)]
 fn pack_step(digits: &[u8], packed: &mut [u8]) -> bool {
     let text = u8x16::from_slice(baseline(), &digits[..2 * STEP]);
@@ -53,7 +53,7 @@ fn steps(len: usize) -> impl Iterator<Item = usize> {
     (0..len.div_ceil(STEP)).map(move |step| (step * STEP).min(len - STEP))
 }
 
-/// A quick test that most other text fails.
+/// Whether `pack` may succeed for `text`. This quick test rejects most other text.
 #[inline(always)]
 pub(super) fn may_pack(text: &[u8]) -> bool {
     (2 * STEP..=DIGITS_MAX).contains(&text.len())
@@ -75,7 +75,7 @@ pub(super) fn unpack(packed: &[u8], digits: &mut [u8]) {
     }
 }
 
-/// Returns false unless `text` is a lowercase UUID with hyphens.
+/// Packs a UUID. Returns false unless `text` is a lowercase UUID with hyphens.
 #[inline]
 pub(super) fn pack_uuid(text: &[u8], packed: &mut [u8]) -> bool {
     if text.len() != UUID_CHARS || [text[8], text[13], text[18], text[23]] != *b"----" {

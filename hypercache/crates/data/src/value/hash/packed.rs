@@ -18,8 +18,8 @@ const RESHAPED: u8 = 2;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Packed {
-    /// The length of the names and the names, unless there is a shape. Then the values, each after its deadline if it
-    /// has one.
+    /// The length of the names, the names, and the values. With a shape, only the values are present. A field's
+    /// deadline, if any, precedes its value.
     pub(super) bytes: Counted,
     shape: Option<Shape>,
     flags: u8,

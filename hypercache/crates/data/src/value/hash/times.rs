@@ -15,7 +15,7 @@ pub struct Times {
     ordered: Option<Box<Tree>>,
 }
 
-/// Selects the entries before this one, by deadline and then by slot.
+/// A predicate for the entries that sort before this `deadline` and `slot`.
 fn before(deadline: u64, slot: u32) -> impl Fn(Entry) -> bool {
     move |other| (other.ordinal(), other.slot) < (deadline, slot)
 }

@@ -160,7 +160,7 @@ impl Node {
         })
     }
 
-    /// The most containers inside one another, including this one.
+    /// The nesting depth of containers, including this node.
     pub(super) fn nesting(&self) -> usize {
         self.child_count()
             .map_or(0, |_| 1 + self.children().map(|(_, child)| child.nesting()).max().unwrap_or(0))

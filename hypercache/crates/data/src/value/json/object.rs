@@ -19,7 +19,7 @@ type Slot = Option<(Text, Node)>;
 /// A JSON object.
 #[derive(Debug, Clone, Default)]
 pub struct Object {
-    /// Without an index, no slot is empty.
+    /// The members. Only an object with an index can have empty slots.
     slots: Vec<Slot>,
     index: Option<Box<Index>>,
     /// The total size of the names and values.

@@ -128,7 +128,7 @@ impl Chunk {
         Self { bytes, start: 0, len: edit.len, weight: edit.weight }
     }
 
-    /// Neither chunk may be empty.
+    /// Appends the entries of `other`. Neither chunk may be empty.
     pub(super) fn append(&mut self, other: &Self) {
         let (ours, more) = (self.entries().bytes, other.entries().bytes);
         let last = ours.len() - 1;

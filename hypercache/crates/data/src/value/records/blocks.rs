@@ -1,4 +1,4 @@
-//! A vector of records. Neighbours share an allocation, so a short record costs under four bytes besides its own.
+//! A vector of records. Neighbouring records share an allocation, so a short record has under four bytes of overhead.
 
 use std::ops::Range;
 
@@ -58,7 +58,7 @@ impl Block {
         let (extent, before) = (self.extent(at), self.bytes.len());
         counted::replace(&mut self.bytes, extent, record);
         let growth = self.bytes.len().wrapping_sub(before) as u16;
-        // A loop over all bounds is vectorized.
+        // Loop over all bounds, not only the later ones, so that the compiler vectorizes the loop.
         for (number, end) in (0..).zip(&mut self.bounds.0[1..]) {
             *end = end.wrapping_add(if number >= at as i16 { growth } else { 0 });
         }
