@@ -30,11 +30,11 @@ struct Client {
     store: AmazonS3,
     /// Sends a checksum header with each write, which a bucket with Object Lock requires.
     checksum_store: AmazonS3,
-    /// Some compatible servers do not implement that header.
+    /// Whether the server has refused the checksum header, which some S3-compatible servers do not implement.
     refuses_checksums: AtomicBool,
     access: S3Access,
     interrupt: Interrupt,
-    /// Always set until the drop.
+    /// `None` only while the bucket is being dropped.
     runtime: Option<Runtime>,
 }
 
@@ -165,7 +165,7 @@ fn builder(bucket: &str, access: &S3Access) -> io::Result<AmazonS3Builder> {
     // A request that has timed out is repeated once.
     let retry =
         RetryConfig { max_retries: RETRIES_MAX, retry_timeout: access.timeout * 3 / 2, ..Default::default() };
-    // With an explicit provider, the library creates none that queries a metadata service.
+    // With an explicit credential provider, the library does not create a provider that queries a metadata service.
     let mut builder = AmazonS3Builder::new()
         .with_credentials(Arc::new(StaticCredentialProvider::new(credential)))
         .with_bucket_name(bucket)

@@ -5,7 +5,7 @@ use std::io;
 
 use hypercache_config::backup::S3Access;
 
-/// The most that is shown of a text from the server.
+/// The maximum number of characters that are shown of a text from the server.
 const CHARACTERS_MAX: usize = 300;
 /// Precedes the status and the body of a response in the library's message.
 const STATUS_MARK: &str = "status code: ";
@@ -65,7 +65,7 @@ fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
 fn redact(text: String, access: &S3Access) -> String {
     let credentials = &access.credentials;
     let secrets = [&credentials.secret_access_key, &credentials.access_key_id];
-    // A shorter one is no secret, and would also match parts of ordinary words.
+    // A very short credential is not secret, and would also match parts of ordinary words.
     let secrets = credentials.session_token.iter().chain(secrets).filter(|secret| secret.0.len() >= 6);
     secrets.fold(text, |text, secret| text.replace(&secret.0, "(redacted)"))
 }

@@ -127,7 +127,7 @@ impl Actor {
         !(self.client.is_empty() && self.host.is_empty() && self.hosts.is_empty())
     }
 
-    /// Whether some activity is this actor's.
+    /// Whether activity with these labels belongs to this actor. An empty label of the actor matches any value.
     pub(crate) fn has(&self, it: Labels<'_>) -> bool {
         let labels = [it.client, it.user, it.host, it.command, it.store, it.pattern];
         self.labels().into_iter().zip(labels).all(|(own, label)| own.is_empty() || own == label)

@@ -110,14 +110,14 @@ impl Request {
         Self { periods, changes: None, has_default_baseline: false }
     }
 
-    /// A baseline that ends before an incident, if the default one would reach into it.
+    /// A baseline that ends before an incident's `onset`, if the default baseline would overlap the incident.
     fn baseline_before(&self, onset: UnixMillis) -> Option<Period> {
         let (from, to) = *self.periods.first().filter(|_| self.has_default_baseline)?;
         let end = onset.saturating_sub(MARGINS_MS[0]) / STEP_MS * STEP_MS;
         (onset < to && to - onset <= INCIDENT_AGE_MAX_MS).then(|| (end.saturating_sub(to - from), end))
     }
 
-    /// Adds the baseline from before an incident, if every node has sent one.
+    /// Adds the baseline from before an incident, if every node has sent a frame for that baseline.
     fn with_incident(&self, survey: &Survey<Reply>) -> Self {
         let mut request = self.clone();
         let sent: Vec<_> = frames(survey, self.periods.len()).collect();

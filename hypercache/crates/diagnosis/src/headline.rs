@@ -90,7 +90,7 @@ pub(crate) fn of(finding: &Finding, now: UnixMillis) -> Headline {
         .unwrap_or_else(|| sentence.fill(&claim, Omitted::Time))
 }
 
-/// The client that has made the change which explains a finding, or else the finding's own actor.
+/// The client that made the change that explains a finding. Without such a client, the finding's own actor.
 pub(crate) fn actor(finding: &Finding) -> Actor {
     finding.operator().and_then(|it| it.client.as_deref()).map_or_else(|| finding.actor.clone(), Actor::parse)
 }

@@ -3,10 +3,11 @@
 /// A row of the reference: the kinds that it describes, and its other cells.
 pub type Row = (&'static [Kind], &'static [&'static str]);
 
-/// Takes the rows under each heading of the reference. A kind with a second row has its name only in the first.
+/// Takes the rows under each heading of the reference. If a kind has two rows, only the first gives the kind's name.
 macro_rules! kinds {
     ($($heading:literal { $($($kind:ident $($name:literal)?),+ [$($cell:literal),+])* })*) => {
-        /// The history and mutes store a kind by name instead, so they also preserve the kinds of newer versions.
+        /// A kind of finding. The history and the mutes store a kind's name instead of this enum, so that they also
+        /// preserve the kinds of newer versions.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Kind {
             $($($($(#[doc = $name] $kind,)?)+)*)*

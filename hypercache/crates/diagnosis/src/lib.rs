@@ -65,7 +65,7 @@ pub struct Sources {
     pub telemetry: Telemetry,
     /// None on a standalone node.
     pub cluster: Option<Arc<Cluster>>,
-    /// The variable that has set the password, if clients may not expect one.
+    /// The environment variable that has set the password, if clients may not expect a password.
     pub password_variable: Option<String>,
     /// The history.
     pub recording: Arc<Recording>,

@@ -82,7 +82,7 @@ impl Diagnoser {
     fn probe_replicas(&self) -> Option<BTreeMap<NodeId, bool>> {
         let replication = self.sources.durability.replication()?;
         let (began, mut before) = (Instant::now(), replication.standing());
-        // A node that returns must not be judged by the time when it was down.
+        // Skip the nodes that are down, so that their downtime does not count as lag after they return.
         let cluster = self.sources.cluster.as_ref()?;
         before.retain(|node, _| cluster.view().map().is_live(*node));
         if before.values().all(|replica| replica.lacks == 0) {
@@ -104,7 +104,8 @@ impl Diagnoser {
 }
 
 impl Readings {
-    /// The hot key counters fade slowly, so their differences say more about the present.
+    /// Measures the hot keys from the increase of their counters, because the counters themselves decay too slowly to
+    /// show the present rates.
     fn measure_hot_keys(&mut self, store: &Store) {
         let name = store.name();
         if self.baselines.get(&name).is_some_and(|(at, _)| at.elapsed() < HOT_PERIOD) {

@@ -7,7 +7,7 @@ use hypercache_store::prefixes;
 use hypercache_store::prefixes::{Onsets, Row, WriteCounts};
 use serde::{Deserialize, Serialize};
 
-/// Mirrors `prefixes::Behavior`, which documents the fields. A node of an older build sends none of it.
+/// Mirrors `prefixes::Behavior`, which documents the fields. A node of an older build sends no profile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Profile {
@@ -201,7 +201,7 @@ impl Profile {
         }
     }
 
-    /// Whether some of its keys have had this type.
+    /// Whether some of the pattern's keys have had this type.
     pub(super) fn has_type(&self, name: &str) -> bool {
         TYPE_NAMES.iter().position(|known| *known == name).is_some_and(|index| self.types & (1 << index) != 0)
     }
@@ -210,7 +210,7 @@ impl Profile {
         self.now.saturating_sub(time) as f64 / 1e3
     }
 
-    /// An episode whose last event is at most this old.
+    /// Returns `episode` if its last event is at most `seconds` old.
     pub(super) fn recent(&self, episode: Option<Episode>, seconds: f64) -> Option<Episode> {
         episode.filter(|it| self.now.abs_diff(it.last) as f64 <= seconds * 1e3)
     }

@@ -80,7 +80,7 @@ impl Recording {
         })
     }
 
-    /// Adds a node's changes from a time on. Adding one twice has no effect.
+    /// Adds a node's changes from the time `from` on. Adding a change twice has no effect.
     fn note_changes(&self, node: &str, changes: &[changes::Change], from: UnixMillis) {
         for change in
             changes.iter().filter(|change| change.time >= from && self.history.settings.is_enabled())
@@ -141,7 +141,7 @@ impl Diagnoser {
     }
 }
 
-/// Where a rule does not know when a problem began, uses the start that the history has recorded.
+/// Gives each finding that has no start time the start that the history has recorded.
 pub(super) fn add_starts(found: &mut [Finding], nodes: &[(String, Evidence)]) {
     for finding in found.iter_mut().filter(|finding| finding.since.is_none()) {
         finding.since = open_since(finding.kind, &finding.culprit, nodes);

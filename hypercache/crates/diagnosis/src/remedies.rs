@@ -98,11 +98,12 @@ impl<'a> Advisor<'a> {
     pub(crate) fn offer(&self, finding: &Finding) -> Option<Remedy> {
         let rule = || self.rule(finding).map(Remedy::Rule).filter(|it| it.line().is_some());
         let protection = || self.protection(finding).map(Remedy::Protection).filter(|it| it.line().is_some());
-        // A protection affects no client, but it does not help a cache whose keys are evicted too.
+        // A protection affects no client, but does not help if the keys of a cache are also being evicted.
         if protection::harms_cache(finding) { rule().or_else(protection) } else { protection().or_else(rule) }
     }
 
-    /// The rule that applies to what a finding's culprit does. A rule that refuses is preferred.
+    /// The rule in force that applies to the activity of a finding's culprit. A rule that refuses commands is
+    /// preferred.
     pub(crate) fn holder(&self, finding: &Finding) -> Option<&Report> {
         let actor = self.culprit(finding, self.approach(finding)?);
         let holds = |it: &&Report| !it.rule.dry_run && scope::applies_to(&it.rule.conditions, &actor);

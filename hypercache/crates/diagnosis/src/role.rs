@@ -76,12 +76,12 @@ impl Pattern {
         self.value(Figure::Puts) + self.value(Figure::Claims)
     }
 
-    /// Whether its values say no more than that the key exists.
+    /// Whether the pattern's values only mark that their keys exist.
     pub(super) fn has_markers(&self) -> bool {
         self.stores() > 0.0 && self.value(Figure::ValueBytes) <= self.stores() * MARKER_BYTES_MAX
     }
 
-    /// Whether a fair part of its writes set or keep a TTL.
+    /// Whether a significant share of the pattern's writes set or keep a TTL.
     pub(super) fn has_ttls(&self) -> bool {
         let given = self.value(Figure::RelativeTtls) + self.value(Figure::AbsoluteTtls);
         let without = self.value(Figure::WritesWithoutTtl);

@@ -87,16 +87,16 @@ pub(super) struct Finding {
     /// Orders findings of one severity: roughly the share of the traffic or the memory that is affected.
     pub impact: f64,
     pub culprit: Culprit,
-    /// The client that causes it, and what that client does.
+    /// The client that causes the problem, and what that client does.
     pub actor: Actor,
-    /// What it harms, if its claim names that.
+    /// What the problem harms, if the claim names a victim.
     pub victim: Option<Culprit>,
-    /// See `headline`. If it is empty, the kind's claim applies.
+    /// See `headline`. If the claim is empty, the default claim of the kind applies.
     pub claim: String,
     /// Whether the problem is harmless, because it has always existed or is recovering. A notice leaves the status
     /// healthy.
     pub is_notice: bool,
-    /// Whether the harm is due to what the actor has begun to write: it fills a store, or changes the type of keys.
+    /// Whether the harm is due to the actor's new writes, which fill a store or change the type of keys.
     pub is_due_to_writes: bool,
     /// The measure that has risen: a shift's measure, or `Writes` for a queue that receives more than it delivers.
     pub measure: Option<Measure>,
@@ -115,7 +115,7 @@ pub(super) struct Finding {
     pub trace_id: Option<String>,
     /// When the problem began, if the evidence shows it.
     pub since: Option<UnixMillis>,
-    /// The change that explains it.
+    /// The change that explains the problem.
     pub cause: Option<Change>,
     /// The findings that follow from this finding, or from its cause.
     pub symptoms: Vec<Finding>,
@@ -183,7 +183,7 @@ impl Finding {
         if is_critical { Self { severity: Severity::Critical, ..self } } else { self }
     }
 
-    /// Adds the newest trace that fits.
+    /// Attaches the newest trace for which `fits` returns true.
     fn traced(self, nodes: &Nodes, fits: impl Fn(&Trace) -> bool) -> Self {
         let trace = nodes.iter().flat_map(|(_, node)| &node.traces).find(|trace| fits(trace));
         Self { trace_id: trace.map(|trace| trace.id.clone()), ..self }

@@ -37,7 +37,8 @@ impl Query for Candidates {
     }
 }
 
-/// The query to ask the nodes, so that hidden keys do not use up the `COUNT`.
+/// The query for the nodes. If some keys are hidden from `viewer`, the query asks for more keys, so that hidden keys do
+/// not use up the `COUNT`.
 pub fn candidates(query: &TopKeys, viewer: &Viewer) -> Candidates {
     Candidates(TopKeys {
         count: if viewer.sees_all_keys() { query.count } else { KEYS_MAX },

@@ -130,7 +130,7 @@ pub(super) struct Vitals {
     pub unheard: Vec<Channel>,
     /// The subscribers whose output buffers keep growing.
     pub laggards: Vec<Laggard>,
-    /// Negative if it has expired.
+    /// Negative if the certificate has expired.
     pub certificate_seconds_left: Option<i64>,
     /// How far the node's clock is ahead of the cluster time, if that exceeds the bound.
     pub clock_skew_micros: Option<i64>,
@@ -182,7 +182,7 @@ impl Diagnoser {
         } else {
             Vec::new()
         };
-        // Visiting all clients and meters takes too long for the lock, which `DIAGNOSE` needs.
+        // Visit the clients and meters outside the lock: the visit takes long, and `DIAGNOSE` needs the lock.
         let ends_period = self.watch.lock().ticks.is_multiple_of(PERIOD_TICKS);
         let period = ends_period.then(|| {
             (Hosts::measure(&sources.clients), Subscribers::measure(&sources.clients), self.latency_totals())

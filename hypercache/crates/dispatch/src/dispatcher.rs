@@ -339,7 +339,8 @@ impl Dispatch {
         outcome
     }
 
-    /// Drops the indexes of the stores that a transaction or a script has flushed. Its locks must be released.
+    /// Drops the indexes of the stores that a transaction or a script has flushed. The caller must have released the
+    /// locks.
     #[inline]
     fn finish_flushes(&self, session: &mut Session) {
         if !session.atomic.flushed_indexes.is_empty() {
@@ -359,7 +360,8 @@ impl Dispatch {
         let changes = outcome.as_ref().map_or(0, |done| done.effects.changes);
         let nested = Nested { changes, store, execution_ns: began.elapsed_ns(), reply_bytes, error };
         let recorder = Recorder { telemetry: &self.node.telemetry, profiler: &self.node.profiler };
-        // Whether a transaction waits is known only when it commits.
+        // Whether a transaction's reply has to wait is known only at the commit, so defer the reports if any reply can
+        // wait.
         session.defers |= !session.in_script && self.node.durability.can_delay();
         recorder.nested(call, session, nested);
     }

@@ -5,7 +5,7 @@ use hypercache_protocol::resp::ReplyWriter;
 
 /// A Redis module whose commands are built in.
 pub struct Module {
-    /// The name under which Redis lists it.
+    /// The name under which Redis lists the module.
     pub name: &'static str,
     /// The version whose commands are implemented, with two decimal digits each for minor and patch.
     pub version: u32,
@@ -13,7 +13,7 @@ pub struct Module {
 }
 
 impl Module {
-    /// Whether a command belongs to it.
+    /// Whether a command belongs to this module.
     pub fn has(&self, command: &Command) -> bool {
         self.prefixes.iter().any(|prefix| command.name.starts_with(prefix))
     }

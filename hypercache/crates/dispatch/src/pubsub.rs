@@ -223,7 +223,7 @@ fn publish<const SHARD: bool>(cx: &mut Context<'_>, args: Args<'_>, reply: &mut 
         let local = cx.node.broker.announce(topic, channel, payload);
         let all =
             cx.node.router.as_ref().map_or(local, |router| router.count_receivers(topic, channel, local));
-        // A subscriber that is counted has the message before the publisher has the reply.
+        // Hold the publisher's reply until every counted subscriber has the message.
         cx.session.await_commit(PendingCommit { has_messages: all > local, ..PendingCommit::default() });
         all
     } else if SHARD {

@@ -9,7 +9,8 @@ use hypercache_store::Registry;
 const LOADING: ReplyError =
     ReplyError::new("LOADING", "the full sync from the primary is not complete; see INFO replication");
 
-/// Lets only the current link write, also after a cut-over, and lets no client read an incomplete data set.
+/// While the node follows a Redis primary, only the current link may write. A former link may not write even after a
+/// cut-over. No client may read an incomplete data set.
 #[inline(always)]
 pub fn admit(registry: &Registry, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
     if registry.following().link() == session.link { Ok(()) } else { admit_other(registry, call) }

@@ -89,7 +89,7 @@ pub fn queue(
     } else if let Some(Err(refused)) = session.transaction.as_ref().map(|all| all.check_memory(call.args)) {
         Err(refused.into())
     } else if evicts_elsewhere(engine.registry(), session.store) {
-        // Only the leader can evict, so it checks the memory limit when it gets the transaction.
+        // Only the leader can evict, so the leader checks the memory limit when it receives the transaction.
         Ok(None)
     } else {
         match engine.evict_for(call, session) {
@@ -151,7 +151,8 @@ fn watch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let watched = session.watched.get_or_insert_with(|| WatchList::new(Arc::clone(registry)));
     watched.add(store, args.from(1), now, listener)?;
     if let Some((streams, store)) = registry.streams().zip(registry.selected(store)) {
-        // Earlier writes do not abort the transaction, so a read at a replica must not miss them.
+        // Writes from before the `WATCH` do not abort the transaction, so a later read at a replica must see them. The
+        // reply therefore waits until the replicas have acknowledged those writes.
         let mut due = PendingCommit::default();
         let sections =
             args.from(1).iter().map(|key| registry.section(store, Place::within(store, key).shard));

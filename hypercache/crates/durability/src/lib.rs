@@ -323,7 +323,7 @@ impl LocalStorage for Durability {
     }
 }
 
-/// How long a write may wait for its fsync. None if a store with a WAL never syncs it, or if no store has one.
+/// How long a write may wait for its fsync. None if a store with a WAL never syncs the WAL, or if no store has a WAL.
 pub fn longest_wait(stores: impl Iterator<Item = Persistence>) -> Option<Duration> {
     let mut longest = None;
     for store in stores.filter(|store| store.mode.logs()) {

@@ -49,11 +49,11 @@ struct Waiter {
     /// The command to run when a key becomes ready.
     args: OwnedArgs,
     awaited: Awaited,
-    /// `Awaited::retry_at` of its latest run.
+    /// `Awaited::retry_at` of the command's latest run.
     retry_at: AtomicU64,
-    /// The keys it waits for, each with its index among the arguments.
+    /// The keys that the command waits for, each with its index among the arguments.
     keys: Vec<(KeyPlace, usize)>,
-    /// All keys that it touches.
+    /// All keys that the command touches.
     touched: Places,
     _held: Held,
 }
@@ -68,7 +68,7 @@ pub struct Waiters {
     by_id: Mutex<HashMap<u64, Arc<Waiter>>>,
 }
 
-/// A waiter's position in the queues of its keys. Dropping it leaves the queues.
+/// A waiter's position in the queues of its keys. Dropping the `Place` removes the waiter from the queues.
 #[derive(Debug)]
 pub struct Place {
     waiters: Arc<Waiters>,
@@ -119,8 +119,8 @@ impl Waiters {
         }
     }
 
-    /// Fails the commands that are blocked on shards that this node no longer leads. `holds` selects those by store
-    /// index and shard index.
+    /// Fails the commands that are blocked on shards that this node no longer leads. `holds` selects those shards by
+    /// store index and shard index.
     pub fn refuse_where(&self, holds: impl Fn((usize, usize)) -> bool) {
         if self.is_empty() {
             return;
@@ -243,7 +243,7 @@ impl Waiter {
 }
 
 impl Engine {
-    /// Locks the shards of `keys`. For a write, it also locks the keys that their blocked commands touch.
+    /// Locks the shards of `keys`. For a write, also locks the keys that are touched by the commands blocked on `keys`.
     pub fn lock(&self, mut keys: Places, writes: bool) -> Result<Locks<'_>, ReplyError> {
         // Many transactions use a single key, and locking one place is faster.
         keys.dedup();

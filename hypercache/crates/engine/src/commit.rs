@@ -37,7 +37,7 @@ impl Engine {
         }
     }
 
-    /// Whether shards are locked, and the replicas have acknowledged all writes to them.
+    /// Whether at least one shard is locked, and the replicas have acknowledged all writes to the locked shards.
     #[inline(never)]
     fn is_confirmed(&self, streams: &dyn Streams, locks: &Locks<'_>) -> bool {
         let unconfirmed =

@@ -72,8 +72,8 @@ impl Disposal {
 
 fn free(queue: &mpsc::Receiver<Garbage>, objects: &Objects) {
     for first in queue {
-        // One `Yielder` covers the whole backlog. With a new one for each item, garbage could arrive faster than it is
-        // freed.
+        // One `Yielder` covers the whole backlog. With a new `Yielder` for each item, garbage could arrive faster than
+        // it is freed.
         let mut yielder = Yielder::begin();
         for garbage in std::iter::once(first).chain(queue.try_iter()) {
             let count = garbage.objects() as u64;

@@ -16,7 +16,7 @@ use hypercache_telemetry::catalogue;
 
 use crate::{Engine, transaction};
 
-/// If at most this many shards are locked, they approximate the shards that the command touches.
+/// If at most this many shards are locked, `check_lead` checks all of them instead of locating the command's keys.
 const FEW_SHARDS: usize = 8;
 
 /// Whether a replica can serve a command: it names its keys, is read-only, does not block, and is not tracked for
@@ -105,7 +105,7 @@ impl Engine {
                 locks.places().filter_map(|(store, shard)| Some((self.registry.get(store)?, shard)));
             places.try_for_each(|(store, shard)| check(store, shard))
         } else {
-            // More is locked than the command touches, so check only its own keys.
+            // More shards are locked than the command touches, so check only the command's own keys.
             let keys = call.command.spec.keys.positions(call.args).map(|at| &call.args[at]);
             let mut places = keys.filter_map(|key| Place::of(&self.registry, store.index(), key));
             places.try_for_each(|place| check(store, place.shard))

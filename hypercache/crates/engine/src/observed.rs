@@ -86,7 +86,7 @@ impl<E: Executor> Executor for Observed<E> {
             cold_path();
             reply.truncate(mark);
             if session.for_peer && error.not_run().is_some() {
-                // The client's node sends the command again, so this is not a failure yet.
+                // The node that forwarded the command sends it again, so this error is not a failure yet.
                 return result;
             }
         }

@@ -35,7 +35,8 @@ impl WriteSize {
         Self { bytes: self.bytes + args.extent(), arguments: self.arguments + args.len() }
     }
 
-    /// The memory for the new data, and for `copies` copies of the requests. Most elements take two arguments.
+    /// The memory for the new data, and for `copies` copies of the requests. The estimate assumes two arguments per
+    /// element.
     #[inline]
     fn memory(self, copies: usize) -> usize {
         (1 + copies) * self.bytes + self.arguments * ELEMENT_BYTES / 2
@@ -219,7 +220,8 @@ impl Engine {
         reserve_on_replicas(&self.registry, Place::within(store, key), size.memory(REPLICA_COPIES))
     }
 
-    /// A write to keys of several partitions is replicated as the whole values of those keys. Reserves memory for them.
+    /// A write to keys of several partitions is replicated as the whole values of those keys. Reserves memory for those
+    /// values.
     pub(super) fn reserve_across_partitions(
         &self,
         call: &Call<'_>,

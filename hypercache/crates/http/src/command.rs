@@ -99,7 +99,7 @@ fn runs_over_http(command: &Command) -> bool {
         || command.has_or_inherits(Flags::HTTP)
 }
 
-/// Whether it is `REPLICAOF NO ONE`. The other form replaces all data, and requires RESP.
+/// Whether the command is `REPLICAOF NO ONE`. `REPLICAOF host port` replaces all data, and requires RESP.
 fn is_promotion(command: &Command, args: &OwnedArgs) -> bool {
     let args = args.view();
     matches!(command.spec.run, Run::Node(NodeCommand::ReplicaOf))

@@ -109,8 +109,8 @@ impl FromRequestParts<Arc<HttpState>> for RequestContext {
 }
 
 impl RequestContext {
-    /// The numbered database whose data the request is about, if it does not exist yet. A request for the store itself
-    /// does not count as a use.
+    /// The numbered database whose data the request is about, if that database does not exist yet. A request about the
+    /// store itself, rather than its data, returns none.
     fn unused_database(&self) -> Option<usize> {
         let named = if self.names_store() {
             let is_store_itself = !self.uri.path().starts_with(FILTERS) && self.segment(4).is_empty();

@@ -184,8 +184,8 @@ impl<'a> Runner<'a> {
         self.read(&reply)
     }
 
-    /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if one of them fails, unless
-    /// `tolerated` is its error code: its reply is then null.
+    /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if a command
+    /// fails. A command that fails with the error code `tolerated` gets a null reply instead.
     pub async fn run_pipeline(
         &mut self,
         commands: &[OwnedArgs],
@@ -301,7 +301,7 @@ impl<'a> Runner<'a> {
         reply: &mut ReplyWriter,
     ) -> Result<Flow, Problem> {
         let call = Call { command, args: args.view(), received: self.received, position: self.commands };
-        // The waits of earlier commands are not part of this one's execution.
+        // The waits of earlier commands are not part of this command's execution.
         self.session.timer.resume();
         // Only the first command can be shed, so that a request that has started runs to completion.
         if self.commands == 0

@@ -194,7 +194,7 @@ async fn connection(stream: TcpStream, client: SocketAddr, router: Router, state
     }
 }
 
-/// A plain or encrypted connection. As a trait object, it needs only one instance of hyper's server.
+/// A plain or encrypted connection. With a trait object, hyper's server is compiled only once.
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}

@@ -100,8 +100,8 @@ pub async fn write(
     Ok(runner.run(parts).await? != Frame::Null)
 }
 
-/// Returns a key's value and its remaining TTL in seconds, or none if the key does not exist. It uses one command, so
-/// that it counts as one lookup.
+/// Returns a key's value and its remaining TTL in seconds, or none if the key does not exist. Uses one command, so that
+/// the read counts as one lookup.
 pub async fn read(runner: &mut Runner<'_>, key: &[u8]) -> Result<Option<(Bytes, Option<f64>)>, Problem> {
     runner.require_named("GET")?;
     let Frame::Array(parts) = runner.run([b"GETPTTL", key]).await? else {

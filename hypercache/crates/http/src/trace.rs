@@ -102,7 +102,7 @@ pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, 
             let (method, status, message) = (method.as_str(), problem.status.as_u16(), &problem.detail);
             observed.context().scope(|| RequestFailed { method, route: &route, status, message }.emit());
         }
-        // A command that the console's command line cannot run is no failure of an application.
+        // A command that the console's command line cannot run does not count as an application's failure.
         let is_exempt = credentials::is_open(&path) || is_typed && problem.code == "NOT_OVER_HTTP";
         if !is_exempt && !state.clients.failures().has_noted(peer.client_id, began) {
             note_failure(&state, (&peer, identity.as_deref()), (&method, &route), problem.code);

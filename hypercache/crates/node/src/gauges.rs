@@ -33,7 +33,7 @@ pub fn set_at_each_scrape(state: &Arc<NodeState>, http: &Arc<HttpState>) {
             set(&state, &http);
         }
     }));
-    // The export at shutdown follows the end of the node, and repeats the last figures.
+    // The export at shutdown runs after the node has been dropped, so that export repeats the last figures.
     let (registry, last) = (Arc::downgrade(&state.registry), parking_lot::Mutex::new(Arc::new(Vec::new())));
     state.telemetry.collect_on_scrape(Box::new(move |page| {
         if let Some(current) = registry.upgrade().map(|registry| compression::read(&registry)) {

@@ -21,7 +21,8 @@ pub fn check_hidden_data(loaded: &Loaded) -> Result<Option<Notice>, String> {
     let is_empty = !has_data(loaded, own);
     let is_hidden = |other: &PathBuf| !is_same(own, other) && has_data(loaded, other) && !is_in_use(other);
     let mut hidden = other_data_dirs.same_id.iter().find(|other| is_hidden(other)).cloned();
-    // Several nodes may share a working directory, so only the first start of a persistent node can be a renaming.
+    // Several nodes may share a working directory, so a changed node name is suspected only at the first start of a
+    // persistent node.
     if hidden.is_none() && is_empty && is_persistent && !config.cluster.enabled {
         let entries = other_data_dirs.parent_of_ids.iter().flat_map(fs::read_dir).flatten().flatten();
         hidden =
@@ -66,7 +67,7 @@ fn is_same(one: &Path, other: &Path) -> bool {
     one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
-/// Whether a running node holds the directory, which is then not this node's.
+/// Whether a running node holds the directory. Such a directory does not belong to this node.
 fn is_in_use(directory: &Path) -> bool {
     File::open(directory.join(LOCK_FILE))
         .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))

@@ -35,7 +35,7 @@ impl Process for ThisProcess {
     }
 
     fn reclaim(&self, missing_bytes: usize) {
-        // A full node refuses many requests, and must not purge a few pages for each.
+        // A full node refuses many requests. Purge only a worthwhile amount, rather than a few pages for each request.
         let worthwhile = missing_bytes.max(memory_policy::PURGE.of_usize(BUDGET.limit_bytes())) as u64;
         if process::memory().is_some_and(|usage| usage.unused_bytes >= worthwhile) {
             allocator::purge();

@@ -33,7 +33,7 @@ const AMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const AMPLE_BYTES: u64 = 2 << 30;
 /// The CPU time for defragmentation at each check, from the level `high` on.
 const RECLAIM_TIME: Duration = Duration::from_millis(30);
-/// The minimum time between purges, so that each has enough to release.
+/// The minimum time between purges, so that each purge has enough pages to release.
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the limit of the container is read.
 const LIMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -116,7 +116,8 @@ impl Watch {
         }
     }
 
-    /// Applies a change of the container's limit. Everything else reads the limit from `pressure` when it needs it.
+    /// Applies a change of the container's limit. Other components read the limit from `pressure` each time they need
+    /// it.
     fn follow_container(&mut self) {
         if self.limit_read.is_some_and(|read| read.elapsed() < LIMIT_INTERVAL) {
             return;
@@ -186,7 +187,7 @@ impl Watch {
         self.checked += Duration::from_millis(passed_ms);
         let waited_ms = if self.state.registry.defragmentation().is_running() { 0 } else { passed_ms };
         if data_bytes < pressure.protected_bytes() {
-            // No key is evicted later for the peak of a backup or a restore.
+            // Reset the target, so that the memory peak of a backup or a restore causes no eviction later.
             self.target = ResidentTarget::new(limit);
         }
         let step = || self.target.step(usage.resident_bytes, data_bytes, self.ladder.level(), waited_ms);
@@ -253,7 +254,7 @@ impl Watch {
         if limit.is_some() {
             clients.evict();
         }
-        // An I/O thread may have seen the limit first.
+        // Read the total count, because an I/O thread may have seen the limit first and evicted clients itself.
         let evicted = clients.pool().disconnect_count(CloseReason::Evicted);
         let shed = evicted.saturating_sub(std::mem::replace(&mut self.evicted_clients, evicted)) as usize;
         if let Some(limit_bytes) = limit.filter(|_| shed > 0) {

@@ -17,7 +17,7 @@ use hypercache_store::clock::unix_millis;
 
 use crate::{NodeError, stoppable};
 
-/// The delay before each attempt at a requested snapshot. Requests within it share a round.
+/// The delay before each attempt at a requested snapshot. Requests that arrive during the delay share one round.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the thread checks for automatic snapshots. A request wakes it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

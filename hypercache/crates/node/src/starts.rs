@@ -14,7 +14,7 @@ use hypercache_durability::Durability;
 use hypercache_recovery::Storage;
 use hypercache_replication::Replication;
 
-/// The least time between two updates of the voters. A rollback by a shorter time may not be detected.
+/// The minimum time between two updates of the voters. A rollback by a shorter time may not be detected.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(50);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ pub struct Start {
 }
 
 impl Start {
-    /// Must finish before the node reports or acknowledges anything. The cluster must have recorded its restart.
+    /// Must finish before the node reports or acknowledges anything. The cluster must have recorded the node's restart.
     pub async fn check(
         cluster: Arc<Cluster>,
         replication: Arc<Replication>,

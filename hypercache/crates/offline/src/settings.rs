@@ -11,7 +11,8 @@ use hypercache_persistence::layout;
 
 /// The variables by which the image follows the conventions of Redis's images.
 const IMAGE_VARIABLES: [&str; 2] = ["HYPERCACHE_REDIS_DIR", "HYPERCACHE_PROTECTED_MODE"];
-/// The image passes these on in `HYPERCACHE_REQUIREPASS`, where Bitnami's image would apply them.
+/// The image passes these variables on in `HYPERCACHE_REQUIREPASS`, in the cases in which Bitnami's image would apply
+/// them.
 const PASSWORD_VARIABLES: [&str; 4] =
     ["REDIS_PASSWORD", "REDIS_PASSWORD_FILE", "VALKEY_PASSWORD", "VALKEY_PASSWORD_FILE"];
 

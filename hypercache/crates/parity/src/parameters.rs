@@ -169,7 +169,7 @@ fn eviction(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
 
 fn notifications(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     let (wanted, present) = (from.text(name)?, to.text(name)?);
-    // `CONFIG GET` omits some classes after `A`, so both values are compared in the form that it reports.
+    // `CONFIG GET` omits some classes after `A`, so both values are compared in the form that `CONFIG GET` reports.
     let reported =
         |letters: &str| Selection::parse(letters.as_bytes()).map(|selection| selection.to_string());
     let is_published = wanted.contains(['K', 'E', 'S', 'T', 'I', 'V']);
@@ -242,7 +242,7 @@ fn startup_instruction(name: &str, value: &str, from: Side<'_>, to: Side<'_>) ->
     }
 }
 
-/// The difference without its fixes. `place` names the target's side.
+/// Describes a difference, without its fixes. `place` names the target in the text.
 fn describe(
     name: &str,
     area: Area,

@@ -39,7 +39,7 @@ pub struct Replies {
 pub struct Settings {
     /// How messages refer to the server, such as `the source`.
     pub(crate) name: &'static str,
-    /// By Redis's names, in the form of `CONFIG GET`.
+    /// The parameters by Redis's names, in the form of `CONFIG GET`.
     pub(crate) parameters: Fields,
     /// The parameters that a restart resets, with their values after the restart.
     pub(crate) at_restart: Fields,
@@ -50,7 +50,7 @@ pub struct Settings {
     pub(crate) used_databases: Vec<String>,
     /// None if the server is not running.
     pub(crate) client: Option<String>,
-    /// Whether it is started with Redis's directives, rather than a node's flags.
+    /// Whether the server is started with Redis's directives, rather than a node's flags.
     pub(crate) takes_directives: bool,
 }
 

@@ -30,7 +30,7 @@ const RUN_ELEMENTS: usize = 256;
 /// Returns whether the allocation that contains an address should be moved.
 pub type IsSparse<'a> = &'a mut dyn FnMut(*const u8) -> bool;
 
-/// The step has ended within the value.
+/// The step ended before the walk of the value was complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Paused;
 
@@ -41,7 +41,7 @@ pub type Progress = Result<(), Paused>;
 #[derive(Debug, Default)]
 pub struct Cursor(Vec<Box<dyn Any + Send>>);
 
-/// One step.
+/// One bounded step of a walk.
 pub struct Relocation<'a> {
     is_sparse: IsSparse<'a>,
     cursor: &'a mut Cursor,
@@ -64,8 +64,8 @@ impl<'a> Relocation<'a> {
         self.work >= STEP_WORK
     }
 
-    /// Visits the indexes below `len`. A walk may run only one resumable loop per level, so it also uses `each` to
-    /// number its parts.
+    /// Visits the indexes below `len`. A walk may run only one resumable loop per nesting level, so a value with
+    /// several parts also uses `each` to visit those parts by number.
     pub(super) fn each(
         &mut self,
         len: usize,
@@ -141,7 +141,7 @@ impl<'a> Relocation<'a> {
         if let Shareable::Own(own) = container { Some(own) } else { None }
     }
 
-    /// Visits the nodes of a queue and then moves it, unless a capture shares it.
+    /// Visits the nodes of a queue and then moves the queue, unless a capture shares the queue.
     pub(super) fn nodes<T: Clone + Debug>(
         &mut self,
         queue: &mut Deque<T>,
@@ -160,7 +160,7 @@ impl<'a> Relocation<'a> {
         }
     }
 
-    /// Walks the content of an `Arc` and then moves it, unless a capture shares it.
+    /// Walks the content of an `Arc` and then moves the `Arc`, unless a capture shares the content.
     pub(super) fn arc<T: Default>(
         &mut self,
         arc: &mut Arc<T>,

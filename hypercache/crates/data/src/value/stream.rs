@@ -30,7 +30,7 @@ const GROUP_BYTES: usize = size_of::<Group>() + 2 * size_of::<usize>();
 #[derive(Debug, Default)]
 pub struct Stream {
     log: Log,
-    /// A group that a frozen view shares is copied by its first change.
+    /// A group that a frozen view shares is copied when the group is first changed.
     groups: BTreeMap<Box<[u8]>, Arc<Group>>,
     group_bytes: usize,
     /// None until the stream is configured or gets a record. Shared with frozen views like a group.
@@ -76,7 +76,7 @@ impl Stream {
         self.groups.values().any(|group| group.released_len() > 0)
     }
 
-    /// Whether it has state that the encodings before Redis 8 cannot hold.
+    /// Whether the stream has state that the encodings before Redis 8 cannot hold.
     pub fn needs_redis_8(&self) -> bool {
         self.idempotency().is_used() || self.has_released()
     }

@@ -8,7 +8,7 @@ const NODE_ELEMENTS: usize = 11;
 const LEAF_ELEMENTS: usize = 7;
 const NODE_HEADER_BYTES: usize = 12;
 
-/// The bytes of a tree with `len` elements of type `T`. An empty tree must not have a node left.
+/// The bytes of a tree with `len` elements of type `T`. The caller must have freed the root of an emptied tree.
 pub(crate) fn tree_bytes<T>(len: usize) -> usize {
     let leaf_bytes = NODE_HEADER_BYTES + NODE_ELEMENTS * size_of::<T>();
     if len <= NODE_ELEMENTS {

@@ -186,7 +186,8 @@ impl ZSet {
         }
     }
 
-    /// The pairs in a score range for which `make` returns a value, in order, each with that value.
+    /// The pairs in a score range, in order, each with the result of `make` for its score. Skips the pairs for which
+    /// `make` returns `None`.
     pub fn sift<T>(
         &self,
         scores: std::ops::Range<f64>,
@@ -308,7 +309,7 @@ impl PartialEq for ZSet {
 
 /// Pairs in order, from either end.
 enum Pairs<'a, L> {
-    /// Of a small sorted set.
+    /// The pairs of a small sorted set.
     Packed(std::vec::IntoIter<Pair<'a>>),
     Large(L),
 }

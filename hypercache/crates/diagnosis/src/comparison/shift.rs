@@ -71,7 +71,7 @@ pub(crate) struct Contribution {
     /// The share of the difference that the subject certainly explains. It exceeds 1 if other subjects have moved the
     /// opposite way.
     pub share: f64,
-    /// How well its dimension explains the shift.
+    /// How well the subject's dimension explains the shift.
     pub score: f64,
 }
 
@@ -107,7 +107,7 @@ pub(crate) struct Split {
 }
 
 impl Shift {
-    /// By what factor the higher rate exceeds the lower. A rise from nothing is finite.
+    /// The factor by which the higher rate exceeds the lower. The factor is finite even if the lower rate is 0.
     pub(crate) fn factor(&self) -> f64 {
         self.before.max(self.after) / (self.before.min(self.after) + negligible(self.measure))
     }
@@ -230,8 +230,9 @@ impl Pair<'_> {
         let lower_rate = self.before.rate(measure).min(self.after.rate(measure));
         let lower: f64 =
             chosen.iter().map(|it| if is_rise { it.before } else { it.after }).map(Bounds::middle).sum();
-        // If a measure such as errors was rare in the baseline, its shares there mean little: they may be the start of
-        // the same incident. A subject's expected share is then its share of the commands.
+        // If a measure such as errors was rare in the baseline, the subjects' shares in the baseline mean little: those
+        // few events may be the start of the same incident. A subject's expected share is then its share of the
+        // commands.
         let traffic = self.gain(Measure::Commands).abs() / self.before.rate(Measure::Commands).max(1.0);
         let is_new = lower_rate * (NEW_FACTOR * (1.0 + traffic)).min(100.0) < self.gain(measure).abs();
         let expected = if lower_rate > 0.0 { lower / lower_rate } else { 1.0 };
@@ -272,7 +273,7 @@ impl Pair<'_> {
     }
 }
 
-/// The fewest subjects that explain enough.
+/// The fewest subjects that together explain enough of the difference.
 fn largest(mut all: Vec<Contribution>) -> Vec<Contribution> {
     all.sort_by(|left, right| right.share.total_cmp(&left.share));
     let mut explained = 0.0;

@@ -28,7 +28,8 @@ const ONSET_MS: u64 = 10_000;
 const FACTOR_MIN: f64 = 1.5;
 /// A shift has ended when it is absent for this long.
 const ABSENCE_MS: u64 = 20_000;
-/// How long a shift is listed before it becomes the normal state: a harmless shift, and a harmful one.
+/// How long a shift is listed before it becomes the normal state. The first element applies to a harmless shift. The
+/// second element applies to a harmful shift.
 const LISTED_MS: [u64; 2] = [300_000, 1_800_000];
 /// The least time between two entries in the timeline.
 const CHANGE_PAUSE_MS: u64 = 60_000;
@@ -38,7 +39,7 @@ const CHANGE_PAUSE_MS: u64 = 60_000;
 pub(crate) struct Recent {
     /// Each shift with its start time, harmful shifts first.
     pub shifts: Vec<(UnixMillis, Shift)>,
-    /// The cluster's activity in the latest window, and since the start of the long baseline.
+    /// The cluster's activity in the latest window. `lately` is the activity since the start of the long baseline.
     pub latest: Frame,
     pub lately: Frame,
     /// The activity in the short baseline, and before the current findings.
@@ -95,8 +96,8 @@ fn is_much_quieter(totals: &Totals, other: &Totals) -> bool {
     totals.rate(Measure::Commands) * FACTOR_MIN < other.rate(Measure::Commands)
 }
 
-/// Whether the total, or the use of the shift's command or pattern, is at least twice that in `normal`. Hosts do not
-/// count, because a service may restart on other hosts.
+/// Whether the shift's total, or the rate of its command or pattern, is at least twice the rate in `normal`. Hosts do
+/// not count, because a service may restart on other hosts.
 fn exceeds(shift: &Shift, normal: &Totals) -> bool {
     let mut subjects =
         [Dimension::Command, Dimension::Pattern].into_iter().filter_map(|it| shift.subject(it));

@@ -15,7 +15,8 @@ const SYMPTOMS_MAX: usize = 8;
 /// Replaces a key or a pattern that must not be stored.
 pub const HIDDEN: &str = "(hidden)";
 pub const NODE_MISSING: &str = Kind::NodeMissing.name();
-/// The culprit of this kind of finding is only the first node that reported the fault.
+/// The culprit of this kind of finding is only the first node that reported the fault, so the culprit's name does not
+/// identify the problem.
 pub const CLUSTER_FAULT: &str = Kind::ClusterFault.name();
 pub const NODE_CRASHED: &str = "node-crashed";
 
@@ -75,7 +76,7 @@ impl Subject {
         }
     }
 
-    /// Identifies the problem of this kind with this subject, on every node.
+    /// A hash that identifies the problem of this kind with this subject. The hash is the same on every node.
     pub fn problem(&self, kind: &str) -> u64 {
         let text = if kind == CLUSTER_FAULT { "" } else { &self.text };
         xxh3_64([kind, self.store.as_deref().unwrap_or_default(), text].join("\n").as_bytes())
@@ -189,7 +190,7 @@ pub struct Incident {
     /// The severity, impact, headline, evidence and action describe the finding's worst moment.
     pub is_critical: bool,
     pub impact: f32,
-    /// None if an older version has recorded it.
+    /// None if an older version recorded the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<Headline>,
     pub evidence: Box<str>,
@@ -199,7 +200,7 @@ pub struct Incident {
     /// The remedies that were applied, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remedies: Vec<Applied>,
-    /// The node that noticed it.
+    /// The node that noticed the problem.
     pub observer: Box<str>,
     /// Whether only nodes without a quorum have seen the problem.
     pub is_minority_view: bool,
@@ -299,7 +300,7 @@ impl Entry {
         }
     }
 
-    /// When it ended. A change ends when it happens.
+    /// When the entry ended. A change ends when it happens.
     pub(super) fn ended(&self) -> Option<UnixMillis> {
         match self {
             Self::Finding(_, incident) => incident.ended(),
@@ -307,7 +308,7 @@ impl Entry {
         }
     }
 
-    /// Whether any part of it lies between two times.
+    /// Whether any part of the entry lies between two times.
     pub(super) fn overlaps(&self, from: UnixMillis, to: UnixMillis) -> bool {
         let started = match self {
             Self::Finding(_, incident) => incident.started,

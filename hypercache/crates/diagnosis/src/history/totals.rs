@@ -19,7 +19,7 @@ const CUTOFF: u16 = u16::MAX;
 const SOURCE_FACTOR: usize = 3;
 
 named_enum! {
-    /// A way to divide a total. The history stores the index, so new ones go at the end.
+    /// A way to divide a total. The history stores a dimension's index, so new dimensions go at the end.
     #[derive(PartialOrd, Ord, Serialize, Deserialize)]
     pub enum Dimension as name {
         Host = "host",
@@ -29,13 +29,14 @@ named_enum! {
         Command = "command",
         Store = "store",
         User = "user",
-        /// What one host does: a store, a pattern, the host and a command. Only the host is never empty.
+        /// What one host does: a store, a pattern, the host and a command. Every part except the host can be empty.
         Flow = "flow",
         /// A flow, followed by the client's name and its user.
         Source = "source",
         /// This dimension is not stored, but added when the frames of several nodes are summed.
         Node = "node",
-        /// The hash slot of a pattern with a fixed hash tag. It is derived from that pattern, and has its name.
+        /// The hash slot of a pattern with a fixed hash tag. The subject is derived from that pattern, and has the
+        /// pattern's name.
         Slot = "slot",
     }
 }
@@ -116,8 +117,8 @@ struct Sum {
 struct Ranking {
     /// An upper bound on the amount of any unlisted subject.
     cutoff: f64,
-    /// Each subject's known amount, and by how much its upper bound exceeds the cut-off. Both numbers can be summed
-    /// across frames.
+    /// Two numbers for each subject, which can both be summed across frames. The first is the subject's known amount.
+    /// The second is the amount by which the subject's upper bound exceeds the cut-off.
     subjects: BTreeMap<Box<str>, (f64, f64)>,
 }
 
@@ -188,7 +189,8 @@ impl Totals {
         }
     }
 
-    /// The sum of the nodes for one period. They serve the same clients, so their deviations add up in full.
+    /// The sum of the nodes' frames for one period. The nodes serve the same clients, so their traffic is correlated
+    /// and their standard deviations are added.
     pub fn of_nodes<'a>(frames: impl Iterator<Item = &'a Frame>) -> Self {
         let (mut all, mut seconds, mut deviations) = (Self::default(), 0.0_f64, Amounts::default());
         for frame in frames {

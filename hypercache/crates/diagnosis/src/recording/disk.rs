@@ -128,7 +128,8 @@ impl Diagnoser {
         }
     }
 
-    /// No other node sees the crash of a standalone node, or one that is followed by a quick restart.
+    /// Reports this node's own crash, because no other node sees the crash of a standalone node, or a crash that is
+    /// followed by a quick restart.
     fn report_crash(&self, last: UnixMillis) {
         let recording = &self.sources.recording;
         let (node, restarted) = (&recording.node, recording.started.max(last));

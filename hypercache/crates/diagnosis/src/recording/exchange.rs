@@ -1,8 +1,9 @@
-//! Replicates the journal between nodes, and decides which of them evaluates.
+//! Replicates the journal between nodes, and decides which node evaluates.
 //!
-//! The evaluator exchanges pages with every node in each round, which is also its heartbeat. A node that misses the
-//! heartbeat asks all others. If none of them knows an evaluator, the one with the lowest name takes over. This needs no
-//! quorum, so each side of a network partition has an evaluator; when two meet, the lower name stays.
+//! The evaluator exchanges pages with every node in each round, and that exchange is also its heartbeat. A node that
+//! misses the heartbeat asks all other nodes. If none of them knows an evaluator, the node with the lowest name takes
+//! over. This needs no quorum, so each side of a network partition has an evaluator. When two evaluators meet, the one
+//! with the lower name continues.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,8 +27,8 @@ pub(super) struct Role {
     pub is_evaluator: bool,
     /// The last heartbeat of another evaluator.
     heard: Option<Instant>,
-    /// The nodes that do not support the query. They are not asked again until they send it themselves, after an
-    /// upgrade.
+    /// The nodes that do not support the query. Such a node is not asked again until it sends the query itself, after
+    /// an upgrade.
     outdated: BTreeSet<String>,
 }
 

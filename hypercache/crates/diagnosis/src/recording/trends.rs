@@ -12,8 +12,9 @@ use crate::Diagnoser;
 use crate::compression::Compression;
 use crate::recording::disk::DiskReading;
 
-/// For each scale: the number of samples between two points, and how many seconds away a limit may be to justify a
-/// finding. With twelve steps, the trends cover one minute, twelve minutes, one hour and six hours.
+/// The time scales of the trends. The first element of a pair is the number of samples between two points. The second
+/// element is the longest time to a limit, in seconds, that justifies a finding. With twelve steps, the trends cover
+/// one minute, twelve minutes, one hour and six hours.
 const SCALES: [(u64, f64); 4] = [(1, 900.0), (12, 7200.0), (60, 43_200.0), (360, 86_400.0)];
 const STEPS: usize = 12;
 /// Growth of fewer bytes than this is noise.
@@ -101,7 +102,7 @@ impl Track {
         self.samples += 1;
     }
 
-    /// The shortest trend that is a finding, or else the longest.
+    /// The shortest trend that is a finding, or else the longest trend.
     fn outlook(&self, room: Room) -> Option<Outlook> {
         let mut outlooks = (0..SCALES.len()).filter_map(|scale| self.outlook_at(scale, room));
         outlooks.clone().find(|outlook| outlook.is_near).or_else(|| outlooks.next_back())
@@ -123,7 +124,8 @@ impl Track {
         }
         let free = room.fits(first, last);
         let (seconds, left) = (last.seconds - first.seconds, free / rate);
-        // A cache that warms up slows down. If that continues, its growth is a geometric series.
+        // The growth of a cache slows down as the cache warms up. If the slowdown continues, the remaining growth is a
+        // geometric series.
         let levels_off = late < early && late * seconds / 2.0 * late / (early - late) < free;
         let may_expire = last.expiring > first.expiring
             && seconds < WARM_UP_SECONDS

@@ -86,7 +86,7 @@ impl Advisor<'_> {
                 (Approach::Deny(["FLUSHALL", "FLUSHDB"].into_iter().find(|it| it == subject)?), true)
             }
             ClientsKilled => (Approach::Deny("CLIENT KILL"), true),
-            // Only another client that changes the type of the keys is worth stopping.
+            // A rule helps only if another client causes the failures by changing the type of the keys.
             CommandsFailing => (Approach::StopChanges, finding.is_due_to_writes),
             // No condition selects a script. Refusing all scripts would stop the application.
             ExpensiveScript | ScriptFlood => return None,
@@ -100,7 +100,7 @@ impl Advisor<'_> {
             | ClientsPaused
             | MonitorRunning
             | SubscriptionLeak => return None,
-            // The culprit does too little, or needs other arguments.
+            // A rule cannot help a culprit that does too little or needs other arguments.
             QueueStalled
             | UnacknowledgedEntries
             | EntriesRedelivered

@@ -41,7 +41,8 @@ impl Advisor<'_> {
             _ => {}
         }
         if finding.kind == Kind::ExpensiveClient && !actor.client.is_empty() {
-            // The finding has only the host at which the name was last seen.
+            // The finding has only the host at which the client name was last seen, so take the hosts from the
+            // activity.
             let main = self
                 .past
                 .main(Measure::Cpu, |it| it.client == actor.client && it.command == finding.actor.command);
@@ -120,7 +121,7 @@ fn sender(actor: &Actor) -> Option<Conditions> {
     let host = actor.host.parse::<IpAddr>().ok().filter(|it| !it.is_unspecified());
     let host = host.map(|it| it.to_canonical().to_string());
     let user = Some(actor.user.clone()).filter(|it| !it.is_empty() && it != DEFAULT_USER);
-    // Clients that the ledger has no room for share this name.
+    // All clients that do not fit in the ledger share the name `OTHER`.
     let is_known = actor.client != OTHER && (client_name.is_some() || host.is_some() || user.is_some());
     (is_known && [&actor.client, &actor.clients, &actor.user].into_iter().all(|it| is_exact(it)))
         .then(|| Conditions { user, client_name, host, commands: Vec::new(), prefix: None })
@@ -172,7 +173,7 @@ pub(super) fn applies_to(conditions: &Conditions, actor: &Actor) -> bool {
         || conditions.user.is_some() && !user.is_empty()
         || !conditions.commands.is_empty() && !command.is_empty()
         || conditions.prefix.is_some() && !literal_prefix(pattern).is_empty();
-    // A command that is known to have no pattern has no keys.
+    // If the actor's command is known and has no pattern, the command has no keys, so no prefix selects it.
     let lacks_keys = conditions.prefix.is_some() && pattern.is_empty() && !command.is_empty();
     let mut hosts = actor.hosts.iter().chain([&actor.host]);
     is_certain

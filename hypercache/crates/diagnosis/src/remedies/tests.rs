@@ -135,7 +135,7 @@ const REMEDIES: &[(Script, &str)] = &[
     (|it| protectable(it, r"job: a\x20b"), r"STORE ALTER s NOEVICTPREFIXES 'job: a\x20b session:'"),
     // The setting has no room for another prefix.
     (|it| protectable(it, "a b c d f g h i j k l m n o p q"), SLOW_EXPORT),
-    // The policy cannot evict the export instead, because it has no TTL.
+    // The policy cannot evict the export instead, because the export has no TTL.
     (
         |it| {
             protectable(it, "");

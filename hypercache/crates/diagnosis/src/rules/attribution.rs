@@ -42,7 +42,7 @@ pub(super) fn writers(pattern: &Pattern, writes: Writes, past: &Past) -> Actor {
     actor
 }
 
-/// The writer of a pattern that has raised its writes or their size, or else its main writers.
+/// The writer of a pattern whose write rate or write size has risen, or else the pattern's main writers.
 pub(super) fn changed_writer(pattern: &Pattern, pair: Option<Pair<'_>>, past: &Past) -> Actor {
     let riser = pair.and_then(|pair| {
         let writes = pair.parts(Measure::Writes);
@@ -172,7 +172,7 @@ fn of_client(finding: &mut Finding, past: &Past) {
     }
 }
 
-/// If a client's commands used to work, blames the client that has begun to write the same keys in another way.
+/// If a client's commands used to succeed, blames the client that has begun to write the same keys in another way.
 fn blame_new_writer(finding: &mut Finding, past: &Past) {
     let (Some(Pair { before, .. }), victim) = (past.since(finding.since), &finding.actor) else { return };
     let earlier = |measure, matches: &dyn Fn(Labels<'_>) -> bool| {

@@ -60,7 +60,7 @@ pub(super) fn judge(nodes: &Nodes) -> Vec<Finding> {
     found
 }
 
-/// The client's name, or else its host. Older nodes report only the address at which they last saw it.
+/// The client's name, or else its host. Older nodes report only the address at which they last saw the client.
 fn culprit(owner: &Owner, address: Option<IpAddr>) -> Culprit {
     let address = address.filter(|_| owner.label().is_empty());
     Culprit::Client(address.map_or_else(|| owner.label().to_owned(), |address| address.to_string()))
@@ -86,7 +86,7 @@ fn stall(command: &Expensive) -> Option<f64> {
     (longest >= STALL_SECONDS_MAX || command.stalls.len() > 1).then_some(longest)
 }
 
-/// The finding, and the script that it names.
+/// The finding about an expensive client, and the script that the finding names, if any.
 fn expensive<'a>(owner: &Owner, account: &'a Account, nodes: &Nodes) -> Option<(Finding, Option<&'a str>)> {
     let cores = account.expensive.iter().map(|it| it.execution_rate).sum::<f64>() / 1e9;
     let name = |it: &Expensive| {
@@ -141,7 +141,7 @@ fn expensive<'a>(owner: &Owner, account: &'a Account, nodes: &Nodes) -> Option<(
 const SCRIPT_ACTION: &str =
     "Split the script into smaller steps. SCRIPT SHOW returns the source for a digest.";
 
-/// A script that is expensive only over all its callers.
+/// The finding about a script that is expensive only when all its callers are added up.
 fn shared_script(script: &str, callers: &[(&Owner, &Expensive)]) -> Option<Finding> {
     let cores = callers.iter().map(|(_, it)| it.execution_rate).sum::<f64>() / 1e9;
     let calls: f64 = callers.iter().map(|(_, it)| it.call_rate).sum();

@@ -6,7 +6,7 @@ use crate::evidence::Evidence;
 use crate::kind::Kind;
 use crate::rules::{Culprit, Finding, Nodes};
 
-/// The findings that are about the state of one member, and whose own advice could contradict the step.
+/// The findings that are about the state of one member, and whose own advice could contradict the cluster's next step.
 const ABOUT_A_MEMBER: &[Kind] = &[Kind::NodeMissing, Kind::RedundancyLost, Kind::WalFailing];
 
 /// The first reply is the local one, so the advice matches `cluster status` on this node, if this node has a next step.
@@ -62,7 +62,7 @@ fn fault(name: &str, node: &Evidence) -> Finding {
         .map(|fault| format!("The node reports that some keys are unavailable: {fault}."));
     let evidence: Vec<String> =
         reported.chain(node.next_step.iter().map(|step| step.problem.clone())).collect();
-    // An older release has no step.
+    // A node of an older release reports no next step.
     let action =
         node.next_step.as_ref().map_or("Run `hypercache cluster status`.".to_owned(), NextStep::advice);
     Finding::warning(Kind::ClusterFault, Culprit::Node(name.to_owned()), 3.0, evidence.join(" "), &action)

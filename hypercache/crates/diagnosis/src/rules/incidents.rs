@@ -81,7 +81,7 @@ pub(super) struct Filler<'a> {
     pub since: Option<UnixMillis>,
 }
 
-/// The pattern that has gained most of a store, or else the largest one.
+/// The pattern that has gained the largest share of a store, or else the largest pattern.
 pub(super) fn filler<'a>(store: &str, patterns: &'a [Pattern], past: &Past) -> Option<Filler<'a>> {
     let patterns = patterns.iter().filter(|it| it.store == store);
     let memory = |it: &Pattern| it.figures.uncompressed_memory().value;
@@ -159,7 +159,7 @@ fn explains(root: &Finding, symptom: &Finding) -> bool {
         && (root.actor.has_same_keys(&symptom.actor) || is_general && began_together)
 }
 
-/// The store whose lack of memory a finding is about, unless an operator's change has caused that.
+/// The store whose lack of memory a finding is about, unless an operator's change has caused the shortage.
 fn short_store(finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> Option<String> {
     if finding.operator().is_some() {
         return None;
@@ -244,7 +244,8 @@ impl Shortage<'_> {
         own
     }
 
-    /// A cache that misses its own evicted keys is too large for the store, which is no fault of its writer.
+    /// Whether `filler` harms other keys. A cache that misses its own evicted keys is too large for the store, and its
+    /// writer is not to blame.
     fn displaces(&self, filler: &Filler<'_>, harm: &Finding) -> bool {
         let misses = |it: &Pattern| it.rates[Figure::MissesEvicted];
         let all: f64 = self.patterns.iter().filter(|it| it.store == self.store).map(misses).sum();

@@ -16,7 +16,7 @@ use crate::rules::{Culprit, Finding, Nodes};
 
 /// How much older than a newcomer another client or pattern must be.
 pub(super) const ESTABLISHED_SECONDS: f64 = 20.0;
-/// A new pattern explains a lack of memory from this share of its store.
+/// A new pattern explains a lack of memory if it has at least this share of its store.
 const MEMORY_SHARE_MIN: f64 = 0.25;
 
 /// Links the findings that have no cause yet.
@@ -41,7 +41,7 @@ pub(super) fn is_newcomer(pattern: &Pattern, nodes: &Nodes) -> bool {
         .any(|it| it.seconds >= pattern.seconds + ESTABLISHED_SECONDS)
 }
 
-/// When something of this age appeared, if it is a newcomer.
+/// When a client or a pattern that is `seconds` old appeared. None unless one of `ages` is clearly older.
 fn appeared(seconds: f64, ages: impl Iterator<Item = f64>, now: UnixMillis) -> Option<UnixMillis> {
     let oldest = ages.fold(0.0, f64::max);
     (oldest >= seconds + ESTABLISHED_SECONDS).then(|| now.saturating_sub((seconds * 1e3) as u64))
@@ -60,7 +60,7 @@ fn new_client(label: &str, nodes: &Nodes, now: UnixMillis) -> Option<Change> {
     })
 }
 
-/// The change, and the pattern unless the pattern is the culprit itself.
+/// The appearance of a new pattern as a change. Also returns the pattern, unless the pattern is the finding's culprit.
 fn new_pattern(
     finding: &Finding,
     store: &str,

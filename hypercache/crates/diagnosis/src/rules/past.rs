@@ -42,7 +42,7 @@ pub(crate) fn baselines(found: &[Finding]) -> Vec<Period> {
 }
 
 impl Past {
-    /// Empty until the evaluator has compared, and while a node is missing.
+    /// Empty until the evaluator has run its first comparison, and while a node is missing.
     pub(crate) fn of(nodes: &Nodes) -> Self {
         let Some((_, recent)) = shifts::recent(nodes) else { return Self::default() };
         let mut baselines: Vec<_> = recent.baselines.iter().map(|it| (it.period, it.totals())).collect();
@@ -54,7 +54,7 @@ impl Past {
         Self { latest: recent.latest.totals(), lately: recent.lately.totals(), baselines }
     }
 
-    /// Compares the present with the last baseline before a time, or else with the oldest one.
+    /// Compares the present with the last baseline before `since`, or else with the oldest baseline.
     pub(crate) fn since(&self, since: Option<UnixMillis>) -> Option<Pair<'_>> {
         let before =
             self.baselines.iter().rfind(|(period, _)| since.is_none_or(|it| period.1 <= it + STEP_MS));

@@ -51,7 +51,7 @@ pub(super) fn judge(nodes: &Nodes, patterns: &[Pattern], past: &Past) -> Vec<Fin
     found
 }
 
-/// Whether the sender of some commands used to send them to another store.
+/// A finding, if the sender of `flow` used to send the same commands to another store.
 fn wrong_store(flow: Labels<'_>, parts: &[Part<'_>], patterns: &[Pattern]) -> Option<Finding> {
     let is_sender = |it: Labels<'_>| (it.host, it.client) == (flow.host, flow.client);
     let rates = |store: &str, is_own: bool| {

@@ -125,7 +125,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Empty if the claim of its kind says enough.
+/// The claim about a failure. Empty if the default claim of the finding's kind is sufficient.
 fn claim(Failure { class, reason, command, .. }: &Failure, is_client: bool) -> String {
     let command = if command.is_empty() { "commands" } else { command };
     match (class, is_client) {
@@ -175,7 +175,7 @@ pub(super) fn judge(nodes: &Nodes, found: &mut Vec<Finding>) {
         let reason = reasons::find(class, name);
         let explains = |finding: &&mut Finding| reason.explained_by.contains(&finding.kind);
         let mut causes: Vec<_> = found.iter_mut().filter(explains).collect();
-        // Of several possible causes, none is known to have affected these clients.
+        // If there are several possible causes, it is unknown which of them has affected these clients.
         if let [cause] = &mut causes[..] {
             if rows.seconds() > 0 {
                 cause.evidence = format!("{} {}", cause.evidence, rows.evidence());
@@ -202,7 +202,7 @@ fn blame(rows: &Rows<'_>, reason: &Reason) -> Vec<Finding> {
         Blame::ClientAndScript => {
             rows.by(|_, it| &it.script).values().any(|it| it.seconds() >= reason.seconds)
         }
-        // SCRIPT LOAD reaches every node.
+        // `SCRIPT LOAD` reaches every node, so the scripts are counted per node instead of added up.
         Blame::Generator => {
             rows.seconds() >= reason.seconds
                 && rows.by(|node, _| node).values().any(|it| it.count() > NEW_SCRIPTS_MAX)

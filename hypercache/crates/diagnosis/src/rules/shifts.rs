@@ -20,7 +20,7 @@ const FLOW_SHARE_MIN: f64 = 0.25;
 /// Findings of these kinds describe a state, and so do not explain why the load on their culprit has changed.
 const STATES: &[Kind] = &[Kind::BigValue, Kind::ImplausibleTtl, Kind::SynchronizedExpiry];
 
-/// Muting a finding of these kinds accepts the size of its keys, but not their load.
+/// Muting a finding of these kinds accepts the size of the keys, but does not hide a shift in the load on those keys.
 const SIZES: &[Kind] = &[Kind::UnreadKeys, Kind::MissingTtl, Kind::MemoryGrowth, Kind::MemoryForecast];
 
 /// The evaluator's latest comparison, and its node.
@@ -87,7 +87,7 @@ pub(super) fn judge(nodes: &Nodes, patterns: &[Pattern], past: &Past, found: &mu
     }
 }
 
-/// Sets the actor and the claim of the finding for a shift, which follows from `cause`.
+/// Sets the actor and the claim of the finding for `shift`. `cause` is the shift that has caused `shift`.
 fn name_actor(finding: &mut Finding, shift: &Shift, cause: &Shift) {
     let main = cause.rows.first().filter(|it| it.share >= 0.5 && cause.measure != Measure::Waited);
     let (noun, range) = (cause.noun(), cause.range());
@@ -180,7 +180,7 @@ fn pattern_behind<'a>(shift: &Shift, patterns: &'a [Pattern]) -> Option<&'a Patt
     patterns.iter().find(|it| is_pattern(subject.labels(), it))
 }
 
-/// Whether the role of its pattern makes a shift normal.
+/// Whether a shift is normal for the role of its pattern.
 fn is_expected(shift: &Shift, patterns: &[Pattern]) -> bool {
     let Some(pattern) = pattern_behind(shift, patterns) else { return false };
     match shift.measure {

@@ -22,11 +22,11 @@ pub(crate) struct Rule {
     events: &'static [EventInfo],
     pub kind: Kind,
     pub is_critical: bool,
-    /// How often it must occur.
+    /// How often the event must occur.
     pub count_min: u64,
-    /// How long it is reported after the last occurrence.
+    /// How long the finding is reported after the event's last occurrence.
     seconds: u64,
-    /// The event that ends it early.
+    /// The event that ends the finding early.
     ended_by: Option<EventInfo>,
     /// Whether `error.message` never has key text.
     pub shows_message: bool,
@@ -129,7 +129,7 @@ const RULES: &[Rule] = &[
     Rule {
         events: &[backup::ScheduledBackupFailed::INFO],
         kind: Kind::BackupFailing,
-        // Longer than the longest delay between two attempts.
+        // Longer than the longest delay between two backup attempts.
         seconds: 900,
         ended_by: Some(backup::ScheduledBackupFinished::INFO),
         shows_message: true,
@@ -154,7 +154,7 @@ const RULES: &[Rule] = &[
 /// This event is a problem only if it has truncated the WAL.
 const TRUNCATED: EventInfo = persistence::RecoveryFinished::INFO;
 
-/// The errors whose cause is reported from the node's state, for as long as it lasts.
+/// The errors whose cause is reported from the node's state, for as long as the cause lasts.
 const REPORTED_ELSEWHERE: &[EventInfo] = &[
     connection::ConnectionAcceptFailed::INFO,
     persistence::LogBroken::INFO,
@@ -179,7 +179,7 @@ pub(crate) fn rule(event: &str) -> &'static Rule {
 pub(crate) struct Logged {
     pub event: String,
     pub store: String,
-    /// The other node that it is about, if any.
+    /// The other node that the event is about, if any.
     pub node: String,
     /// The latest occurrence's message and fields, without key text.
     pub detail: String,
@@ -189,7 +189,7 @@ pub(crate) struct Logged {
 
 #[derive(Debug, Default)]
 pub(super) struct Problems {
-    /// With the time of the latest occurrence.
+    /// Each event, with the time of its latest occurrence.
     logged: Vec<(Logged, Instant)>,
 }
 

@@ -231,7 +231,7 @@ impl Dispatch {
                 .note(&host.session.client, Occurrence::new(Class::NewScript, "new_script"));
         }
         if let Some(router) = &self.node.router {
-            // An `EVAL` of a known script also counts as a use of its source.
+            // An `EVAL` of a known script also counts as a use of the script's source.
             if is_new || outcome.is_ok() {
                 router.scripts().record(call.command, call.args);
             }

@@ -72,13 +72,13 @@ pub(super) fn note(
 fn reason(command: &Command, error: &ReplyError) -> Option<&'static str> {
     let (mut code, cause) = (error.code(), error.cause());
     if code == "EXECABORT" {
-        // If the text has no reason, the command that could not be queued has already had its own error.
+        // An `EXECABORT` without a reason follows a command that could not be queued, whose error is already recorded.
         let (original, _) = error.abort_reason()?;
         code = ERROR_TYPES.into_iter().find(|known| *known == original).unwrap_or(code);
     }
     Some(match code {
         _ if NORMAL_CODES.contains(&code) => return None,
-        // `AUTH` records these errors itself, because only it knows the user and the exact reason.
+        // `AUTH` records these errors itself, because only its handler knows the user and the exact reason.
         _ if code == "WRONGPASS" || cause == Cause::LockedOut => return None,
         // The operator has asked for these errors, and the rule counts them.
         _ if cause == Cause::DeniedByRule => return None,

@@ -360,8 +360,8 @@ impl Recorder<'_> {
     }
 }
 
-/// Whether `EXEC` returned null. No array has the size of a null, and that size is known whichever node has run the
-/// transaction.
+/// Whether `EXEC` returned null. The reply's size shows this, because no array has the size of a null. The size is
+/// known even if another node has run the transaction.
 fn is_aborted(observed: &Observation) -> bool {
     matches!(observed.command.spec.run, Run::Session(SessionCommand::Exec))
         && observed.error.is_none()

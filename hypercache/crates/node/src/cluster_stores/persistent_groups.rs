@@ -1,8 +1,8 @@
 //! Records which placement groups have a persistent store on this node.
 //!
-//! After a crash, a node without files for a partition may have lost them, or may not have created the store yet. This
-//! record distinguishes the two cases: if the group is missing from it, the store was not created, so the node has
-//! acknowledged no persistent write to the partition.
+//! After a crash, a node may have no files for a partition for two reasons: the files were lost, or the store was never
+//! created. The record distinguishes the two cases. If the record lacks the partition's group, the store was never
+//! created, so the node has acknowledged no persistent write to the partition.
 
 use std::io;
 use std::path::{Path, PathBuf};

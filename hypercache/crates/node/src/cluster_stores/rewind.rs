@@ -30,7 +30,7 @@ use crate::stoppable::run_blocking;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The missing nodes are logged after this many polls, so that a normal start stays quiet.
 const POLLS_BEFORE_LOG: u32 = 20;
-/// The file with the token of the last recovery after which this node has followed the metadata.
+/// The file with the token of the last recovery that this node has finished by following the metadata again.
 const FINISHED: &str = "finished";
 
 /// The manifest whose stores the node will load, if `--recover-to` selects a manifest other than `manifest`.
@@ -66,7 +66,7 @@ pub fn check(
     }
 }
 
-/// Names a store that may have had all replicas of a partition on nodes which have been removed since.
+/// Names a store that may have lost a partition, because all replicas may have been on nodes that were removed since.
 fn lost_replicas(metadata: &ClusterMetadata, earlier: &State) -> Option<String> {
     let removed = earlier.members.iter().filter(|(id, _)| !metadata.map.members.contains_key(id));
     let removed: Vec<&str> = removed.map(|(_, name)| name.as_str()).collect();

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Each blocking command that consumes, the command that feeds it, and a command that returns 1 if nothing was
-/// consumed.
+/// The first element is a blocking command that consumes an element. The second is the command that feeds it. The third
+/// is a command that returns 1 if nothing was consumed.
 const CONSUMERS: [(&str, &str, &str); 9] = [
     ("BLPOP $k 0", "RPUSH $k x", "LLEN $k"),
     ("BRPOP $k 0", "RPUSH $k x", "LLEN $k"),
@@ -112,7 +112,8 @@ async fn blocked_clients_of_a_frozen_node_consume_nothing_until_it_resumes() {
     let frozen = group.freeze(1);
     // A frozen node does not notice the end of its lease.
     group.renew_lease(1);
-    // The leader has one thread for forwarded requests, so it has then seen the last report of the lease.
+    // The leader has one thread for forwarded requests, so after this command the leader has seen the last report of
+    // the lease.
     group.connect(2).await.check(&[(&format!("DEL {}", key("none", 0)), ":0")]).await;
     tokio::time::sleep(LEASE).await;
     assert_eq!(feed(&mut leader, "frozen").await, [""; 0]);

@@ -31,7 +31,7 @@ async fn a_replica_that_missed_more_than_the_backlog_catches_up_from_the_spool()
         let mut group =
             if is_sharded { Group::sharded(3, change).await } else { Group::unsharded_with(3, change).await };
         fill(&group, 1, 20).await;
-        // The leader goes away, so that its successor has never heard from it as a replica.
+        // The leader goes away, so that its successor has never seen the old leader as a replica.
         if restarts {
             group.stop(0).await;
         } else {

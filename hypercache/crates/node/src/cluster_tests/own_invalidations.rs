@@ -68,7 +68,7 @@ impl CachingClient {
         self.cached.unwrap()
     }
 
-    /// If another node leads the key, it has answered the write before its invalidation leaves.
+    /// If another node leads the key, that node answers the write before the invalidation is delivered.
     async fn assert_reads_own_writes(&mut self, group: &Group, node: u32, leader: u32) {
         for write in WRITES {
             let before = self.get().await;
@@ -103,7 +103,8 @@ async fn a_client_reads_its_own_writes_through_every_node_and_port() {
     }
 }
 
-/// One client's node becomes the leader, and the other's forwards to it. Then the leader changes back.
+/// One client's node becomes the leader, and the other client's node forwards to that leader. Then the leader changes
+/// back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_reads_its_own_writes_while_the_leader_changes() {
     let group = Group::unsharded().await;

@@ -63,7 +63,7 @@ async fn scripts_on_the_script_thread_wait_for_the_replicas_together() {
     let (before, script) = (waits(), "EVAL return(redis.call('incr','n')) 1 n");
     let acknowledgements = group.network.hold_responses(Route::new(0, None, Kind::Replicate));
     let count = client.write(format!("{script}; INCR n; ").repeat(20)).await;
-    // Each script shows with its command.
+    // The monitor shows each script, and also the command that the script calls.
     monitor.read_many(60).await;
     acknowledgements.reached().await;
     drop(acknowledgements);

@@ -227,7 +227,7 @@ async fn a_full_relay_queue_neither_hides_a_subscriber_nor_drops_its_messages_si
     let group = Group::unsharded().await;
     let mut client = group.connect(0).await;
     let relayed = group.network.hold_requests(Route::new(0, 2, Kind::Publish));
-    // Their replies wait for the held request if the counts are unknown.
+    // The replies to these clients wait for the held request if the subscriber counts are unknown.
     let (mut first, mut filler) = (group.connect(0).await, group.connect(0).await);
     first.write(PUBLISH).await;
     relayed.reached().await;

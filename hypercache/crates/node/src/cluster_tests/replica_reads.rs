@@ -144,7 +144,8 @@ async fn a_replica_serves_a_write_as_soon_as_it_has_the_answer() {
     }
 }
 
-/// Node 1 applies the write one partition at a time. The values are so large that it acknowledges some before it has all.
+/// Node 1 applies the write one partition at a time. The values are so large that node 1 acknowledges some partitions
+/// before it has received all of them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_to_several_partitions_appears_atomically() {
     let group = Group::sharded(3, without_notifications).await;

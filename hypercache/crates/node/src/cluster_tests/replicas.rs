@@ -53,7 +53,7 @@ async fn a_node_does_not_lead_by_a_map_that_is_older_than_its_last_leader() {
     let leader = partition.leader.unwrap();
     let successor = *partition.replicas.iter().find(|node| **node != leader).unwrap();
     let replication = group.replication(successor);
-    // To the successor, the generation that the failover gives it is already over.
+    // The successor's stream is already past the generation that the failover will assign.
     let later = partition.generation + 100;
     replication.stream(id).unwrap().state().generation = later;
     group.isolate(leader.0).await;

@@ -6,7 +6,8 @@ use hypercache_command::table::table;
 
 use super::*;
 
-/// Each blocking command, and the command that gives it the element `job`. `#` stands for its key.
+/// The first element is a blocking command. The second is the command that gives it the element `job`. `#` stands for
+/// the key.
 const COMMANDS: [(&str, &str); 10] = [
     ("BLPOP # 0", "RPUSH # job"),
     ("BRPOP # 0", "RPUSH # job"),
@@ -35,7 +36,7 @@ enum Ending {
     UnblockWithError,
     PermissionRevoked,
     Timeout,
-    /// After these two, the wait continues on the next leader.
+    /// After `Handover` and `LeaderStops`, the wait continues on the next leader.
     Handover,
     LeaderStops,
 }
@@ -171,7 +172,7 @@ impl Case {
     async fn end(&mut self, recalls: Hold) -> Hold {
         self.begin_ending().await;
         if self.node != LEADER && !self.continues() && self.ending != Ending::Timeout {
-            // `XREAD` takes nothing, so its node does not wait for the answer.
+            // `XREAD` consumes nothing, so its node does not wait for the answer.
             until("the commands are recalled", || recalls.count() >= COMMANDS.len() - 1).await;
         }
         recalls
@@ -345,7 +346,7 @@ async fn a_forwarded_write_is_answered_before_its_connection_closes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_half_closed_connection_runs_the_rest_of_its_pipeline() {
     let group = Group::unsharded().await;
-    // On the leader, the first waits for the script thread. On another node, the second is forwarded alone.
+    // On the leader, the script waits for the script thread. On another node, the transaction is forwarded alone.
     for commands in ["EVAL for\ti=1,3e6\tdo\tend 0", "WATCH jobs; MULTI; LPOP jobs; EXEC"] {
         for node in [LEADER, FORWARDER] {
             let mut client = group.connect(node).await;

@@ -1,4 +1,5 @@
-//! Warns where a node's configuration differs from the cluster's agreed settings, and names the command that applies it.
+//! Warns where a node's configuration differs from the cluster's agreed settings, and names the command that applies
+//! the configured value.
 
 use hypercache_admin::NodeState;
 use hypercache_admin::config::shared;

@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::Xxh3;
 const RECEIPT: &str = "imported";
 /// An empty marker file. It is created when going back to Redis completes, and removed when the node starts again.
 const GONE_BACK: &str = "gone-back";
-/// The directives with which the node last started, as far as they select Redis's files.
+/// The file with the directives of the node's last start that select Redis's files.
 const DIRECTIVES: &str = "redis-files";
 /// Precedes the content hash of a file that the node has written for Redis.
 const EXPORTED: &str = "exported ";
@@ -31,9 +31,9 @@ const SAVED: &str = "saved ";
 const AHEAD: &str = "ahead ";
 /// Starts every content hash.
 const HASH: &str = "xxh3 ";
-/// The container's memory limit at the last start, or 0. The file's modification time is `UNCOPIED`.
+/// The file with the container's memory limit at the last start, or 0. The file's modification time is `UNCOPIED`.
 const LAST_START: &str = "last-start";
-/// A modification time that no new file has. Copying the volume without preserving times changes it.
+/// A modification time that no new file has. Copying the volume without preserving times replaces this time.
 const UNCOPIED: Duration = Duration::from_secs(1_600_000_000);
 
 /// The versions of Redis's files that are not newer than the node's data.
@@ -78,7 +78,7 @@ impl Receipt {
         self.lines.extend(self.hash(source).ok());
     }
 
-    /// Lists the manifest of an import without a WAL. Any write that the node persists later changes that file.
+    /// Lists the manifest of an import without a WAL. Any write that the node persists later changes the manifest.
     pub fn add_manifest(&mut self) {
         self.lines.extend(content_hash(&self.directory.join(layout::MANIFEST)).ok());
     }
@@ -96,7 +96,7 @@ impl Receipt {
         })
     }
 
-    /// Lists a file that is about to replace one of Redis's.
+    /// Lists a file that is about to replace one of Redis's files.
     pub fn add_export(&mut self, hash: &str) {
         self.lines.push(format!("{EXPORTED}{hash}"));
     }
@@ -163,7 +163,8 @@ impl Receipt {
     /// loads. Later sources count only if they are readable: a Redis that runs as root saves a private RDB file beside
     /// its AOF.
     pub fn newer<'a>(&self, sources: &[&'a Path]) -> Option<&'a Path> {
-        // Ignore modification times after going back, which lists all of Redis's files, and in a copied volume.
+        // Ignore modification times in a copied volume. Also ignore them after going back, because the receipt then
+        // lists all of Redis's files.
         let has_times = !self.has_gone_back() && !is_copy(&self.directory);
         let since = if has_times { last_write(&self.directory) } else { None };
         let may_be_newer = |source: &Path| modified(source).is_some_and(|time| Some(time) >= since);
@@ -196,7 +197,7 @@ impl Receipt {
 
 /// Records which files Redis would load in place of a node that has started, and the memory limit that it would have.
 pub fn note_start(directory: &Path, files: &DataFiles) {
-    // Without the file, the times are trusted and the limit is unknown.
+    // Without the file, the modification times are trusted and the container's limit is unknown.
     drop(write_last_start(directory).or_else(|_| fs::remove_file(directory.join(LAST_START))));
     let write = || {
         let output = OutputFile::create(&directory.join(DIRECTIVES))?;

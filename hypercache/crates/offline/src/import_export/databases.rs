@@ -64,7 +64,8 @@ impl<'a> Databases<'a> {
         self.registry.alter(index.to_string().as_bytes(), |rules| rules.eviction = eviction).map(drop)
     }
 
-    /// Turns the session stores back into session stores, which is possible only while they are empty.
+    /// Restores the session policy of the session stores. The policy can change only while a store is empty, so the
+    /// keys are taken out and put back.
     pub(super) fn restore_sessions(&self, now: UnixMillis) -> Result<(), TransferError> {
         for (database, store) in self.all().filter(|(_, store)| self.sessions.contains(&store.index())) {
             let (keyspace, index) = (store.keyspace(), store.index());

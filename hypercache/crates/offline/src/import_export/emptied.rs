@@ -14,7 +14,7 @@ pub(super) enum Evidence {
     Kept,
     /// The command would have failed if the key existed, or replaces it anyway.
     Gone,
-    /// The command replaces the document, which keeps the TTL if the key existed.
+    /// The command replaces the document. The TTL survives only if the source still had the key.
     Open,
 }
 

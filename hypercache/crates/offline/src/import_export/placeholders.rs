@@ -13,7 +13,7 @@ use hypercache_protocol::resp::Args;
 /// A placeholder is a list of a random marker and the name of the type.
 pub(super) struct Placeholders {
     marker: [u8; 16],
-    /// Whether one has been created.
+    /// Whether any placeholder has been created.
     pub(super) are_used: bool,
 }
 

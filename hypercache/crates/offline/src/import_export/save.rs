@@ -138,7 +138,7 @@ impl Saver {
         Ok(Written { staged, hash, skipped })
     }
 
-    /// The format if Redis has left no RDB file.
+    /// The format to write if Redis has left no RDB file.
     fn format_for(&self, node: &NodeState, libraries: &[Vec<u8>]) -> Format {
         if node.registry.all().any(|store| store.census().expiring_in_part > 0) {
             Format::Redis7_4

@@ -48,7 +48,7 @@ impl Staging {
 
 impl Drop for Staging {
     fn drop(&mut self) {
-        // The caller reports the error that has ended the import, not one of this cleanup.
+        // Ignore errors of this cleanup, because the caller reports the error that has ended the import.
         drop(fs::remove_dir_all(path(self.directory.path())));
         if !self.created.is_empty() {
             self.directory.remove_lock_file();

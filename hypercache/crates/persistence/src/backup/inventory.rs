@@ -59,7 +59,7 @@ pub struct NodeReport {
     /// By store index. None from a build that cannot merge.
     #[serde(default)]
     pub stores: Option<BTreeMap<usize, StoreReport>>,
-    /// Older builds do not report it.
+    /// Older builds do not report this field.
     #[serde(default)]
     pub process: Option<ProcessReport>,
 }

@@ -10,7 +10,7 @@ use crate::value::records::Position;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::size_class::size_class;
 
-/// Slots of a segment before it is split.
+/// The maximum number of slots in a segment. A fuller segment is split.
 const SEGMENT_SLOTS_MAX: usize = 256;
 /// Merge threshold for two sibling segments. It is far enough below the maximum to avoid an immediate split.
 const JOINED_SLOTS_MAX: usize = 96;
@@ -64,7 +64,7 @@ impl Index {
         Self { directory: Directory::new(0, 0), segments, unused: Vec::new(), capacity: 0 }
     }
 
-    /// The first result of `wanted` for a slot with this hash.
+    /// Calls `wanted` for each slot with this hash, and returns the first result that is `Some`.
     pub(super) fn find<T>(&self, hash: Position, wanted: impl Fn(u32) -> Option<T>) -> Option<T> {
         let segment = &self.segments[self.directory.segment_of_short(hash)];
         let same = segment.slots[segment.lower_bound(pack(hash, 0))..]
@@ -226,7 +226,7 @@ impl Segment {
     /// The position of the first slot that is not less than `slot`.
     fn lower_bound(&self, slot: Slot) -> usize {
         let slots = self.slots.as_slice();
-        // The bits below those that all slots here share, as a fraction of the segment.
+        // Estimate the position from the hash bits below the prefix that all slots of this segment share.
         let fraction = u64::from(hash_of(slot) << self.depth);
         let guess = ((fraction * slots.len() as u64) >> HASH_BITS) as usize;
         let (mut low, mut high, mut step) = (guess, guess, 4);

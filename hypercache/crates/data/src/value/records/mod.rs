@@ -101,7 +101,7 @@ impl<L: Layout> Records<L> {
         self.records.replace(at, record);
     }
 
-    /// Removes a record. The last one takes its number.
+    /// Removes a record. The last record takes the removed record's number.
     pub fn remove(&mut self, at: usize) {
         if let Some(index) = &mut self.index {
             let (last, hash_of) = (self.records.len() - 1, |at| hash(L::key(self.records.get(at))));
@@ -140,7 +140,7 @@ impl<L: Layout> Records<L> {
         self.records.merge(budget)
     }
 
-    /// Every record retains its number and its position.
+    /// Defragments the records. Every record retains its number and its position.
     pub fn relocate(&mut self, relocation: &mut Relocation<'_>) -> Progress {
         relocation.each(2, |relocation, part| match part {
             0 => relocation.own(&mut self.records).map_or(Ok(()), |blocks| blocks.relocate(relocation)),
@@ -165,7 +165,7 @@ impl<L: Layout> Records<L> {
 
 #[inline]
 fn hash(key: Raw<'_>) -> Position {
-    // The header holds part of an integer. The odd factor spreads it over the leading bits.
+    // The header holds part of an integer key. Multiplying by an odd factor spreads the header over the leading bits.
     let header = u64::from(key.header).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (xxh3_64_with_seed(key.payload, *SEED).wrapping_add(header) >> 32) as Position
 }

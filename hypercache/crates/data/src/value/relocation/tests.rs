@@ -116,7 +116,7 @@ fn filled(kind: usize) -> Value {
     value
 }
 
-/// What equality leaves out: the order of a scan and of random picks, and the indexes.
+/// The properties that equality ignores: the order of a scan and of random picks, and the indexes.
 fn orders(value: &Value) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     match value {

@@ -106,7 +106,7 @@ fn count_element(count: usize) -> Element<'static> {
     Element::Int(i64::try_from(count).expect("less than memory has bytes"))
 }
 
-/// The elements that Redis counts at the end of an entry with this many fields.
+/// The element count that Redis stores at the end of an entry with this many fields.
 fn element_count(fields: usize, same_names: bool) -> Element<'static> {
     count_element(HEAD_ELEMENTS + if same_names { fields } else { 2 * fields + 1 })
 }
@@ -185,7 +185,7 @@ impl Block {
 
     fn push(&mut self, element: Element<'_>) {
         let encoded = Encoded::new(element);
-        // Also reserves the entry's length, which would otherwise copy a long value again.
+        // Also reserve space for the entry's length. Otherwise appending the length would copy a long value again.
         reserve(&mut self.bytes, encoded.size() + size_of::<u64>());
         encoded.write(&mut self.bytes);
         self.weight += encoded.raw().listpack_bytes();

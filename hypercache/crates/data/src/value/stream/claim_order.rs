@@ -11,7 +11,7 @@ use crate::value::tree_size::tree_bytes;
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClaimOrder {
     owned: BTreeSet<(u64, Id)>,
-    /// By rank, which grows with each release.
+    /// The released entries by rank. Each release gets a higher rank.
     pub(super) released: BTreeMap<u64, Id>,
     ranks: BTreeMap<Id, u64>,
 }

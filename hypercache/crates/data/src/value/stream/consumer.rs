@@ -20,9 +20,9 @@ static NO_CONSUMER: LazyLock<Consumer> = LazyLock::new(Consumer::default);
 #[derive(Debug, Clone, Default)]
 pub struct Consumer {
     name: Box<[u8]>,
-    /// The time of its last attempted interaction, in milliseconds since the Unix epoch.
+    /// The time of the consumer's last attempted interaction, in milliseconds since the Unix epoch.
     pub seen: u64,
-    /// The time of its last successful read or claim, if any, in the same unit.
+    /// The time of the consumer's last successful read or claim, if any, in the same unit.
     pub active: Option<u64>,
     pub(super) pending: BTreeSet<Id>,
 }
@@ -32,12 +32,12 @@ impl Consumer {
         &self.name
     }
 
-    /// The IDs of the entries that it got and has not acknowledged.
+    /// The IDs of the entries that the consumer has received and not acknowledged.
     pub fn pending(&self) -> &BTreeSet<Id> {
         &self.pending
     }
 
-    /// Removes a pending ID, and frees the set with the last one.
+    /// Removes a pending ID, and frees the set when the last ID is removed.
     pub(super) fn remove(&mut self, id: Id) {
         self.pending.remove(&id);
         if self.pending.is_empty() {

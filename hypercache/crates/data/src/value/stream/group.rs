@@ -25,10 +25,10 @@ impl Pending {
     /// The highest delivery count, with which `XNACK FATAL` marks an entry.
     pub const DELIVERIES_MAX: u64 = i64::MAX.unsigned_abs();
 
-    /// The most that an entry takes in the trees of a large group.
+    /// The maximum number of bytes that a pending entry takes in the trees of a large group.
     pub const BYTES_MAX: usize = 200;
 
-    /// Whether `XNACK` has taken it from its consumer.
+    /// Whether `XNACK` has taken the entry from its consumer.
     pub fn is_released(self) -> bool {
         self.consumer == ConsumerNumber::NONE
     }
@@ -187,7 +187,7 @@ impl Group {
         self.consumers.create(name, now)
     }
 
-    /// Removes a consumer and its pending entries. Returns their number, or `None` if there is no such
+    /// Removes a consumer and its pending entries. Returns the number of those entries, or `None` if there is no such
     /// consumer.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
@@ -247,7 +247,7 @@ impl Group {
         self.order.released.values().copied()
     }
 
-    /// The first released entry from a rank on, and its rank.
+    /// The first released entry whose rank is at least `rank`, with that entry's rank.
     pub(crate) fn released_from(&self, rank: u64) -> Option<(u64, Id)> {
         self.order.released.range(rank..).next().map(|(rank, id)| (*rank, *id))
     }

@@ -40,7 +40,7 @@ pub struct Retention {
 impl Retention {
     /// The retention of a stream whose encoding has none.
     pub const DEFAULT: Self = Self::of(&Limits::DEFAULT);
-    /// The highest values. The lowest are 1.
+    /// The maximum of each setting. The minimum of each is 1.
     pub const MAX: Self = Self { seconds: 86_400, records: 10_000 };
 
     /// The retention of a new stream.
@@ -107,7 +107,7 @@ impl Producer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Idempotency {
     retention: Retention,
-    /// Each has at least one record.
+    /// Each producer has at least one record.
     producers: BTreeMap<Name, Producer>,
     /// The producers by the time of their oldest record.
     by_age: BTreeSet<(u64, Name)>,
@@ -138,7 +138,7 @@ impl Idempotency {
         }
     }
 
-    /// Whether it differs from the initial state.
+    /// Whether the records, settings or counters differ from the initial state.
     pub fn is_used(&self) -> bool {
         *self != Self::new()
     }
@@ -238,7 +238,7 @@ impl Idempotency {
         }
     }
 
-    /// The numbers of producers and of records, excluding expired records and producers that have no others.
+    /// The number of producers that have an unexpired record, and the number of unexpired records.
     pub fn tracked(&self, now: u64) -> (usize, usize) {
         self.overdue(now).fold((self.producers.len(), self.records), |(producers, records), name| {
             let queue = &self.producers[name].queue;

@@ -6,7 +6,7 @@ use crate::value::element::compact::{read_signed, signed_width};
 /// A score with up to three decimal places, such as a price, is multiplied by this factor and stored as an integer.
 const FRACTIONS: f64 = 1000.0;
 
-/// An integer variant has its width in bytes, which is below 8.
+/// The format of the scores. An integer variant contains its width in bytes, which is below 8.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Format {
     Whole(u8),
@@ -70,7 +70,7 @@ impl Format {
     #[inline(always)]
     pub(super) fn write_listpack(self, score: &[u8], entries: &mut Vec<u8>) {
         match (self, read_signed(score)) {
-            // Every integer of up to six bytes is a double.
+            // A double represents every integer of up to six bytes exactly.
             (Self::Whole(..=6), whole) => Element::Int(whole).write(entries),
             (_, bits) => write_score(self.decode(bits), entries),
         }

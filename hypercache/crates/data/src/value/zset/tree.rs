@@ -5,9 +5,9 @@
 
 use crate::value::relocation::{Progress, Relocation};
 
-/// Entries of a leaf.
+/// The maximum number of entries in a leaf.
 const LEAF_MAX: usize = 64;
-/// Children of an inner node.
+/// The maximum number of children of an inner node.
 const INNER_MAX: usize = 32;
 
 /// A score in an order-preserving bit encoding, and a slot. The score is split in halves to fit in 12 bytes.
@@ -121,7 +121,7 @@ impl Tree {
         }
     }
 
-    /// The leaf with the entry of a rank, and the rank of its first entry.
+    /// The leaf that contains the entry at `rank`, and the rank of the leaf's first entry.
     fn leaf(&self, rank: usize) -> (&[Entry], usize) {
         let (mut node, mut start) = (&self.root, 0);
         loop {
@@ -310,7 +310,7 @@ fn child_before(children: &[Child], before: &Before<'_>) -> usize {
     children.partition_point(|child| before(child.first)).saturating_sub(1)
 }
 
-/// The child with the entry of a rank, and its rank there.
+/// The index of the child that contains the entry at `rank`, and the entry's rank within that child.
 fn child_of_rank(children: &[Child], mut rank: usize) -> (usize, usize) {
     for (at, child) in children.iter().enumerate() {
         if rank < child.len as usize {

@@ -117,7 +117,7 @@ impl Workload {
         self.watch = Watch::default();
     }
 
-    /// The indexes of a subject's flows. Two subjects with the same cannot be told apart.
+    /// The indexes of a subject's flows. Two subjects with the same flows are indistinguishable.
     pub fn flows_of(&self, dimension: Dimension, name: &str) -> Vec<usize> {
         (0..self.flows.len()).filter(|at| self.flows[*at].names[dimension as usize] == name).collect()
     }

@@ -58,7 +58,7 @@ impl Scene {
         self.now - seconds * 1000
     }
 
-    /// Each figure has its total and its rate.
+    /// Adds a pattern. Each element of `figures` is a figure, its total and its rate.
     pub(crate) fn pattern(&mut self, text: &str, age: u64, figures: &[(Figure, f64, f64)]) -> &mut Pattern {
         let mut pattern =
             Pattern { store: "s".into(), text: text.into(), seconds: age as f64, ..Pattern::default() };
@@ -70,7 +70,8 @@ impl Scene {
         self.node().patterns.last_mut().unwrap()
     }
 
-    /// A client, its host, a command, a store and a pattern. The rates apply to its commands and to these measures.
+    /// Adds a flow. `names` has a client, its host, a command, a store and a pattern. `rates` are the rates before and
+    /// after the change, and apply to the commands and to each of `measures`.
     pub(crate) fn flow(&mut self, names: &str, measures: &[Measure], rates: (f64, f64)) {
         let [client, host, command, store, pattern] = names.split(' ').collect::<Vec<_>>()[..] else {
             panic!("{names}")
@@ -131,7 +132,8 @@ impl Scene {
         });
     }
 
-    /// Two locks per second expire. Before, `released` of them were released and the others expired.
+    /// Two locks per second expire. Before the change, `released` locks per second were released and the others
+    /// expired.
     fn locks(&mut self, released: f64) {
         self.pattern("lock:*", HOUR, &[(Figure::Writes, 1e4, 2.0), (Figure::Expirations, 60.0, 2.0)]);
         self.flow("billing 10.0.0.5 SET s lock:*", &[Measure::Writes], (2.0, 2.0));
@@ -139,7 +141,8 @@ impl Scene {
         self.earlier("lock:*", Measure::Expirations, 2.0 - released);
     }
 
-    /// A third host of `web` sends these rates to the stores `s` and `default`, and misses in the latter.
+    /// A third host of `web` sends the rates `old` to the store `s` and the rates `new` to the store `default`, where
+    /// its lookups miss.
     fn second_store(&mut self, old: (f64, f64), new: (f64, f64)) {
         self.flow("web 10.0.0.3 GET s session:*", &[], old);
         self.flow("web 10.0.0.3 GET default session:*", &[], new);

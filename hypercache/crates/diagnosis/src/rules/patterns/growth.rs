@@ -54,7 +54,7 @@ const CHECK_WRITER: &str =
 struct Growth {
     amount: f64,
     seconds: f64,
-    /// The index of its trend.
+    /// The index of the trend that shows the growth.
     scale: usize,
     since: UnixMillis,
 }
@@ -71,7 +71,7 @@ impl Pattern {
         self.trends[scale].map_or(0.0, |trend| trend.slopes[size as usize].iter().sum::<f64>() / 3.0)
     }
 
-    /// The geometric mean of the recent TTLs in seconds, if its writes give one.
+    /// The geometric mean of the recent TTLs in seconds, if the pattern's writes set TTLs.
     pub(crate) fn ttl_seconds(&self) -> Option<f64> {
         let given = self.rates[Figure::RelativeTtls];
         (given > 1e-3).then(|| (self.rates[Figure::TtlLogarithms] / given).exp() / 1e3)
@@ -316,7 +316,7 @@ impl Store<'_> {
         Some(self.growth_finding(Kind::MemoryGrowth, pattern, growth.since, (evidence, action)))
     }
 
-    /// Whether it is being written, and has hardly ever been read.
+    /// Whether the pattern is being written, and has hardly ever been read.
     fn is_unread(pattern: &Pattern) -> bool {
         let blind = pattern.value(Figure::BlindWrites);
         let uses = pattern.value(Figure::Hits) + pattern.value(Figure::Writes) - blind;
@@ -334,7 +334,8 @@ impl Store<'_> {
         let is_for_reading =
             matches!(pattern.role, Role::Cache | Role::Session | Role::Durable | Role::Unknown)
                 || pattern.has_mailboxes() && !pattern.levels_off();
-        // Readers that miss and then write have a poor hit ratio instead, or a cache that is still cold.
+        // If readers miss keys and then write them, the pattern has a poor hit ratio or is a cold cache. It is not
+        // unread.
         let is_cold = pattern.profile.is_refilled && !pattern.accumulates();
         if !is_for_reading || is_cold || seconds < UNREAD_SECONDS || !Self::is_unread(pattern) {
             return None;

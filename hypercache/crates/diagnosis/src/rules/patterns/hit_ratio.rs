@@ -59,14 +59,14 @@ impl Pattern {
         Figure::MISSES.into_iter().max_by(by_rate).unwrap_or(Figure::MissesNeverSeen)
     }
 
-    /// Whether clients look its keys up for their values, and not to test whether they exist.
+    /// Whether clients look up the pattern's keys for their values, and not to test whether the keys exist.
     fn is_read_for_values(&self) -> bool {
         let reads_values = self.rates[Figure::Gets] * 3.0 >= self.rates.lookups() || self.profile.is_refilled;
         let is_plain = matches!(self.role, Role::Session | Role::Durable | Role::Unknown);
         self.text != OTHER && (self.role == Role::Cache || is_plain && reads_values)
     }
 
-    /// Whether clients read its values and expect to find them.
+    /// Whether clients read the pattern's values and expect to find them.
     pub(crate) fn expects_hits(&self) -> bool {
         // Clients poll for the result of a job, and miss until it is done.
         self.is_read_for_values() && (self.role == Role::Cache || !Name::of(&self.text).is_job_data())
@@ -78,12 +78,12 @@ impl Pattern {
         self.miss_reason() == Figure::MissesNeverSeen && stores >= self.rates.misses() / 2.0
     }
 
-    /// Whether it is a cache at the end of its warm-up.
+    /// Whether the pattern is a cache at the end of its warm-up.
     pub(crate) fn is_nearly_warm(&self) -> bool {
         self.is_refilling() && self.profile.hit_ratio_shift.is_none() && self.hit_ratio() >= HIT_RATIO_MIN
     }
 
-    /// The change of its TTL, if that explains its misses.
+    /// The shortening of the pattern's TTL, if expired keys explain the pattern's misses.
     pub(crate) fn shortened_ttl(&self) -> Option<Shift> {
         self.profile.ttl_shift.filter(|it| it.now < it.before && self.miss_reason() == Figure::MissesExpired)
     }
@@ -263,7 +263,7 @@ fn fall(pattern: &Pattern) -> Option<Verdict> {
     (!is_settling).then_some(Verdict { before: Some(shift.before), ..verdict })
 }
 
-/// Blames a flush after this time, unless the misses have a known reason.
+/// Blames a flush that happened at or after the time `after`, unless the misses have another known reason.
 fn flush(pattern: &Pattern, after: UnixMillis) -> Option<Verdict> {
     let is_unexplained = matches!(pattern.miss_reason(), Figure::MissesNeverSeen | Figure::MissesDeleted);
     let at = pattern.profile.flushed.filter(|at| *at >= after && is_unexplained)?;
@@ -288,7 +288,8 @@ fn poor_level(pattern: &Pattern, reading: Episode, nodes: &Nodes) -> Option<Verd
         && (!is_cold || pattern.has_warmed_up(reading));
     let cold_since = pattern.profile.now.saturating_sub((COLD_SECONDS * 1e3) as u64);
     let excuse = match () {
-        // Either a fall has become the usual level, or it is too recent to be judged.
+        // The hit ratio has fallen. Either the lower ratio has become the usual level, or the fall is too recent to be
+        // judged.
         () if has_fallen(pattern.profile.best_hit_ratio, pattern.hit_ratio()) => {
             let culprit = Culprit::Pattern(pattern.store.clone(), pattern.text.clone());
             let is_open = open_since(Kind::PoorHitRatio, &culprit, nodes).is_some();

@@ -29,7 +29,7 @@ struct World {
     /// The last byte of the client's address.
     host: u8,
     ids: u64,
-    /// By kind and pattern: when it was first reported, and its last report.
+    /// By kind and pattern: when the finding was first reported, and its last report.
     found: BTreeMap<String, (u64, Finding)>,
     /// The entries of `found` that were more than a notice at some time.
     warned: BTreeSet<String>,
@@ -315,7 +315,8 @@ fn a_fallen_hit_ratio_is_reported_with_its_reason() {
 
 #[test]
 fn a_cache_that_is_warming_up_is_a_notice_unless_it_fails_to_recover() {
-    // The version is a word in one case and a number in the other, which leaves the pattern as it is.
+    // The version is a word in the first case, which changes the pattern. In the second case it is a number, which does
+    // not.
     for (old, new) in [("shop:v1", "shop:v2"), ("shop:1", "shop:2")] {
         for (keys, is_warned) in [(2000, false), (1 << 40, true)] {
             let mut world = World::new();

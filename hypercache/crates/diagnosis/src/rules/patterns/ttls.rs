@@ -9,13 +9,14 @@ use crate::role::Role;
 use crate::rules::Finding;
 use crate::rules::patterns::Store;
 
-/// Implausible TTLs are reported from this number.
+/// Implausible TTLs are reported only after this many have been set.
 const ODD_TTLS_MIN: f64 = 5.0;
 /// Implausible TTLs are reported for this long after the last one.
 const ODD_TTL_SECONDS: f64 = 45.0;
-/// A TTL with random jitter sometimes has a suspicious value, so such values need this share.
+/// A TTL with random jitter sometimes has a suspicious value, so suspicious values are reported only if they are at
+/// least this share of the TTLs.
 const SUSPICIOUS_SHARE_MIN: f64 = 0.15;
-/// A wave matters from this many keys.
+/// A wave of expiring keys matters only if it has at least this many keys.
 const WAVE_KEYS_MIN: f64 = 200.0;
 /// A wave matters only if its pattern gets this many lookups per second.
 const WAVE_LOOKUPS_MIN: f64 = 5.0;
@@ -30,14 +31,14 @@ const CHECK_KIND: &str = "Check whether the writer passes a duration or a Unix t
                           duration in seconds, EXAT a Unix time in seconds, and PX and PXAT milliseconds.";
 
 impl Pattern {
-    /// The evidence and the advice if its writes have implausible values of this kind.
+    /// The evidence and the advice, if the pattern's writes have implausible TTLs of the kind `figure`.
     fn oddity(&self, figure: Figure) -> Option<(String, &'static str)> {
         let given = self.rates[Figure::RelativeTtls] + self.rates[Figure::AbsoluteTtls];
         let (share, rate) = (self.rates[figure] / given, self.rates[figure]);
         let ttl = self.ttl_seconds().filter(|_| share >= 0.9);
         let such_as = ttl.map_or_else(String::new, |ttl| format!(" ({})", duration(ttl)));
         let is_suspicious = share >= SUSPICIOUS_SHARE_MIN;
-        // Locks and rate limiters need short TTLs, and so does a cache that still hits with one.
+        // Locks and rate limiters need short TTLs. A short TTL is also plausible for a cache that still gets hits.
         let is_too_short = !matches!(self.role, Role::Lock | Role::Counter | Role::ExistenceCheck)
             && (self.role == Role::Session
                 || ttl.is_some_and(|ttl| ttl > 1.0)

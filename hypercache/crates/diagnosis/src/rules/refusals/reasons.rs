@@ -24,7 +24,7 @@ pub(super) struct Reason {
     pub blame: Blame,
     /// The number of distinct seconds in which the failure must occur.
     pub seconds: u64,
-    /// The kinds of finding that report its cause.
+    /// The kinds of finding that report the failure's cause.
     pub explained_by: &'static [Kind],
     pub action: &'static str,
 }

@@ -71,8 +71,8 @@ impl Group {
         Self::unsharded_with(3, |_| {}).await
     }
 
-    /// Like `sharded`, with two unsharded stores: databases 0 and 1. They share one partition, which node 0 leads, and then
-    /// node 1.
+    /// Like `sharded`, with two unsharded stores: databases 0 and 1. The stores share one partition. Node 0 leads that
+    /// partition, and node 1 is the next leader.
     pub async fn unsharded_with(factor: u8, change: impl Fn(&mut Config)) -> Self {
         Self::sharded(factor, |config| {
             let default = config::Store { sharded: false, ..config.stores[0].clone() };
@@ -224,7 +224,7 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Their timers would otherwise slow down all later tests.
+        // The nodes' timers would otherwise slow down all later tests.
         for node in self.nodes.values() {
             node.handler.iter().for_each(|handler| handler.stop(std::time::Duration::ZERO));
             node.replication().iter().for_each(|replication| replication.stop());

@@ -50,12 +50,12 @@ struct Gate {
     release: watch::Sender<()>,
 }
 
-/// Holds every message of a route until it is dropped.
+/// Holds every message of a route until the `Hold` is dropped.
 #[must_use = "dropping it releases the messages"]
 pub struct Hold(Arc<Gate>);
 
 impl Hold {
-    /// The number of messages that it has held.
+    /// The number of messages that have been held.
     pub fn count(&self) -> usize {
         self.0.held.load(SeqCst)
     }

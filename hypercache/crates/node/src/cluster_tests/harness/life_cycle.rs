@@ -60,9 +60,10 @@ impl Group {
         self.mark_down(node);
     }
 
-    /// Ends a node as `SIGKILL` does for the other nodes and for its data directory. It is still up in the map.
+    /// Ends a node. To the other nodes and in its data directory, this looks like `SIGKILL`. The node is still up in
+    /// the map.
     ///
-    /// Its threads cannot be killed, so they stop in isolation, and may still reply to the node's own clients.
+    /// The node's threads cannot be killed, so they stop in isolation, and may still reply to the node's own clients.
     pub fn crash(&mut self, node: u32) {
         self.end_process(node, true);
         let (image, data_dir) =
@@ -73,7 +74,7 @@ impl Group {
         drop(self.cluster.begin_stop(node));
     }
 
-    /// Silences a node as `SIGSTOP` does for the other nodes. It still serves its own clients.
+    /// Silences a node. To the other nodes, this looks like `SIGSTOP`. The node still serves its own clients.
     pub fn freeze(&self, node: u32) -> Frozen {
         let (network, from, to) = (&self.network, Route::new(node, None, None), Route::new(None, node, None));
         self.raft.lock().deaf.insert(NodeId(node));

@@ -19,7 +19,8 @@ pub struct Raft {
     pub metadata: ClusterMetadata,
     /// The nodes that get each new map, and whose proposals arrive.
     pub views: BTreeMap<NodeId, Arc<View>>,
-    /// Refuses to drop a replica that has its lease from an in-sync set, so that a busy machine does not change the map.
+    /// Whether a replica that has its lease stays in the in-sync set even if it is late, so that a busy machine does
+    /// not change the map.
     pub keeps_late_replicas: bool,
     /// The nodes whose proposals arrive, but which learn neither the outcome nor a new map.
     pub deaf: BTreeSet<NodeId>,

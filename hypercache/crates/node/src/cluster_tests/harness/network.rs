@@ -31,7 +31,7 @@ struct Process {
     id: u64,
     forward: Arc<ForwardHandler>,
     replication: Arc<Replication>,
-    /// A change breaks its connections.
+    /// Sending on this channel breaks the process's connections.
     resets: watch::Sender<()>,
 }
 
@@ -88,7 +88,7 @@ impl Network {
         self.processes.lock().insert(transport.me, process);
     }
 
-    /// Ends the process of a node. Unless it has crashed, the responses that it has sent still arrive.
+    /// Ends the process of a node. Unless the process has crashed, the responses that it has sent still arrive.
     pub(super) fn detach(&self, node: u32, has_crashed: bool) {
         let process = self.processes.lock().remove(&NodeId(node));
         process.filter(|_| has_crashed).inspect(|process| process.resets.send_replace(()));

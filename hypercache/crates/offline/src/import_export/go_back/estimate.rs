@@ -26,7 +26,7 @@ const TABLE_BYTES: usize = 128;
 /// The longest string that shares the allocation of its object.
 const EMBEDDED_BYTES_MAX: usize = 44;
 const LISTPACK_BYTES: usize = 7;
-/// A quicklist, and each of its nodes.
+/// The size of a quicklist, and also of each of its nodes.
 const QUICKLIST_BYTES: usize = 48;
 /// An empty skip list.
 const SKIP_LIST_BYTES: usize = 704;
@@ -203,7 +203,7 @@ impl Sizes {
     }
 }
 
-/// A document of RedisJSON. That module shares equal strings, which this ignores.
+/// The size of a RedisJSON document. The module shares equal strings, but this estimate does not.
 fn json(node: &Node) -> usize {
     let text = |length: usize| 32 + allocation(16 + length);
     match node {
@@ -232,7 +232,8 @@ fn string(length: usize) -> usize {
     allocation(header + length + 1)
 }
 
-/// Some builds of jemalloc have only multiples of 16 above 8 bytes.
+/// The allocated size for `bytes`. Above 8 bytes, some builds of jemalloc have only size classes that are multiples of
+/// 16.
 fn allocation(bytes: usize) -> usize {
     if bytes <= 8 { 8 } else { size_class(bytes.next_multiple_of(16)) }
 }

@@ -33,7 +33,7 @@ const AGE_BITS: u32 = 12;
 #[derive(Debug, Clone, Copy)]
 pub struct Need {
     data_bytes: u64,
-    /// Redis holds a compressed string twice while it loads it.
+    /// The length of the longest string. Redis holds a compressed string twice while loading the string.
     longest_string: u64,
 }
 
@@ -78,7 +78,8 @@ struct Limits {
 impl Limits {
     fn of(config: &Config) -> Self {
         let (max_memory, limit) = (config.cache.max_memory, config.node.memory_limit.resolve());
-        // A container that only shares the service's volume does not have its limit.
+        // A container that only shares the service's volume lacks the service's memory limit, so use the recorded
+        // limit.
         match receipt::last_container_limit(&config.node.data_dir)
             .filter(|_| limit.source == LimitSource::Machine)
         {
@@ -103,7 +104,7 @@ impl Limits {
         (max_memory || process).then(|| Vec::from_iter(clauses.into_iter().flatten()).join(" and "))
     }
 
-    /// The bytes of keys that a selection may have.
+    /// The maximum number of bytes that the selected keys may take.
     fn room(&self, longest_string: u64) -> u64 {
         let or_unlimited = |bytes: u64| if bytes == 0 { u64::MAX } else { bytes };
         let for_data = or_unlimited(self.process).saturating_sub(PROCESS_BYTES + longest_string);

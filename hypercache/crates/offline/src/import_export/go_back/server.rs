@@ -27,7 +27,7 @@ pub fn format(files: &DataFiles, receipt: &Receipt, node: &StoppedNode) -> Forma
 
 /// The format of the server that wrote the latest RDB file. Of two files with the same time, the older format counts.
 pub fn known_format(files: &DataFiles, receipt: &Receipt) -> Option<Format> {
-    // An earlier attempt may have written the wrong format.
+    // An earlier attempt to go back may have written the wrong format, so read the file that the attempt replaced.
     let base = |source: &Path| {
         if receipt.is_export(source) {
             Some(previous(source))

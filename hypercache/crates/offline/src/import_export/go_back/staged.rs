@@ -23,7 +23,7 @@ pub fn previous(path: &Path) -> PathBuf {
     previous.into()
 }
 
-/// Dropping it removes the temporary files.
+/// The new files. Dropping this value removes the temporary files.
 pub struct Staged<'a> {
     files: &'a DataFiles,
     format: Format,
@@ -50,7 +50,8 @@ impl<'a> Staged<'a> {
     /// file.
     pub fn complete(&mut self, hash: &str) -> io::Result<()> {
         let DataFiles { has_aof, single_aof, aof_directory, manifest, aof_name, .. } = self.files;
-        // The directory may be a mount, so it is reused. Without it, Redis 7.0 converts the single file.
+        // The AOF directory may be a mount, so it is reused. Without that directory, Redis 7.0 converts the single
+        // file.
         let is_multi_part = aof_directory.is_dir();
         if *has_aof && (!is_multi_part || self.format == Format::Redis5) {
             self.add_copy(single_aof, hash)?;
@@ -92,7 +93,7 @@ impl<'a> Staged<'a> {
         Ok(())
     }
 
-    /// Replaces Redis's files, and preserves those that Redis itself has written. Returns the one that Redis loads.
+    /// Replaces Redis's files, and preserves those that Redis itself has written. Returns the file that Redis loads.
     pub fn commit(self, receipt: &Receipt, data_dir: &Path) -> io::Result<PathBuf> {
         let Self { files, rdb, aof, .. } = self;
         let model = files.existing().first().map(fs::metadata).transpose()?;

@@ -24,7 +24,7 @@ struct Slot {
 #[derive(Debug, Clone)]
 pub(crate) struct Heap {
     slots: Deque<Slot>,
-    /// The positions of the occupied slots. It is at most half full, so it rehashes in place and never grows.
+    /// The positions of the occupied slots. The table is at most half full, so it rehashes in place and never grows.
     index: HashTable<u32>,
     item_bytes: usize,
     /// No item is longer than this.
@@ -37,7 +37,7 @@ impl Heap {
         Self { slots, index: HashTable::with_capacity(2 * k), item_bytes: 0, longest: 0 }
     }
 
-    /// The inverse of `slots`. Returns `None` unless they form a heap of distinct items.
+    /// The inverse of `slots`. Returns `None` unless the slots form a heap of distinct items.
     pub(crate) fn from_slots(slots: Vec<(Box<[u8]>, u32)>) -> Option<Self> {
         let mut heap = Self::new(slots.len());
         for (at, (item, count)) in slots.into_iter().enumerate() {
@@ -84,8 +84,8 @@ impl Heap {
 
     /// Places `slot` at or below the vacant position `start`.
     ///
-    /// The slot passes an equal count only in its first step. The latest item is then not the next to be expelled, and
-    /// ties resolve as in the examples of the Redis manual.
+    /// The slot moves past a slot with an equal count only in its first step. The latest item is then not the next to
+    /// be expelled, and ties resolve as in the examples of the Redis manual.
     fn sift_down(&mut self, start: usize, slot: Slot) {
         let mut at = start;
         loop {
