@@ -18,12 +18,13 @@ pub const REPLICAOF: &str = "replicaof.json";
 /// they were written with.
 pub const POSITIONS: &str = "places.json";
 
-/// What a restore replaces or removes. The manifests are last, because they make the data complete.
+/// The files and directories that a restore replaces or removes. The manifests are last, because they mark the data as
+/// complete.
 pub const DATA: [&str; 8] =
     [CLUSTER, REPLICAOF, DEFINITIONS, FUNCTIONS, SNAPSHOTS, WAL, MANIFEST_COPY, MANIFEST];
 
-/// The data files that an online backup lacks, in the order to copy them from a running node: the Raft snapshot may be
-/// ahead of the Raft log, but not behind its start.
+/// The data files that an online backup lacks, in the order to copy them from a running node. The order matters: the
+/// Raft snapshot may be ahead of the Raft log, but must not be older than the start of that log.
 pub const CLUSTER_FILES: [&str; 3] =
     ["cluster/identity.json", "cluster/consensus.log", "cluster/agreement.json"];
 

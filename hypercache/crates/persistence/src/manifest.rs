@@ -52,7 +52,7 @@ pub struct Manifest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields)]
 pub struct StoreEntry {
-    /// The id of its keys in WAL records and snapshots.
+    /// The ID that identifies the store's keys in WAL records and snapshots.
     pub number: u64,
     /// The name of the store that currently has these keys.
     pub name: String,
@@ -92,7 +92,8 @@ impl StoreEntry {
         let nothing = Base { snapshot: None, covered: self.logged_since };
         let from_nothing = (self.was_empty && self.logged_since.is_some()).then_some(nothing);
         let all = || self.snapshots.iter().map(from_snapshot);
-        // A snapshot that the WAL does not continue from is older than a replay from empty.
+        // A snapshot from which the WAL does not continue comes last, because a replay into an empty store gives newer
+        // data.
         let left_behind = all().filter(|base| base.covered.is_none());
         all().filter(|base| base.covered.is_some()).chain(from_nothing).chain(left_behind)
     }

@@ -51,7 +51,7 @@ pub struct Torn {
     pub path: PathBuf,
     /// The length of the valid part.
     pub offset: u64,
-    /// The bytes after it.
+    /// The number of bytes after the valid part.
     pub bytes: u64,
 }
 
@@ -85,7 +85,7 @@ pub enum ReadError {
         offset: u64,
         reason: &'static str,
     },
-    /// The file is of another kind.
+    /// The file is neither an RDB file nor an AOF.
     #[error("{path} {problem}")]
     Kind { path: PathBuf, problem: String },
     /// A file other than the last is truncated.

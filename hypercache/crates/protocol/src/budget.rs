@@ -34,13 +34,13 @@ pub enum Purpose {
     Write,
     /// Metadata of existing data, such as a TTL.
     Bookkeeping,
-    /// Growth on the way to freeing memory, such as the pending entries of a consumer.
+    /// An allocation by an operation that eventually frees memory, such as the pending entries of a queue's consumer.
     Draining,
     /// A reply, or the intermediate results that it is built from.
     Reply,
     /// The heap of a Lua script.
     Script,
-    /// The writes of a script that has written, in a store that can evict keys afterwards.
+    /// The further writes of a script that has already written, in a store that can evict keys afterwards.
     Finishing,
     /// State that a client leaves behind, such as subscriptions.
     Table,
@@ -165,7 +165,7 @@ impl Budget {
         free
     }
 
-    /// Makes the next `recent_free_bytes` measure.
+    /// Makes the next call of `recent_free_bytes` measure the free memory again.
     pub fn expire(&self) {
         self.recent_free.store(0, SeqCst);
     }
@@ -186,8 +186,8 @@ impl Budget {
         if bytes < BYTES_MIN { Ok(Reservation::default()) } else { self.reserve_large(purpose, bytes, false) }
     }
 
-    /// Checks that memory is free, without holding it. For a caller that allocates in small steps and checks
-    /// before each.
+    /// Checks that memory is free, without reserving it. Suits a caller that allocates in small steps and checks before
+    /// each step.
     #[inline]
     pub fn check(&self, purpose: Purpose, bytes: usize) -> Result<(), Refused> {
         if bytes < BYTES_MIN || bytes <= self.free_bytes(purpose) {
@@ -197,8 +197,8 @@ impl Budget {
     }
 
     /// Like `reserve`, for memory that outlives the request. Small amounts add up per thread until they are worth a
-    /// check. May evict keys from unlocked shards, except for a reply: an eviction delivers notifications, so it needs
-    /// the locks that a delivery holds.
+    /// check. May evict keys from unlocked shards, unless the purpose is a reply: an eviction delivers notifications,
+    /// and needs locks that a caller which is delivering a reply may hold.
     pub fn charge(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
         let unchecked = UNCHECKED.get().saturating_add(bytes);
         if unchecked < BYTES_MIN {
@@ -261,7 +261,7 @@ impl Budget {
             let free = self.free_beside(purpose, others);
             if bytes <= free { Ok(()) } else { Err(free) }
         };
-        // A request that cannot fit must not make others fail, even briefly.
+        // Check before reserving, so that a request that cannot fit does not make other requests fail, even briefly.
         check(self.reserved_bytes())?;
         let others = self.reserved.fetch_add(bytes, SeqCst);
         let reservation = Reservation(Some((self, bytes)));

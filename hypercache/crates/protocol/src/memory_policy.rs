@@ -16,8 +16,8 @@ pub use share::Share;
 pub const ELEVATED_END: Share = Share::percent(70);
 /// The pressure level `elevated` begins here.
 pub const ELEVATED: Share = Share::percent(75);
-/// The pressure level `high` ends below this. Eviction under pressure aims for this size, and a capture gives way above
-/// it.
+/// The pressure level `high` ends below this. Eviction under pressure aims for this size. It is also the limit on the
+/// process for a capture that is not urgent.
 pub const HIGH_END: Share = Share::percent(80);
 /// The pressure level `high` begins here, and with it eviction.
 pub const HIGH: Share = Share::percent(85);
@@ -25,7 +25,8 @@ pub const HIGH: Share = Share::percent(85);
 pub const RESIDENT_GOAL: Share = Share::percent(88);
 /// An import or a migration may fill a node up to this if no store evicts. The rest is for writes.
 pub const LOADED: Share = Share::percent(90);
-/// The pressure level `critical` ends below this, so that it does not outlast the refusals by much.
+/// The pressure level `critical` ends below this. It is close to `WRITES`, so that the level ends soon after writes are
+/// accepted again.
 pub const CRITICAL_END: Share = Share::percent(94);
 /// The pressure level `critical` begins here, and writes that need memory are refused.
 pub const WRITES: Share = Share::percent(95);
@@ -40,7 +41,7 @@ pub const WRITES_WHILE_RECLAIMING: Share = REQUESTS;
 /// Recovery may reach this, so that acknowledged data fits beside the buffers of the load.
 pub const RECOVERY_MAX: Share = Share::percent(99);
 
-/// A script that has written may reach this, if its store can evict the excess afterwards.
+/// A script that has already written may reach this, if its store can evict the excess afterwards.
 pub const FINISHING_SCRIPT: Share = RECOVERY_MAX;
 
 /// Blocks of a snapshot are admitted after they are loaded, so recovery leaves this much for them.
@@ -59,9 +60,10 @@ pub const LIMIT_BYTES_MIN: u64 = 32 << 20;
 /// Keys are evicted only for a reservation of up to this size, because its command may yet be refused, or not be a
 /// write.
 pub const EVICTING_RESERVATION: Share = Share::one_in(4);
-/// The keys that are evicted for one script, which may never end.
+/// The most data that is evicted for one script. The limit is needed because a script may never end.
 pub const SCRIPT_EVICTION: Share = Share::one_in(2);
-/// All client buffers, from the level `high` on. It covers the largest request that keys are evicted for.
+/// All client buffers, from the level `high` on. The share is large enough for the largest request for which keys are
+/// evicted.
 pub const CLIENTS_AT_HIGH: Share = Share::one_in(8);
 /// All client buffers, while writes are refused.
 pub const CLIENTS_AT_CRITICAL: Share = Share::one_in(20);
@@ -93,7 +95,8 @@ pub const SPOOLING: Share = Share::one_in(64);
 pub const DIAGNOSTICS: Share = Share::one_in(32);
 /// The old values that a capture may always keep alive.
 pub const CAPTURE_RETAINED: Share = Share::one_in(32);
-/// The samples of a background training under memory pressure. The training then fits above `WRITES`.
+/// The samples of a background compression training under memory pressure. The training waits until it fits below
+/// `WRITES`.
 pub const TRAINING_SAMPLES: Share = Share::one_in(192);
 /// The threads that load a snapshot or replay the WAL, with their buffers.
 pub const LOADING_THREADS: Share = Share::one_in(64);
@@ -106,26 +109,27 @@ pub const LARGE_BLOCK: Share = Share::one_in(256);
 /// A recovery has room for this much beside the data of a full node, such as a second copy of a snapshot block.
 pub const RECOVERY_SLACK: Share = Share::one_in(50);
 
-// The least gain that is worth an effort, as a share of `node.memory_limit`.
+// The least memory that an action must be able to free to be worth its cost, as a share of `node.memory_limit`.
 
-/// Unused pages are returned to the OS.
+/// The threshold for returning unused pages to the OS.
 pub const PURGE: Share = Share::one_in(100);
-/// Unused pages are returned to the OS without waiting for the interval between purges.
+/// The threshold for returning unused pages to the OS without waiting for the interval between purges.
 pub const URGENT_PURGE: Share = Share::one_in(25);
-/// The background thread defragments under memory pressure.
+/// The threshold for defragmenting on the background thread under memory pressure.
 pub const DEFRAGMENTATION: Share = Share::one_in(50);
-/// A thread that adds data reclaims pages while there is still room.
+/// The threshold at which a thread that adds data reclaims pages while there is still room.
 pub const EARLY_RECLAIM: Share = Share::one_in(64);
-/// A thread that adds data reclaims pages instead of evicting keys, refusing a write or exiting.
+/// The threshold at which a thread that adds data reclaims pages instead of evicting keys, refusing a write or exiting.
 pub const FULL_RECLAIM: Share = Share::one_in(256);
-/// One eviction for the process frees this much, because scattered keys release few pages.
+/// One eviction for the process's memory limit frees this much, because evicting a few scattered keys releases few
+/// pages.
 pub const PROCESS_EVICTION: Share = Share::one_in(50);
 
 /// Fragmentation is the cause of memory pressure if partly used pages have this much free, as a share of
 /// `node.memory_limit`. It is the distance from `WRITES` to `HIGH`.
 const FRAGMENTED: Share = Share::percent(10);
-/// Partly used pages must also have this share of their own size free. From this share on, defragmentation empties a
-/// page.
+/// Fragmentation also requires this share of the partly used pages to be free. Defragmentation empties a page that has
+/// at least this share free.
 const FRAGMENTED_PAGES: Share = Share::one_in(4);
 
 /// Whether fragmentation is why a process is near its limit. `free_bytes` of the allocator's `page_bytes` are unused.
@@ -154,18 +158,19 @@ pub const HOT_EXCESS: Share = Share::one_in(1024);
 /// A restore may plan to exceed a limit by this. It is below `TOLERATED_EXCESS`, because planned sizes are lower
 /// bounds.
 pub const RESTORE_EXCESS: Share = TOLERATED_EXCESS.halved();
-/// A restore may plan to exceed a limit by as much as the data that it replaces does, up to this.
+/// If the data that a restore replaces already exceeds a limit, the restore may plan the same excess, up to this.
 pub const REPLACED_EXCESS: Share = Share::one_in(4);
 /// A restore that has passed its check may exceed a limit by this, however low its estimate was.
 pub const RESTORED_EXCESS: Share = Share::one_in(1);
 /// The upper estimate of a restore may exceed a limit by this.
 pub const ESTIMATED_EXCESS: Share = RESTORED_EXCESS.halved();
-/// Data that cannot be refused may exceed a limit by this before the slow steps of compression are taken, and until a
-/// write needs memory.
+/// Data that cannot be refused may exceed a limit by this before the slow steps of compression are used. The excess is
+/// tolerated until a write needs memory.
 pub const TOLERATED_EXCESS: Share = Share::one_in(64);
 /// Writes may exceed a limit by this while values wait to be compressed in locked shards.
 pub const WAITING_EXCESS: Share = Share::one_in(64);
-/// Data is compressed despite the setting if it exceeds a limit by this, which a replica does not in normal operation.
+/// Data that exceeds a limit by this is compressed even if the setting disables compression. A replica does not reach
+/// this excess in normal operation.
 pub const RESCUE_EXCESS: Share = Share::one_in(16);
 
 /// Bookkeeping may exceed a limit by this. It is enough to give every key of a full store a TTL, however small the keys.
@@ -189,7 +194,7 @@ pub const DRAINING_EXCESS: Share = Share::one_in(64);
 pub const LARGE_WRITE_EXCESS: Share = Share::one_in(8);
 /// The leaders of a full node evict from this much of its coldest keys, in addition to its excess.
 pub const COLD_KEYS: Share = Share::one_in(8);
-/// A leader may have this much in evictable keys, however full the node is.
+/// A leader's write does not wait for a full node while the leader's evictable keys there stay within this.
 pub const NEGLIGIBLE: Share = Share::one_in(256);
 /// A leader may write this much to a full node between two checks.
 pub const CAPACITY_CHECK: Share = Share::one_in(4096);

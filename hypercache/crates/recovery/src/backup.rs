@@ -26,7 +26,7 @@ pub struct Backup {
     pub name: String,
     /// The backup's directory, which has the layout of a data directory.
     pub directory: PathBuf,
-    /// The last WAL record in it.
+    /// The last WAL record in the backup.
     pub record: Sequence,
     /// The number of files, excluding the manifest.
     pub files: u64,
@@ -41,8 +41,8 @@ impl Storage {
         self.back_up_while(Work::Snapshot, || true)
     }
 
-    /// Like `back_up`. A snapshot that it needs runs as `work`, and waits for other work while `keep_waiting` returns
-    /// true.
+    /// Like `back_up`. If the backup needs a snapshot, the snapshot runs as `work`, and waits for other capture work
+    /// while `keep_waiting` returns true.
     pub(super) fn back_up_while(
         &self,
         work: Work,

@@ -34,20 +34,21 @@ const FUNCTIONS: &str = "functions";
 struct Change {
     /// In Unix milliseconds.
     time: u64,
-    /// The last WAL record before it.
+    /// The last WAL record before the change.
     record: Sequence,
     /// What has changed.
     subjects: BTreeSet<String>,
     /// A store has lost its files.
     is_drop: bool,
-    /// None once the change has expired. It then stands for all earlier ones too.
+    /// The stores before the change. `None` once the change has expired; it then also represents all earlier changes.
     stores: Option<Vec<StoreEntry>>,
     /// A second file has the previous `FUNCTION DUMP` payload, or is empty if there was none.
     has_functions: bool,
 }
 
 impl Change {
-    /// A change between two records counts as part of the first, unless that would leave no record before a drop.
+    /// Whether the change happened after `target`. A change between two records counts as part of the first record. A
+    /// drop counts as later than that record, so that a recovery to the record restores the dropped store.
     fn is_after(&self, target: RecoverTo) -> bool {
         match target {
             RecoverTo::Time(time) => self.time > time,
@@ -55,10 +56,11 @@ impl Change {
         }
     }
 
-    /// Whether the snapshots of the present stores have moved past it.
+    /// Whether some current store has only snapshots taken after this change, so that no recovery can undo the change.
     fn is_out_of_reach(&self, manifest: &Manifest) -> bool {
         manifest.stores.iter().any(|store| {
-            // A later store is no obstacle, but it must not keep the files forever.
+            // A store that was created after the change does not prevent undoing it. From its second snapshot on it
+            // counts anyway, so that the change's files are not retained forever.
             let existed = self.stores.iter().flatten().any(|earlier| earlier.number == store.number);
             store.snapshots.len() >= if existed { 1 } else { 2 }
                 && store.bases().all(|base| base.snapshot.is_some_and(|file| file.taken_at >= self.time))
@@ -71,7 +73,7 @@ impl Change {
 pub(super) struct Definitions {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    /// By number, which is also the name of its files.
+    /// The changes by number. A change's files are named after its number.
     changes: BTreeMap<u64, Change>,
     /// The files that could not be read. Only a point-in-time recovery needs them.
     unreadable: BTreeMap<u64, String>,
@@ -94,7 +96,7 @@ impl Definitions {
         Ok(Self { disk: Arc::clone(disk), directory, changes, unreadable })
     }
 
-    /// Records the stores of `before`, if `after` defines them differently. `record` is the last one in the WAL.
+    /// Records the stores of `before`, if `after` defines them differently. `record` is the last record in the WAL.
     pub fn note_stores(&mut self, before: &Manifest, after: &Manifest, record: Sequence) -> io::Result<()> {
         let is_in = |manifest: &Manifest, store: &StoreEntry| {
             manifest.store_entry(store.number).is_some_and(|it| {
@@ -135,7 +137,7 @@ impl Definitions {
             manifest::replace(&*self.disk, &self.directory, &format!("{number}.{FUNCTIONS}"), functions)?;
         }
         self.write(number, change)?;
-        // In batches, because each costs a write.
+        // Old changes expire in batches, because each expiry costs a file write.
         let oldest = self.changes.keys().nth(CHANGES_MAX / 8).copied();
         self.expire_through(oldest.filter(|_| self.changes.len() > CHANGES_MAX + CHANGES_MAX / 8))
     }
@@ -149,7 +151,8 @@ impl Definitions {
 
     /// Forgets the changes that no recovery can undo any longer, and those before the time `before`.
     pub fn expire(&mut self, manifest: &Manifest, before: u64) -> io::Result<()> {
-        // A store that is too recent for one change did not exist at an earlier one, which may still be in reach.
+        // Stop at the first change that is still in reach. A later change may be out of reach only because of a store
+        // that did not exist at the earlier change.
         let retained = self.changes.iter().filter(|(_, change)| change.stores.is_some());
         let expired =
             retained.take_while(|(_, change)| change.time < before || change.is_out_of_reach(manifest));
@@ -192,7 +195,8 @@ impl Definitions {
         self.changes.iter().skip_while(move |(_, change)| !change.is_after(target))
     }
 
-    /// The manifest with the stores that the node had at `target`. Those that still exist keep their present settings.
+    /// The manifest with the stores that the node had at `target`. Stores that still exist retain their current
+    /// settings.
     pub fn manifest_at(&self, manifest: &Manifest, target: RecoverTo) -> Result<Manifest, RecoveryError> {
         let forgotten = |subject| RecoveryError::Forgotten { subject, moment: target };
         let before = self.changes.iter().take_while(|(_, change)| !change.is_after(target)).last();

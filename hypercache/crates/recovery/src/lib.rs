@@ -46,8 +46,8 @@ use crate::snapshots::Snapshots;
 const FUNCTIONS: &str = "functions";
 /// The size limit for reading that file. It matches the largest client request, and exceeds any set of libraries.
 const FUNCTIONS_BYTES_MAX: u64 = 1 << 30;
-/// How long `set_aside` waits for other capture work. It blocks a replication thread, on which that work may depend
-/// through another node.
+/// How long `set_aside` waits for other capture work. The wait is bounded because it blocks a replication thread, and
+/// the capture work may depend on that thread through another node.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The data directory of a running node.
@@ -58,12 +58,12 @@ pub struct Storage {
     log: Arc<Log>,
     telemetry: Telemetry,
     settings: ArcSwap<config::NodePersistence>,
-    /// When it was opened.
+    /// When the data directory was opened.
     opened_at: UnixMillis,
     /// The number of keys loaded at startup.
     loaded_keys: u64,
-    /// Matches the file: a change is written before the lock is released.
-    /// Disk work takes the upgradable lock, which excludes other disk work but not `INFO` and the metrics.
+    /// Always matches the manifest file: a change is written before the lock is released. Disk work takes the
+    /// upgradable lock, which excludes other disk work but not `INFO` and the metrics.
     manifest: RwLock<Manifest>,
     /// Locked after the manifest.
     definitions: Mutex<Definitions>,
@@ -143,7 +143,7 @@ impl Storage {
         let Backup { name, directory, .. } =
             self.back_up_while(Work::UrgentSnapshot, || began.elapsed() < SET_ASIDE_TIMEOUT)?;
         if let Err(error) = self.disk.rename(&directory, &parent.join(&name)) {
-            // The next attempt makes another copy.
+            // Remove the backup, because the next attempt creates a new one.
             drop(self.disk.remove_directory(&directory));
             return Err(error.into());
         }
@@ -158,7 +158,7 @@ impl Storage {
         }
     }
 
-    /// Changes and persists the manifest. After an error it is unchanged.
+    /// Changes and persists the manifest. After an error, the manifest is unchanged.
     pub fn change_manifest<R>(&self, change: impl FnOnce(&mut Manifest) -> R) -> io::Result<R> {
         let manifest = self.manifest.upgradable_read();
         let mut changed = manifest.clone();
@@ -172,13 +172,13 @@ impl Storage {
     }
 
     /// Removes the snapshots that the manifest no longer names, and the WAL segments that no store needs. A failed
-    /// removal is retried next time. A dropped store keeps its files while a recovery can reach it, unless it was dropped before
-    /// the time `forgets_before`.
+    /// removal is retried next time. A dropped store's files stay while a point-in-time recovery can restore the store,
+    /// unless the store was dropped before the time `forgets_before`.
     fn clean(&self, forgets_before: u64) -> io::Result<()> {
         let (named, needs_after) = {
             let manifest = self.manifest.upgradable_read();
             let mut definitions = self.definitions.lock();
-            // After a failure the files only stay longer.
+            // A failure is ignored, because it only makes the files stay longer.
             drop(definitions.expire(&manifest, forgets_before));
             let dropped = definitions.dropped(&manifest);
             let stores = || manifest.stores.iter().chain(dropped.values().copied());

@@ -1,8 +1,9 @@
 //! `places.json`: how the last process started and stopped.
 //!
-//! The file records the end of the WAL (`log::end`), and tells a restarted cluster node how far it can trust the positions
-//! in its WAL. A release that writes no positions removes it when it starts. At a clean stop it also lists the positions
-//! themselves, from which such a release resumes after a downgrade. They hold only if the WAL still ends at the same record.
+//! The file records the end of the WAL (`log::end`), and shows a restarted cluster node how far the positions in its
+//! WAL can be trusted. A release that writes no positions to the WAL removes the file at startup. After a clean stop
+//! the file also lists the positions, so that such a release can resume from them after a downgrade. The listed
+//! positions are valid only if the WAL still ends at the same record.
 
 use std::io;
 use std::path::Path;
@@ -32,9 +33,9 @@ const RUNNING: Sequence = Sequence::MAX;
 pub(super) enum Start {
     #[default]
     None,
-    /// That of this process, with its number.
+    /// The start of this process, with its number.
     Own(u64),
-    /// That of an earlier process. The records that were appended since then do not count.
+    /// The start of an earlier process. The records that were appended since that start do not count.
     Earlier(Loaded),
 }
 
@@ -44,8 +45,8 @@ pub(super) enum Start {
 pub(super) struct Run {
     /// Changes when the machine restarts, which is when the page cache is lost.
     pub boot_id: Option<String>,
-    /// When the WAL's directory was created, in nanoseconds since the Unix epoch. Another time shows a copy or a move. The
-    /// same time proves nothing.
+    /// When the WAL's directory was created, in nanoseconds since the Unix epoch. A different time shows that the
+    /// directory was copied or moved. An equal time does not prove the opposite.
     pub created: Option<u64>,
     pub start: Start,
     /// The WAL was on disk up to this record.
@@ -90,7 +91,7 @@ pub(super) struct Previous {
     pub is_stopped: bool,
     /// The positions of the previous process, if that process stopped cleanly.
     pub places: Vec<Place>,
-    /// None if it wrote no positions to the WAL.
+    /// `None` if the previous process wrote no positions to the WAL.
     pub run: Option<Run>,
 }
 
@@ -116,7 +117,7 @@ pub(super) struct Resumed {
 /// What this process has recorded in the file.
 #[derive(Debug, Default)]
 pub(super) struct Lifetime {
-    /// The number of its start.
+    /// The number that the cluster gave to this process's start.
     start: Option<u64>,
     is_stopped: bool,
 }
@@ -132,7 +133,7 @@ impl Storage {
         self.resumed.loaded
     }
 
-    /// Persists the number of this start, after the integrity that the replicas have now.
+    /// Persists the replicas' current positions and integrity, and then the number of this start.
     pub fn save_start(&self, number: u64) -> io::Result<()> {
         self.sync_positions()?;
         let mut lifetime = self.lifetime.lock();
@@ -153,7 +154,8 @@ impl Storage {
     pub fn save_positions(&self, places: Vec<Place>) -> io::Result<()> {
         let mut lifetime = self.lifetime.lock();
         lifetime.is_stopped = true;
-        // To a cluster node, the clean stop of a standalone node proves nothing.
+        // A standalone node does not record its stop as clean, because a later start as a cluster node must not trust
+        // it.
         let is_replica = self.positions.is_some() || !places.is_empty();
         self.write_places(if is_replica { self.log.appended() } else { RUNNING }, places, lifetime.start)
     }

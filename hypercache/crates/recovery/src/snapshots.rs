@@ -56,8 +56,8 @@ impl Reason {
         if matches!(self, Self::Incomplete | Self::Stop) { Work::UrgentSnapshot } else { Work::Snapshot }
     }
 
-    /// The number of snapshots retained per store. The previous one is a fallback in case the new one is unreadable,
-    /// except after a rewrite, which removes the WAL that it would need.
+    /// The number of snapshots retained per store. The previous snapshot is a fallback in case the new one is
+    /// unreadable. A rewrite retains no fallback, because it removes the WAL records that the fallback would need.
     fn files_retained(self) -> usize {
         if self == Self::Rewrite { 1 } else { 2 }
     }
@@ -66,7 +66,7 @@ impl Reason {
 /// Why a snapshot failed.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// Other capture work blocks it, or has cancelled it.
+    /// Other capture work blocks the snapshot, or has cancelled it.
     #[error("Background save already in progress")]
     Running,
     /// A long-running script holds the store's locks.
@@ -96,7 +96,7 @@ pub struct SnapshotStatus {
     pub running: bool,
     /// When the last snapshot began, in Unix milliseconds, but no earlier than startup.
     pub taken_at: u64,
-    /// Changes since then.
+    /// The number of changes since the last snapshot began.
     pub changes: u64,
     /// The keys in the last snapshot.
     pub keys: u64,
@@ -146,7 +146,7 @@ pub(super) struct Snapshots {
     running: Mutex<Option<Running>>,
     /// By store ID, the change counter when its last snapshot began.
     counted: Mutex<HashMap<u64, u64>>,
-    /// By store ID, the memory that its data took then, or at startup.
+    /// By store ID, the memory that the store's data took at its last snapshot, or else at startup.
     held: Mutex<HashMap<u64, u64>>,
     last: Mutex<Option<Round>>,
     last_rewrite: Mutex<Option<Round>>,
@@ -299,8 +299,8 @@ impl Storage {
     fn take_claimed(&self, claim: &Claim, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
         let forgets_before = if reason == Reason::Rewrite { unix_millis() + 1 } else { 0 };
         if reason == Reason::Rewrite {
-            // Rotate, so that everything the snapshots cover is in removable segments. After a failure, the next
-            // rewrite removes it.
+            // Rotate, so that all records that the snapshots cover are in removable segments. If the rotation fails,
+            // the next rewrite removes those records.
             drop(self.log.rotate());
         }
         self.disk.create_dir(&snapshot_directory(&self.directory))?;
@@ -311,7 +311,7 @@ impl Storage {
         if self.snapshots.cancelled.load(Relaxed) {
             return Err(TakeError::Cancelled.into());
         }
-        // Write them concurrently: a snapshot that waits accumulates its store's old values in memory.
+        // Write the snapshots concurrently: a snapshot that waits accumulates its store's old values in memory.
         let written = thread::scope(|scope| {
             let threads: Vec<_> = begun
                 .into_iter()
@@ -499,7 +499,8 @@ impl Storage {
         self.last_round().is_some_and(|round| round.error.is_some())
     }
 
-    /// As `fails`, unless a damaged value is the reason. Only a write can repair that, so it must not stop writes.
+    /// As `fails`, but false if the cause is a damaged value in memory. Only a write can repair the value, so that
+    /// failure must not stop writes.
     pub fn fails_on_disk(&self) -> bool {
         self.last_round().is_some_and(|round| round.error.is_some() && !round.has_damaged_value)
     }

@@ -178,7 +178,8 @@ impl OpenParams<'_> {
             Ok(rewound) => return self.load(rewound, &manifest, is_new, positions),
             Err(error) => error,
         };
-        // The other replicas may reach the target, and they wait for this node.
+        // A node with replicated data starts at its latest state instead of failing. The other replicas may be able to
+        // reach the target, and their election waits for this node.
         let Some(positions) = positions.filter(|_| is_replicated && !self.has_other_rewind()) else {
             return Err(error);
         };
@@ -301,7 +302,8 @@ impl OpenParams<'_> {
         Resumed { places: if is_exact { evidence.previous.places } else { Vec::new() }, loaded }
     }
 
-    /// Loads the best snapshot of each store, unless it is deferred. Returns where WAL replay starts for each.
+    /// Loads the best snapshot of each store, unless that snapshot is deferred. Returns where WAL replay starts for
+    /// each store.
     fn load_snapshots(
         &self,
         manifest: &Manifest,
@@ -476,7 +478,7 @@ impl OpenParams<'_> {
         Ok(storage)
     }
 
-    /// Reads the earlier definitions, and adds what the configuration has changed.
+    /// Reads the earlier definitions of the stores, and records the changes that the configuration has made since.
     fn open_definitions(
         &self,
         before: &Manifest,

@@ -28,7 +28,8 @@ impl Storage {
         }
         let (number, since) = (store.disk_id(), self.log.appended());
         if self.positions.is_some() {
-            // Recovery may read the WAL only from here on. A WAL that fails reports that itself.
+            // Recovery may read the WAL only from this point on, so it needs a checkpoint of the positions here. The
+            // WAL reports its own sync failures.
             self.checkpoint(&[]);
             drop(self.log.sync());
         }
@@ -56,14 +57,14 @@ impl Storage {
         store.set_disk_id(number);
         self.log.set_policy(store.index() as u16, &rules.persistence);
         if replaces_retained && !is_empty {
-            // A stop also takes a scheduled snapshot.
+            // Scheduling is enough, because a node that stops first takes its scheduled snapshots.
             self.schedule(Reason::Incomplete);
         }
         Ok(())
     }
 
-    /// Whether a store whose persistence is turned off stays in the manifest. A numbered database does so only together
-    /// with the default store, whose settings it gets at the next start.
+    /// Whether a store whose persistence is turned off stays in the manifest. A numbered database stays only if the
+    /// default store's persistence is off too, because the database gets that store's settings at the next start.
     fn retains_files_of(&self, store: &Store, rules: &config::Store) -> bool {
         let follows_default = database::is_numbered(store.index(), &rules.name)
             && self.registry.get(0).is_some_and(|default| default.disk_id() == 0);
@@ -95,7 +96,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Gives a store the files of its shadow store, and drops its own.
+    /// Gives a store the files of its shadow store, and drops the store's previous files.
     pub(super) fn replace_store(
         &self,
         store: &Store,

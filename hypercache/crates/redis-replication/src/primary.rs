@@ -225,7 +225,8 @@ impl Primary {
         self.replicas.lock().get_mut(&client).map(change).is_some()
     }
 
-    /// Asks the replicas to acknowledge the writes so far. Returns the position after them, if there is a stream.
+    /// Asks the replicas to acknowledge the writes so far. Returns the position after those writes, if there is a
+    /// stream.
     pub fn request_acknowledgements(&self) -> Option<Position> {
         self.maintain_stream();
         let position = self.node.registry.feed().position()?;

@@ -153,7 +153,7 @@ impl Connection {
         self.success()
     }
 
-    /// Runs `INFO`. An empty `section` selects the default ones.
+    /// Runs `INFO`. An empty `section` selects the default sections.
     ///
     /// # Errors
     /// As `success`.

@@ -232,7 +232,7 @@ impl<'a> Apply<'a> {
                 Reach::Store | Reach::Anywhere => names_all_keys = false,
             }
         }
-        // A store that has just left its index gives no places, although the entry has keys.
+        // A store that has just left its index yields no shards to lock, although the entry has keys.
         if places.is_empty() && self.registry.epoch() == epoch {
             return self.entry_without_keys(steps, at).map(|()| true);
         }
@@ -425,8 +425,8 @@ impl<'a> Apply<'a> {
             return Ok(());
         }
         if store.keyspace().by_session() {
-            // Reads extend a session but are not replicated. An expiry would have its own entry, so the session is
-            // still alive.
+            // Reads extend a session's TTL but are not replicated, so the session may look expired here. It is still
+            // alive, because the leader would have sent an entry for its expiry.
             for key in command.spec.keys.positions(args).map(|at| &args[at]) {
                 locks.touch_session(self.registry, step.store, key, with.now);
             }

@@ -200,8 +200,8 @@ impl RoleManager {
             let is_alive = keeps_up && map.is_live(*node);
             follower.is_joining = is_alive && is_near && !wanted.is_current(*node);
             if !is_alive {
-                // The fault may be this node's: it may receive nothing while its proposals still get through. If it
-                // dropped its only replica, the partition could not fail over when the lease expires.
+                // The fault may be on this node, which may receive nothing while its proposals still get through. If
+                // this node dropped its only replica, the partition could not fail over when this node's lease expires.
                 let is_in_doubt = self.partition.group.factor() == 2
                     && wanted.is_current(*node)
                     && map.is_live(*node)

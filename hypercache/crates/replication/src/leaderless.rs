@@ -27,8 +27,8 @@ use crate::stream::Stream;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// A reason is logged when it has held for this long, so that a rolling start stays quiet.
 const LOG_AFTER: Duration = Duration::from_secs(2);
-/// How long stores without persistence wait for a replica that is down, and may only be cut off, before they restart
-/// empty.
+/// How long stores without persistence wait for a replica that is down before they restart empty. The replica may only
+/// be unreachable, and still have the data.
 const VOLATILE_WAIT: Duration = Duration::from_secs(10);
 
 const PAST_TARGET: &str = "no replica has reported data as old as --recover-to; once all nodes are up, restart this node \
@@ -129,14 +129,14 @@ impl Replication {
         (!reports.is_empty() && map.is_live(me)).then_some(Change::Report { node: me, reports })
     }
 
-    /// This node's election report, or `None` while it must wait. A replica that is more recent than `--recover-to`
-    /// would undo the recovery, so it reports no data. A candidate does so only once another candidate has reported
-    /// data.
+    /// This node's election report, or `None` while the node must wait. A replica that is more recent than
+    /// `--recover-to` would undo the recovery, so it reports no data. If that replica is a candidate, it first waits
+    /// until another candidate has reported data.
     fn election_report(&self, stream: &Stream, partition: &map::Partition, me: NodeId) -> Option<Report> {
         let (mut report, candidates) = (self.report(stream), partition.candidates());
         if !candidates.contains(&me) && self.positions.is_moved(stream.partition) {
-            // An out-of-sync replica proves nothing either way. Marked as restored, it does not delay a restore of all
-            // nodes.
+            // An out-of-sync replica in a moved directory does not show whether the cluster was restored. It is
+            // reported as restored, so that it does not delay a restore of all nodes.
             report.integrity = report.integrity.min(Integrity::Restored);
         }
         if report.volatile || !self.positions.is_past_target(stream.partition) {
@@ -222,8 +222,8 @@ impl Replication {
         if is_rewind_ignored {
             RewindIgnored { partition: &stream.name() }.emit();
         }
-        // Keys without a position may exist nowhere else: a release has left them behind on a node which no longer had
-        // their partition, or they were written under another identity or on a standalone node.
+        // Keys without a position may exist nowhere else. Either an earlier release left them on a node that no longer
+        // had their partition, or they were written under another node ID or on a standalone node.
         let is_orphan = report.is_unranked()
             && (stream.partition.group.factor() == 1 || report.integrity == Integrity::Restored);
         // After a fork, the replica's generation cannot be compared with the cluster's.
@@ -237,7 +237,7 @@ impl Replication {
         }
         let (name, own) = (stream.name(), (stream.partition, self.positions.mark(stream.partition)));
         let mut latest = self.set_aside.lock();
-        // One copy serves all partitions that have not changed since it was made.
+        // One copy of the data directory serves all partitions that have not changed since the copy was made.
         if latest.as_ref().is_none_or(|(_, marks)| !marks.contains(&own)) {
             let marks = self.positions.marks();
             match self.deps.durability.set_aside() {

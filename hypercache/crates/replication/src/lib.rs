@@ -83,13 +83,13 @@ pub struct Dependencies {
     pub registry: Arc<Registry>,
     pub view: Arc<View>,
     pub peers: Arc<dyn Peers>,
-    /// The disk, which must have an entry before this node acknowledges it.
+    /// The local storage, which must persist an entry before this node acknowledges the entry.
     pub durability: Arc<dyn LocalStorage>,
     /// The blocked clients.
     pub waiters: Arc<Waiters>,
     /// Frees large values in the background.
     pub disposal: Disposal,
-    /// Counts the changes that make a snapshot due.
+    /// Metrics, logs and traces. Its meters also count the changes that make a snapshot due.
     pub telemetry: Telemetry,
     /// The directory for spools and staged full syncs.
     pub data_dir: PathBuf,
@@ -101,7 +101,7 @@ pub struct Dependencies {
 struct Flow {
     entries: Counter,
     bytes: Counter,
-    /// The value of `bytes`, which cannot be read back.
+    /// The value of the `bytes` metric, which cannot be read back.
     total_bytes: AtomicU64,
 }
 
@@ -423,8 +423,8 @@ impl Replication {
         }
     }
 
-    /// Like `send`, for the entries that a stream has flushed by itself. The thread that was woken to send them may be
-    /// the calling thread, in the middle of a long round.
+    /// Like `send`, for the entries that a stream has flushed by itself. They must not wait for the thread that was
+    /// woken to send them, because that may be the calling thread, in the middle of a long round.
     pub fn send_flushed(&self, awaited: &[Awaited]) {
         let is_far = |it: &Awaited| {
             self.stream(it.partition).is_some_and(|stream| it.index >= stream.confirmed() + FLUSH_ENTRIES)

@@ -119,7 +119,7 @@ impl Replication {
         }
     }
 
-    /// Whether a node has the memory to catch up with a partition, by a report no older than `map_version`.
+    /// Whether a node has the memory to catch up with a partition, according to a report no older than `map_version`.
     pub(super) fn has_memory_for(&self, node: NodeId, partition: Partition, map_version: u64) -> bool {
         // Reports leave out a group without stores, but its empty partitions still move between nodes.
         if self.view().map().unused.contains(&partition.group) {

@@ -36,7 +36,7 @@ pub struct Place {
 }
 
 /// An entry that changes nothing moves the mark only if the entry's number is a multiple of this interval, or the entry
-/// starts an era. Replicas with the same data then have the same position, which stays within the leader's backlog.
+/// starts an era. Replicas with the same data then have the same mark, and the mark stays within the leader's backlog.
 pub const MARK_INTERVAL: u64 = 256;
 
 const INTEGRITY: u8 = 0b111;
@@ -153,7 +153,7 @@ impl Slot {
 /// The policy for a record that belongs to no store with a WAL.
 const WITHOUT_STORE: WalPolicy = WalPolicy { fsync: Fsync::Periodic, compression: Compression::None };
 
-/// The store of a placement group that syncs its WAL records soonest, by index.
+/// The index and WAL policy of the store in a placement group that syncs its WAL records soonest.
 fn strongest_promise(registry: &Registry, group: PlacementGroup) -> Option<(usize, WalPolicy)> {
     let stores = registry.all().filter(|store| store.group() == group);
     let promises = stores.filter_map(|store| Some((store.index(), store.wal_policy()?)));
@@ -177,7 +177,7 @@ pub struct Positions {
     is_rolled_back: AtomicBool,
     /// The files were written in another directory.
     is_moved: AtomicBool,
-    /// The groups that had a persistent store before the node started, if it knows them.
+    /// The groups that had a persistent store before the node started, if they are known.
     persistent_groups: OnceLock<Vec<PlacementGroup>>,
 }
 

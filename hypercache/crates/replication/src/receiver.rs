@@ -64,7 +64,7 @@ struct Receiver<'a> {
 
 impl<'a> Receiver<'a> {
     fn new(replication: &'a Replication, from: NodeId) -> Self {
-        // Read once. If the WAL fails after this, the wait for it fails the whole answer.
+        // The WAL's state is read only once. If the WAL fails later, waiting for the WAL fails the whole answer.
         let is_wal_failing = replication.deps.durability.wal().is_some_and(|wal| wal.check().is_err());
         Self { replication, apply: Apply::new(replication), from, is_wal_failing }
     }
@@ -77,9 +77,9 @@ impl<'a> Receiver<'a> {
         replication.stream(partition).filter(|_| !lacks_wal && replication.can_persist(partition))
     }
 
-    /// Whether this node accepts messages from a leader of this generation. It does not while it leads, or if it knows
-    /// a later generation, even if only from the map. Otherwise a deposed leader could get an acknowledgement for a
-    /// write that its successor lacks.
+    /// Whether this node accepts messages from a leader of this generation. The node refuses them while it leads, or if
+    /// it knows a later generation, even if only from the map. Otherwise a deposed leader could get an acknowledgement
+    /// for a write that its successor lacks.
     fn admits(&self, stream: &Stream, generation: u32) -> bool {
         let mapped = self.replication.view().map().get(stream.partition).map_or(0, |known| known.generation);
         let mut state = stream.state();

@@ -170,7 +170,8 @@ impl RoleManager {
                 return;
             }
             Role::Alone(known) if known == generation => {}
-            // A skewed node has restarted its sessions' TTLs by the wrong clock, which `prepare` corrects.
+            // A node with a skewed clock has restarted its sessions' TTLs from the wrong time, which `prepare`
+            // corrects.
             Role::Alone(_) | Role::Unknown
                 if is_alone
                     && self.partition.group.factor() == 1
@@ -238,8 +239,8 @@ impl RoleManager {
         }
     }
 
-    /// Stops leading for good, on a stopping node that cannot drop a silent replica. The replies that wait for the replica
-    /// fail, as in a crash.
+    /// Stops leading permanently, on a stopping node that cannot drop a silent replica. The replies that wait for the
+    /// replica fail, as in a crash.
     pub(super) async fn resign(&mut self, replication: &Arc<Replication>) {
         self.has_resigned = true;
         self.step_down(replication).await;

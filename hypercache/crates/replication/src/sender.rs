@@ -38,7 +38,8 @@ const PIPELINE_ENTRIES: u64 = 512;
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Time between two checks whether a pause has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The retry delays: the first applies after a replica was not ready, the second after it did not respond.
+/// The retry delays. The first applies after a replica was not ready. The second applies after a replica did not
+/// respond.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
 /// The delays after failed transfers.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(16));
@@ -91,9 +92,9 @@ impl Cursor {
 
 /// A completed request.
 struct Sent {
-    /// Each of its partitions, with term and round.
+    /// Each partition in the request, with its term and round.
     about: Vec<(Partition, u64, u32)>,
-    /// The map version when it was sent.
+    /// The map version when the request was sent.
     seen: u64,
     answer: Result<Bytes, CallError>,
 }
@@ -111,8 +112,8 @@ struct ReplicaSender {
     confirmed: HashMap<Partition, u64>,
     messages: Pending<Sent>,
     transfers: Pending<Transferred>,
-    /// The map version at which the replica last reported an unexpected position. It may have restarted with less
-    /// memory before that.
+    /// The map version at which the replica last reported an unexpected position. Older memory reports are not trusted,
+    /// because the replica may have restarted with less memory.
     lost_at: u64,
     /// The trace of the next message, if it has one.
     trace: Option<TraceContext>,

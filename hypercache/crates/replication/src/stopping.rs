@@ -69,8 +69,8 @@ impl Replication {
         }
     }
 
-    /// Keeps this node's replicas in sync until no further node has begun to stop for `LAG_TIMEOUT`, about as long as a
-    /// failover would take. A leader that stops within that time then has no write that this node lacks.
+    /// Keeps this node's replicas in sync until no further node has begun to stop for `LAG_TIMEOUT`, which is about as
+    /// long as a failover takes. A leader that stops within that time then has no write that this node lacks.
     pub async fn await_other_stops(&self) {
         let Some(me) = self.view().me() else { return };
         let (mut stopping, mut until) = (BTreeSet::new(), Instant::now());
@@ -113,8 +113,8 @@ impl Replication {
     }
 }
 
-/// Whether `node` is in sync for a partition that stays available after the stops, but on so few in-sync replicas that
-/// a majority of the members could include none of them.
+/// Whether a partition needs `node` in its in-sync set. That is so if the partition stays available after the stops,
+/// but with so few in-sync replicas that a majority of the members could include none of them.
 fn is_needed(map: &ClusterMap, node: NodeId) -> bool {
     map.partitions().any(|(id, partition)| {
         let staying = partition.in_sync.iter().filter(|other| map.stays(**other)).count();

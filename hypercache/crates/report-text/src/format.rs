@@ -146,7 +146,8 @@ pub(crate) fn clock(time: u64, now: u64) -> String {
     if time / DAY_MS == now / DAY_MS { text.split_off("2026-03-01 ".len()) } else { text }
 }
 
-/// The `from` and `to` of a period: "the last 5 min (02:25:00 to 02:30:00 UTC)". `before` is what follows the period.
+/// Formats the `from` and `to` of a period: "the last 5 min (02:25:00 to 02:30:00 UTC)". `before` names the event that
+/// ends the period, if there is one.
 pub(crate) fn period(period: &Value, before: Option<&str>, now: u64) -> String {
     /// The history lags the present by up to this time.
     const LAG_MS: u64 = 15_000;

@@ -5,7 +5,7 @@ use unicode_width::UnicodeWidthStr as _;
 
 use crate::format::{list, name, text};
 
-/// With the index that `redis-cli` prints, a line fits 80 columns.
+/// The line width. A line then fits 80 columns together with the index that `redis-cli` prints.
 const WIDTH: usize = 76;
 
 /// The lines of a report. Its callers read all text through `format`, which escapes it.

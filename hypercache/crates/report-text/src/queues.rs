@@ -46,7 +46,8 @@ fn answer(rows: &[Value]) -> String {
     }
 }
 
-/// The rates do not give the trend of a delay queue's due entries, or of the slowest of several groups.
+/// Whether the backlog is growing or shrinking, and how fast. Empty if it is steady. Also empty for a delay queue or a
+/// stream with several groups, because the rates do not show the trend of the due entries or of the slowest group.
 fn trend(queue: &Value) -> String {
     let (added, taken) = (number(&queue["in_per_second"]), number(&queue["out_per_second"]));
     if queue["role"] != "work"

@@ -15,7 +15,8 @@ pub fn can_resend(call: &Call<'_>, error: &ReplyError) -> bool {
         && !reads_from_stream_end(call.command, call.args)
 }
 
-/// Whether a command is an `XREAD` with the ID `$` or `+`. Sent again, it would silently skip the entries added meanwhile.
+/// Whether a command is a blocking `XREAD` with the ID `$` or `+`. If it were sent again, it would silently skip the
+/// entries added meanwhile.
 pub fn reads_from_stream_end(command: &Command, args: Args<'_>) -> bool {
     command.spec.timeout == Some(Timeout::BlockOption)
         && command.spec.flags.has(Flags::READONLY)

@@ -41,8 +41,9 @@ impl Router {
         self.clients.get_or_init(|| clients);
     }
 
-    /// This node's clients, if this command may also reach the clients of other nodes. It may not for cluster clients,
-    /// which address each node themselves, or with older builds, which all number their clients from 1.
+    /// This node's clients, if this command may also reach the clients of other nodes. Returns `None` for cluster
+    /// clients, which address each node themselves, and while there are older builds, which all number their clients
+    /// from 1.
     fn own_clients(&self, call: &Call<'_>, session: &Session) -> Option<&Arc<Clients>> {
         self.clients.get().filter(|_| {
             acts_on_clients(call.command)

@@ -14,7 +14,8 @@ use crate::Router;
 use crate::forward::outbox::{FAILOVER_WAIT, PAUSE};
 use crate::routed::held;
 
-/// The present outage, identified by the generations of its leaderless partitions, and when a command first ran into it.
+/// The current outage: an ID derived from the generations of the leaderless partitions, and the time at which a command
+/// first met the outage.
 #[derive(Debug, Default)]
 pub struct Outage(Mutex<Option<(u64, Instant)>>);
 

@@ -1,9 +1,10 @@
 //! Lets any node serve any key: finds the leaders of a command's keys (`plan`), forwards to them (`forward`) and merges their
 //! replies (`merge`).
 //!
-//! Commands for other nodes are collected while their batch runs. Then one forwarded batch goes to each node, concurrently.
-//! Replies keep their order, and so do commands on the same key. A command that changes the connection or blocks is held until
-//! the other nodes have answered. So is a transaction, unless it can join the batch (`transactions::exec_later`).
+//! Commands for other nodes are collected while their batch runs. Then one forwarded batch goes to each node,
+//! concurrently. Replies keep their order, and so do commands on the same key. A command that changes the connection or
+//! blocks is held until the other nodes have answered. A transaction is held too, unless it can join the batch
+//! (`transactions::exec_later`).
 
 mod blocking;
 mod busy;
@@ -140,7 +141,8 @@ impl Router {
         self.relay.get().map_or(0, |relay| relay.lost())
     }
 
-    /// The relay, if the cluster has unsharded stores. Otherwise a node may run a build that rejects messages about them.
+    /// The relay, if the cluster has unsharded stores. Without such stores, a node may still run a build that rejects
+    /// the relayed messages that concern them.
     fn unsharded_relay(&self) -> Option<&Arc<Relay>> {
         self.relay.get().filter(|_| self.view.map().placements.keys().any(|group| !group.is_sharded()))
     }

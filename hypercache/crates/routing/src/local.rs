@@ -22,8 +22,9 @@ use tokio::runtime::Handle;
 
 use crate::{Outbox, merge, routed};
 
-/// A pipeline is flushed after this many commands or bytes.
+/// A pipeline is flushed after this many commands.
 const BATCH_COMMANDS: u32 = 1024;
+/// A pipeline is flushed after this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 /// The capacity that the reply buffer keeps between commands.
 const REPLY_BYTES_KEPT: usize = 64 << 10;
@@ -34,7 +35,7 @@ const NOT_RUNNING: ReplyError = ReplyError::new("TRYAGAIN", "the node is startin
 pub struct LocalClients {
     durability: Arc<Durability>,
     telemetry: Telemetry,
-    /// Weak, because the executor owns the node's state, which owns this.
+    /// Weak, because the executor owns the node's state, which owns `LocalClients`.
     running: OnceLock<(Weak<dyn Executor>, Handle)>,
 }
 
@@ -72,7 +73,8 @@ impl LocalClients {
         self.running.get_or_init(|| (Arc::downgrade(executor), runtime));
     }
 
-    /// Runs `work` with a new client, which appears under `address`. `link` is 0 unless it applies a primary's stream.
+    /// Runs `work` with a new client, which appears under `address`. `link` is 0 unless the client applies a primary's
+    /// stream.
     ///
     /// # Errors
     /// The node is not running.
@@ -252,7 +254,7 @@ impl LocalClient {
         Ok(())
     }
 
-    /// Sends the commands that wait to be forwarded. The reply buffer then has the last one's reply.
+    /// Sends the commands that wait to be forwarded. The reply buffer then has the last command's reply.
     fn deliver(&mut self) -> Result<(), Failure> {
         let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return Ok(()) };
         let (mut outcome, mut last) = (Ok(()), None);

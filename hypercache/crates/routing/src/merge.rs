@@ -152,7 +152,8 @@ fn distinct(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
     Some(())
 }
 
-/// The lowest number. For lists, the lowest at each place among the parts that contribute to it.
+/// Replies with the lowest number. For lists, each position gets the lowest number among the parts that fill that
+/// position.
 fn least(parts: &[Part], replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
     let numbers = replies.iter().map(|reply| integer(reply)).collect::<Option<Vec<_>>>();
     if let Some(lowest) = numbers.and_then(|numbers| numbers.into_iter().min()) {

@@ -118,7 +118,7 @@ impl Batch {
         Self { body: Vec::new(), messages: 0, answer: watch::Sender::default(), held }
     }
 
-    /// Appends a message, unless the batch has `bytes_max` or the process lacks the memory.
+    /// Appends a message, unless the batch has reached `bytes_max` or the process lacks the memory.
     fn push(&mut self, message: &[&[u8]], bytes_max: usize) -> bool {
         if self.body.len() >= bytes_max {
             return false;

@@ -213,7 +213,8 @@ impl<E: Executor> Routed<E> {
         self.forward(router, (map, parts, join), call, session, reply)
     }
 
-    /// Forwards a command, unless it is a read that this node's replica can serve. `refusal` is the result of an earlier attempt.
+    /// Forwards a command, unless it is a read that this node's replica can serve. `refusal` is why the replica refused
+    /// an earlier attempt, if there was one.
     fn ask(
         &self,
         router: &Arc<Router>,
@@ -386,7 +387,8 @@ impl<E: Executor> Routed<E> {
                     return Ok(execution);
                 }
             }
-            // A `PING` that follows forwarded commands of the same batch is answered once their script has ended.
+            // The check applies only without an outbox. A `PING` that follows forwarded commands waits with them until
+            // any script on the leader has ended.
             SessionCommand::Ping if session.routing.outbox.is_none() => {
                 router.check_leader_not_busy(call, session)?
             }

@@ -139,7 +139,8 @@ impl Router {
         let (map, me) = (Arc::clone(&self.view.map()), self.view.me());
         let others: Vec<_> = map.live().filter(|node| Some(*node) != me).collect();
         if let Some(relay) = self.relay.get() {
-            // A `SCRIPT FLUSH` may be on its way.
+            // Deliver pending messages first, so that no node returns a source that a relayed `SCRIPT FLUSH` is about
+            // to remove.
             for node in &others {
                 relay.delivered_to(*node).await;
             }

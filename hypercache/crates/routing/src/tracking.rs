@@ -62,7 +62,8 @@ enum Status {
     Unsupported,
 }
 
-/// The state of the subscriptions after a renewal. No event was missed between two equal values without failures.
+/// The state of the subscriptions after a renewal. If two renewals give equal states without failures, no event was
+/// missed between them.
 #[derive(Debug, PartialEq, Eq)]
 struct Coverage {
     leadership: u32,
@@ -111,8 +112,8 @@ impl TrackingClients {
 impl Router {
     /// Holds a `CLIENT TRACKING ON` until this node receives the leaders' events. Returns none if the command can go on.
     ///
-    /// A client of the cluster port needs those events only for a store that is forwarded. It may select one later, so each of
-    /// its commands on such a store is checked.
+    /// A client of the cluster port needs those events only for a store that is forwarded. The client may select such a
+    /// store later, so each of its commands on such a store is checked.
     ///
     /// # Errors
     /// A leader runs an older build.

@@ -70,8 +70,8 @@ pub fn common_group(
 }
 
 impl Planner<'_> {
-    /// The placement group of a store, if the store exists. The map has it for a resharded store, which this node may not have
-    /// switched yet.
+    /// The placement group of a store, if the store exists. A resharded store's group comes from the map, because this
+    /// node may not have switched the store yet.
     #[inline]
     pub fn group(&self, store: usize) -> Option<PlacementGroup> {
         let own = self.registry.get(store)?.group();

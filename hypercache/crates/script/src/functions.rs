@@ -27,9 +27,9 @@ pub struct Registered {
     pub name: String,
     pub description: Option<Vec<u8>>,
     pub flags: Flags,
-    /// The history of its runs, which decides the thread that it runs on.
+    /// The history of the function's runs, which decides the thread that the function runs on.
     pub record: TrackRecord,
-    /// The key of its callback in `State::callbacks`.
+    /// The key of the function's callback in `State::callbacks`.
     callback: u64,
     /// The result of `sandbox::may_leave_traces` for its library.
     may_leave_traces: bool,

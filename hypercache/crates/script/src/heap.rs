@@ -16,7 +16,8 @@ use crate::stack::out_of_memory;
 
 /// A call can always allocate this much, so that small scripts run on a full node.
 const GROWTH_BYTES_MIN: usize = 2 << 20;
-/// Copies of an error message on its way to the client. Invalid UTF-8 triples its size.
+/// How many times its own size an error message needs on its way to the client. Invalid UTF-8 triples the size of each
+/// copy.
 const MESSAGE_COPIES: usize = 10;
 /// The longest output of an encoder between two calls of `reserve`, apart from strings.
 const TOKEN_BYTES_MAX: usize = 128;
@@ -77,7 +78,7 @@ pub fn limit(used: usize) -> usize {
     (used + FREE_FOR_SCRIPT.of_usize(BUDGET.recent_free_bytes())).clamp(lowest, highest)
 }
 
-/// Applies `limit` to a state, unless its limit is lifted.
+/// Applies the result of `limit` to a state, unless the state currently has no memory limit.
 pub fn adjust(lua: &Lua) -> Result<()> {
     let used = lua.used_memory();
     if used > BOUNDS.get().0 {

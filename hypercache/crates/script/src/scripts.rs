@@ -25,7 +25,7 @@ pub struct Compiled {
     pub flags: Option<Flags>,
     /// The script has no loops or function definitions, so it always terminates.
     pub is_straight: bool,
-    /// The history of its runs, which decides the thread that it runs on.
+    /// The history of the script's runs, which decides the thread that the script runs on.
     pub record: TrackRecord,
     may_leave_traces: bool,
     /// Whether the script could read `KEYS`.
@@ -47,8 +47,9 @@ pub struct Scripts {
     cache: ScriptCache<Compiled>,
     /// The memory of the functions that were removed since the last forced collection.
     garbage_bytes: usize,
-    /// The scripts that were added and evicted since startup.
+    /// The number of scripts that were added since startup.
     pub added: usize,
+    /// The number of scripts that were evicted since startup.
     pub evicted: usize,
     /// False if no script may be evicted or refused.
     pub is_bounded: bool,

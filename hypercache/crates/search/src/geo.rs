@@ -28,8 +28,10 @@ pub fn circle([longitude, latitude, radius]: [f64; 3], unit: &[u8]) -> Result<Sh
 
 /// Half-open score ranges that cover a circle.
 pub fn cover(circle: &Shape) -> Vec<(f64, f64)> {
-    // The grid does not reach the poles, and a circle around a pole spans all longitudes.
+    /// A lower bound on the length of one degree of latitude.
     const METRES_PER_DEGREE: f64 = 111_000.0;
+    /// A circle that reaches this latitude is covered by all scores, because the grid does not reach the poles and a
+    /// circle around a pole spans all longitudes.
     const COVERED_DEGREES: f64 = 80.0;
     match circle.extent {
         Extent::Radius(metres)

@@ -43,7 +43,7 @@ pub struct Request {
     pub(crate) sort: Option<Sort>,
     /// The fields of `RETURN`. `None` returns the whole document, and an empty list no content.
     pub(crate) returned: Option<Vec<Returned>>,
-    /// The field of `SORTBY`, which precedes a whole document.
+    /// The field of `SORTBY`. When the whole document is returned, this field comes first.
     pub(crate) sort_field: Option<Returned>,
     pub(crate) with_scores: bool,
     /// Set for the search of an aggregation, whose hits are written as rows.
@@ -149,7 +149,7 @@ impl Request {
         self.dialect == 3
     }
 
-    /// Widens the window to all that one part of a sharded search can contribute.
+    /// Widens `offset` and `count` to all results that one part of a sharded search can contribute.
     pub fn widen(&mut self) {
         let end = if self.count == 0 { 0 } else { self.offset + self.count };
         (self.offset, self.count) = (0, self.query.knn.unwrap_or(end));

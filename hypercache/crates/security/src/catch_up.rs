@@ -1,8 +1,8 @@
 //! How far a cluster node has caught up with the cluster's users and function libraries.
 //!
 //! A starting node cannot know which passwords were revoked or required while it was down. Until a quorum has confirmed
-//! its users, the node holds requests briefly and then refuses all but diagnostics. So does a running node that cannot
-//! apply a change to the cluster metadata.
+//! its users, the node holds requests briefly and then refuses all but diagnostics. A running node does the same if it
+//! cannot apply a change to the cluster metadata.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -54,7 +54,7 @@ pub struct CatchUp {
     is_behind: AtomicBool,
     /// Held while `is_behind` is recomputed.
     updating: Mutex<()>,
-    /// The end of the wait after the start, and whether the node has had the cluster's users before.
+    /// When the wait after startup ends, and whether the node has had the cluster's users before.
     start: OnceLock<(Instant, bool)>,
     /// Whether the node knows that the cluster has formed, and so may have other passwords than its
     /// configuration.
@@ -132,7 +132,7 @@ impl CatchUp {
         (needs_libraries && self.libraries.borrow().is_behind).then_some(&self.libraries)
     }
 
-    /// Returns whether a command can run. If not, it is to be held. A connection waits only once.
+    /// Returns whether a command can run. If not, the caller must hold the command. A connection waits only once.
     ///
     /// # Errors
     /// The node has not caught up in time.
@@ -210,7 +210,8 @@ fn note_refusal(command: &Command, session: &mut Session, error: &ReplyError) {
     }
 }
 
-/// If one of these were refused, the client and the node would disagree on whether a transaction is open.
+/// Whether a command may run on an outdated node. If such a command were refused, the client and the node would
+/// disagree on whether a transaction is open.
 fn is_safe_when_outdated(command: &Command) -> bool {
     use SessionCommand::{Discard, Multi, Reset, Unwatch};
     matches!(command.spec.run, Run::Session(Discard | Multi | Reset | Unwatch))

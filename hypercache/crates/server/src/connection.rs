@@ -247,7 +247,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // A blocked command may have taken an element, which the client must get even if it is being disconnected.
             let is_owed = last == Progress::Waiting || self.session.waiting().is_some();
             if let Err(reason) = Box::pin(self.wait_for_commit(due, client, is_owed)).await {
-                // A partly forwarded batch holds local replies, which would acknowledge these writes.
+                // Discard a partly forwarded batch, because it holds local replies that would acknowledge the
+                // uncommitted writes.
                 self.gathering = None;
                 return Err(reason);
             }

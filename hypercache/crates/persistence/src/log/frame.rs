@@ -44,7 +44,7 @@ pub struct Header {
     pub synced: Sequence,
     /// The length of the records before compression.
     pub raw: u64,
-    /// Their length in the file.
+    /// The length of the records in the file.
     pub stored: u64,
     /// The checksum of the stored bytes.
     pub checksum: u64,
@@ -154,7 +154,7 @@ pub fn push_record(bytes: &mut Vec<u8>, record: &[u8]) {
     bytes.extend_from_slice(record);
 }
 
-/// Iterates over the records of a frame. Stops at a truncated one.
+/// Iterates over the records of a frame. Stops at a truncated record.
 #[derive(Debug, Clone)]
 pub struct Records<'a> {
     rest: &'a [u8],

@@ -41,7 +41,7 @@ pub struct Inner {
     appended: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
-    /// The allocated size of the writer's queue, whose lock is held during disk I/O.
+    /// The allocated size of the writer's queue. It is mirrored here because the writer is locked during disk I/O.
     queued_bytes: AtomicU64,
     /// The value that `synced` takes when a repair ends.
     reached: AtomicU64,
@@ -157,7 +157,8 @@ impl Inner {
         appended.sequence
     }
 
-    /// Writes the buffer because it is over its limit. If that fails at twice the limit, the WAL breaks.
+    /// Writes the buffer because it is over its limit. If the write fails and the buffer holds more than twice the
+    /// limit, the WAL is marked as broken.
     #[cold]
     fn relieve(&self, sequence: Sequence, held: u64) {
         if self.write(sequence).is_err() && held > self.options.buffer_limit.saturating_mul(2) {

@@ -67,9 +67,9 @@ pub enum Ending {
 pub struct TornTail {
     /// The segment in which the WAL ends.
     pub path: PathBuf,
-    /// The length of its valid part; 0 if even the header is invalid.
+    /// The length of the segment's valid part; 0 if even the header is invalid.
     pub offset: u64,
-    /// The bytes after that, in this segment and later ones.
+    /// The number of bytes after `offset`, in this segment and later segments.
     pub bytes: u64,
     /// The number of records in valid frames after the gap.
     pub records: u64,
@@ -164,7 +164,7 @@ impl Reader {
         })
     }
 
-    /// The next sequence number to read. At the end, that is the next one to write.
+    /// The next sequence number to read. At the end of the WAL, it is the next sequence number to write.
     pub fn next_sequence(&self) -> Sequence {
         self.next.unwrap_or(0).max(self.from).max(1)
     }
@@ -178,8 +178,8 @@ impl Reader {
         self.ending.as_ref()
     }
 
-    /// The damage, if the WAL ends earlier than `recorded` and no damage has been reported for that. Call this after
-    /// `next_item` has returned `None`.
+    /// Returns the damage if the WAL ends before `recorded` and the missing end has not been reported yet. Call this
+    /// after `next_item` has returned `None`.
     pub fn shortfall(&self, recorded: RecordedEnd) -> Option<Damage> {
         let next = self.next_sequence();
         let (path, offset) = match self.ending.as_ref()? {

@@ -237,7 +237,7 @@ impl Scan {
         }
     }
 
-    /// A crash explains the bytes if their part of any sector is all zeros.
+    /// Whether a crash can explain these invalid bytes. It can if the bytes within any one sector are all zeros.
     fn lost(&mut self, at: Position, length: u64) -> Result<Crash, ReadError> {
         let bytes = self.bytes(at.part, at.offset, length)?;
         let to_sector = usize::try_from(SECTOR - at.offset % SECTOR).unwrap_or(0).min(bytes.len());

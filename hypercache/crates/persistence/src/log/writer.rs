@@ -156,7 +156,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Appends a marker with the synced position, unless the file already has it. Returns the bytes written.
+    /// Appends a marker with the synced position, unless the file already declares that position. Returns the bytes
+    /// written.
     pub(super) fn mark(&mut self, seed: u64, synced: Sequence) -> io::Result<u64> {
         if self.marked >= synced {
             return Ok(0);

@@ -61,7 +61,8 @@ struct Loader<'a> {
     limits: Limits,
     progress: &'a Progress,
     admission: Option<&'a dyn Admission>,
-    /// Locked while a large block is loaded, because nothing can evict its value yet.
+    /// Locked while a large block is loaded, so that only one is in progress. Its value cannot be evicted until it is
+    /// inserted.
     large_block: Mutex<()>,
     /// Set after an error or a cancellation.
     is_over: AtomicBool,
@@ -130,7 +131,8 @@ impl Loader<'_> {
         self.admission.is_some_and(|it| it.is_largest_first() && stored.block.raw > it.large_bytes())
     }
 
-    /// Inserts the large blocks, if they come first. `read` reports the corrupt parts of the file afterwards.
+    /// Inserts the large blocks if `Admission::is_largest_first` is true. `read` reports the corrupt parts of the file
+    /// afterwards.
     fn load_largest(&self) -> Result<(u64, Vec<Damage>), ReadError> {
         let (mut blocks, mut early) = (self.snapshot.blocks(), Vec::new());
         while self.admission.is_some_and(Admission::is_largest_first)

@@ -159,7 +159,8 @@ impl Held {
         self.bytes = bytes;
     }
 
-    /// The size that an owner which can evict must shrink to. It is the current size if that fits.
+    /// The size to which an owner that can evict entries must shrink. Returns the current size if no eviction is
+    /// needed.
     pub fn target_bytes(&self) -> usize {
         let total = BUDGET.table_bytes(self.table);
         // Owners shrink in proportion to their size, so that none can starve another.

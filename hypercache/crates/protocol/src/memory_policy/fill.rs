@@ -19,7 +19,7 @@ pub struct Fill {
 }
 
 impl Fill {
-    /// Without memory pressure, which begins at `ELEVATED`. This gives the default `cache.max_memory`.
+    /// The process stays below `ELEVATED`, where memory pressure begins. This gives the default `cache.max_memory`.
     pub const DEFAULT: Self =
         Self { share: Share::new(3, 4), overhead_bytes: BUSY_BYTES, least: Some(Share::one_in(4)) };
     /// Where eviction under pressure stops. This gives a node's capacity in a cluster.

@@ -63,7 +63,8 @@ impl Storage {
             self.try_snapshots(&self.logged_stores(), Reason::Incomplete)?;
             return self.log.finish_repair().map_err(SnapshotError::Log);
         }
-        // The node reports a disk error until a round succeeds, so a failed one is repeated even if none is due.
+        // The node reports a disk error until a round succeeds, so a failed round is repeated even if no snapshot is
+        // due.
         match self.due(now).or_else(|| failed.map(|round| (self.persistent_stores(), round.reason))) {
             Some((stores, reason)) => self.try_snapshots(&stores, reason),
             None => Ok(()),
@@ -106,8 +107,8 @@ impl Storage {
         (is_long && !logged.is_empty()).then_some((logged, Reason::Rewrite))
     }
 
-    /// Whether a crash now could leave more data on disk than the process holds. A store without a WAL returns to its
-    /// last snapshot, although another store may have taken the memory that it has freed since.
+    /// Whether a crash now could leave more data on disk than fits in the process. A store without a WAL reverts to its
+    /// last snapshot, but another store may have taken the memory that the first store has freed since.
     fn has_outgrown_snapshots(&self) -> bool {
         let (pressure, held) = (self.registry.pressure(), self.snapshots.held.lock());
         let (limit, mut freed, mut grown) = (pressure.limit().bytes, 0, 0);
@@ -124,8 +125,8 @@ impl Storage {
             && pressure.reading().resident_bytes + freed > WRITES.of(limit)
     }
 
-    /// The changed stores whose interval has passed. A store without a WAL joins any that has the same interval, because
-    /// a key that has moved between them would otherwise be in neither snapshot.
+    /// The changed stores whose interval has passed. A changed store without a WAL is included early if a due store has
+    /// the same interval. Otherwise a key that has moved between the two stores could be in neither snapshot.
     fn due_by_interval(&self, statuses: &HashMap<usize, SnapshotStatus>, now: UnixMillis) -> Vec<usize> {
         let changed = self.registry.all().filter_map(|store| {
             let (rules, status) = (store.rules(), statuses.get(&store.index())?);

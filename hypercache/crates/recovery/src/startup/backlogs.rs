@@ -1,9 +1,9 @@
 //! Rebuilds each partition's replication backlog from the end of the WAL. After a crash of all nodes, the new leader
 //! can then send replicas the few entries that they lack instead of a full sync.
 //!
-//! A WAL record for one partition holds the same requests as its entry, with other store IDs. Entries that have no
-//! record changed nothing, so entries that do nothing take their place. A backlog starts again after any other kind of
-//! record.
+//! A WAL record for one partition holds the same requests as the replication entry, but with different store IDs. An
+//! entry without a record changed nothing, so a no-op entry replaces it. After any other kind of record, the backlog
+//! restarts empty.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,7 +33,7 @@ use crate::startup::overflow::large_bytes;
 
 /// The number of records at the end of the WAL that are read.
 const RECORDS: u64 = 100_000;
-/// Copies of a record while it is added: the frame, the entry as it grows, and the backlog.
+/// How many times a record is in memory while it is added: in the frame, in the growing entry, and in the backlog.
 const COPIES: u64 = 4;
 
 /// Reads the WAL in `directory`, whose next record is `next`. Returns none if it cannot be read.
@@ -70,7 +70,7 @@ impl<'a> Backlogs<'a> {
         Self { registry, requests: Requests::default(), backlogs: BTreeMap::new(), no_op: verify::no_op() }
     }
 
-    /// Whether there is memory for a large frame. If not, every backlog starts again after it.
+    /// Whether there is memory for a large frame. If not, every backlog restarts after that frame.
     fn admit(&mut self, bytes: u64) -> bool {
         let fits = bytes <= BUDGET.free_bytes(Purpose::Write) as u64 / COPIES;
         if !fits {
@@ -90,7 +90,7 @@ impl<'a> Backlogs<'a> {
                     let with = ReplayInputs { store, ..request.inputs };
                     record::push(entries.entry(partition).or_default(), with, request.args.iter());
                 }
-                // Its entries are not the request itself.
+                // The request was not replicated as it is, so the entries of its partitions cannot be rebuilt.
                 _ => backlogs.retain(|partition, _| !partitions.contains(partition)),
             }
         };
@@ -99,12 +99,13 @@ impl<'a> Backlogs<'a> {
             let partition = Partition { group: PlacementGroup::from_id(id), number };
             self.advance(partition, note.into(), entries.remove(&partition));
         }
-        // Changes without a position, such as those of a full sync.
+        // A change without a position, such as one from a full sync, discards its partition's backlog.
         self.backlogs.retain(|partition, _| !entries.contains_key(partition));
         Some(())
     }
 
-    /// Extends a backlog to a mark, whose record has this entry, or starts it again there.
+    /// Extends a partition's backlog up to `mark`, whose WAL record holds `entry`. If the backlog does not lead up to
+    /// the mark, it restarts at the mark.
     fn advance(&mut self, partition: Partition, mark: Mark, entry: Option<Vec<u8>>) {
         let (known, to) = (self.backlogs.remove(&partition), mark.position);
         if !mark.resumable || mark.unlogged {
@@ -122,7 +123,7 @@ impl<'a> Backlogs<'a> {
         });
         let last = backlog.last();
         if last != to {
-            // The first entry of an era always has a mark, so those before this one are of the last era.
+            // The first entry of an era always has a mark, so the entries in the gap belong to the backlog's last era.
             backlog.extend(last.era, (last.index + 1..to.index).map(|_| self.no_op.clone()));
             backlog.extend(
                 to.era,

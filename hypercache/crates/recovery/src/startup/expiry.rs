@@ -1,7 +1,8 @@
 //! Removes expired keys during a replay that is short of memory. A standalone node's WAL has no record of their expiry.
 //!
-//! Records are not in the order of their times: a long script's follows later ones. A key may therefore be removed only if
-//! it has expired at the time of every remaining record, which takes a second reading of the WAL.
+//! Records are not ordered by time: a long script's record follows records with later times. A key may therefore be
+//! removed only if it has expired at the time of every remaining record. Finding those times takes a second pass over
+//! the WAL.
 
 use std::cell::LazyCell;
 
@@ -20,7 +21,7 @@ use crate::startup::overflow::large_bytes;
 /// The keys that one call of `Shard::sweep` holds until it frees them.
 const SWEEP_KEYS: u64 = 1024;
 
-/// For each block of the WAL, its first record and the earliest time from there on.
+/// For each block of the WAL: its first record, and the earliest time of any record in this block or a later block.
 type Times = Vec<(Sequence, UnixMillis)>;
 
 pub(super) struct Lookahead<'a> {
@@ -68,7 +69,8 @@ fn may_expire(census: Census) -> bool {
 fn read_times(mut reader: Reader, registry: &Registry) -> Option<Times> {
     let mut times = Times::new();
     while let Some(item) = {
-        // No key is evicted for a frame that may fit when its turn comes. Its time stays unknown.
+        // This pass evicts no keys for a large frame, because the frame may fit when the replay reaches it. The time of
+        // a skipped frame is unknown, and counts as 0.
         let admit = |first, bytes| {
             let fits = registry.reclaim_for_recovery(bytes);
             times.extend((!fits).then_some((first, 0)));
@@ -88,9 +90,10 @@ fn read_times(mut reader: Reader, registry: &Registry) -> Option<Times> {
     Some(times)
 }
 
-/// Removes what has expired at `time` from the shards that `is_own` selects by their store's index and their own.
+/// Removes the keys that have expired at `time` from the shards that `is_own` selects. `is_own` gets the store's index
+/// and the shard's index.
 pub(super) fn sweep(registry: &Registry, time: UnixMillis, is_own: impl Fn(usize, usize) -> bool) {
-    // A session's expiry is recorded.
+    // Session stores are skipped, because the WAL records a session's expiry.
     for store in registry.all().filter(|store| !store.keyspace().by_session()) {
         let keyspace = store.keyspace();
         let is_due = |index: &usize| is_own(store.index(), *index) && may_expire(keyspace.census_of(*index));

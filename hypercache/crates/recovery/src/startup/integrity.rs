@@ -30,16 +30,16 @@ pub(super) struct Evidence {
     pub notes: Notes,
     /// What the previous process left in `places.json`.
     pub previous: Previous,
-    /// The same facts about this process.
+    /// The circumstances of this process, for comparison with `previous`.
     pub present: Run,
 }
 
 /// How the persistent stores of one placement group are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Persistence {
-    /// There are none.
+    /// The group has no persistent store.
     None,
-    /// At least one has only snapshots.
+    /// At least one store has only snapshots.
     Snapshots,
     /// Each write is in the page cache before it is acknowledged.
     Written,
@@ -92,7 +92,7 @@ impl Evidence {
 
     /// Loads the marks into `positions`, each with no more integrity than the evidence supports.
     pub(super) fn load_into(&self, positions: &Positions, registry: &Registry) {
-        // Positions from under another identity may belong to another cluster's history.
+        // Positions that were written under another node ID may belong to another cluster's history.
         let is_own = self.notes.node == Some(positions.node());
         if self.is_moved() {
             positions.note_moved();
@@ -102,7 +102,7 @@ impl Evidence {
             if self.notes.node.is_some() && !is_own {
                 limit = limit.min(Integrity::Restored);
             }
-            // Without the file, a build that writes no positions may have appended to the WAL.
+            // If `places.json` has no `run`, a build that writes no positions may have appended to the WAL.
             let is_exact = self.previous.run.is_some() && !self.is_damaged && !self.is_rewound;
             let limited = |mark: Mark| Mark {
                 integrity: mark.integrity.min(limit),
@@ -131,7 +131,7 @@ impl Evidence {
         }
     }
 
-    /// The most that the node can claim for the partitions of a group.
+    /// The highest integrity that the node can claim for the partitions of a group.
     fn limit(&self, group: PlacementGroup, persistence: Persistence) -> Integrity {
         let Previous { run, is_stopped, .. } = &self.previous;
         if self.is_new || persistence == Persistence::None {
@@ -143,8 +143,9 @@ impl Evidence {
         let Some(run) = run.as_ref().filter(|_| !self.is_rewound) else {
             return if *is_stopped && !self.is_rewound { Integrity::Complete } else { Integrity::Restored };
         };
-        // The number of the start shows whether a stopped node has run again. A copy of a running node can lack writes that
-        // the voters have not recorded.
+        // A moved directory is trusted only after a clean stop with a numbered start, because the number shows whether
+        // the node has run again since. A copy of a running node's directory can lack writes that the voters have not
+        // recorded.
         if self.is_moved() && (!is_stopped || run.start == Start::None) {
             return Integrity::Restored;
         }

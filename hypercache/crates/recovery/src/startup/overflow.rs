@@ -114,8 +114,8 @@ impl Overflow {
         }
     }
 
-    /// Makes room before `bytes` are allocated in one piece. If it returns false, the caller leaves them out and `finish`
-    /// fails. The caller holds no lock.
+    /// Makes room before `bytes` are allocated in one piece. If this returns false, the caller skips the data and
+    /// `finish` fails. The caller holds no lock.
     pub(super) fn make_room(&self, bytes: u64) -> bool {
         let has_room = self.make_room_to_grow(bytes);
         if !has_room {
@@ -124,7 +124,8 @@ impl Overflow {
         has_room
     }
 
-    /// As `make_room`. Each later write to a value that was left out asks again, so only the largest counts as needed.
+    /// As `make_room`, for a value that grows. Each later write to a skipped value asks again, so only the largest
+    /// request counts towards the memory needed.
     pub(super) fn make_room_to_grow(&self, bytes: u64) -> bool {
         self.buffer_bytes.fetch_max(bytes, Relaxed);
         self.shrink(bytes)
@@ -179,8 +180,8 @@ impl Overflow {
         bytes > 0
     }
 
-    /// Removes what a replayed request has derived from evicted keys. Returns whether its result is void, and with it any
-    /// error.
+    /// Removes the keys that a replayed request has derived from evicted keys. Returns whether the request's result is
+    /// void, in which case the caller ignores any error of the request.
     pub(super) fn voids(&self, index: usize, args: Args<'_>) -> bool {
         if !self.has_overflowed() || self.has_failed.load(Relaxed) {
             return self.has_overflowed();
@@ -274,7 +275,8 @@ pub(super) fn loading_threads(registry: &Registry) -> usize {
 /// Whether a command may change `key`, rather than only read it.
 fn may_write(spec: &Spec, args: Args<'_>, key: &[u8]) -> bool {
     let mut uses = spec.keys.positions(args).enumerate().filter(|(_, at)| args[*at] == *key).peekable();
-    // A command such as `MOVE` names its key in the other store without a position of its own.
+    // `MOVE` and similar commands have no separate argument for the destination key, so a key without a position counts
+    // as written.
     uses.peek().is_none() || uses.any(|(index, _)| !spec.key_access().of_key(args, index).contains(&"RO"))
 }
 

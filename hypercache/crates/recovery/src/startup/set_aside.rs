@@ -18,8 +18,8 @@ use crate::{snapshot_directory, wal_directory};
 const COPY_BUFFER_BYTES: usize = 1 << 20;
 
 impl OpenParams<'_> {
-    /// Whether the files of a store that is no longer persistent stay in the manifest. They cannot if this start
-    /// replaces all files, or if they would prevent the compaction of a growing WAL.
+    /// Whether the files of a store that is no longer persistent stay in the manifest. The files are dropped if this
+    /// start replaces all files, or if they would prevent the compaction of a growing WAL.
     pub(super) fn retains(&self, persisted: &StoreEntry, replaces_files: bool) -> bool {
         let is_wal_growing = self.registry.all().any(|store| store.persistence_mode().logs());
         let pins_wal = is_wal_growing && persisted.logged_since.is_some();
@@ -40,7 +40,7 @@ impl OpenParams<'_> {
     pub(super) fn set_aside(&self, manifest: &Manifest, reason: &'static str) -> Result<(), RecoveryError> {
         let target = set_aside_directory(self.directory).join(unique_name());
         if let Err(error) = self.link_files(manifest, &target) {
-            // The next start makes another directory.
+            // Remove the incomplete directory, because the next start creates a new one.
             drop(self.disk.remove_directory(&target));
             return Err(RecoveryError::SetAside { path: target, error });
         }
@@ -73,7 +73,7 @@ impl OpenParams<'_> {
     }
 }
 
-/// Not every file system has hard links.
+/// Creates a hard link, or copies the file, because not every file system has hard links.
 fn link_or_copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     if disk.link(from, to).is_ok() {
         return Ok(());

@@ -94,8 +94,8 @@ impl OpenParams<'_> {
         made.map(|_| ()).map_err(|refusal| refusal.to_string())
     }
 
-    /// The settings that a store had. Those that a numbered database shared with the default store follow the default
-    /// store's configuration.
+    /// The settings that a persisted store had. A setting that a numbered database shared with the default store takes
+    /// the default store's configured value.
     fn rules_for(&self, manifest: &Manifest, persisted: &StoreEntry) -> Result<config::Store, String> {
         let mut words = persisted.rules.clone();
         let mut rules = config::Store::named(persisted.name.clone());
@@ -106,14 +106,15 @@ impl OpenParams<'_> {
             let inherited = |(key, _): &(String, String)| persisted.rules.get(key) == before.rules.get(key);
             let configured = default.all_rules().into_iter().map(|(key, word)| (key.to_owned(), word));
             words.extend(configured.filter(inherited));
-            // The rule `disabled` omits the other persistence settings, which apply once it is enabled.
+            // The rule `disabled` omits the other persistence settings. They are copied here, because they apply once
+            // persistence is enabled.
             rules.persistence = default.persistence.clone();
         }
         for (key, word) in &words {
             StoreChange::from_rule(key, word)?.apply(&mut rules);
         }
         if rules.eviction == Eviction::Session {
-            // A session store cannot follow the default store in this setting.
+            // A session store cannot inherit the default store's protected prefixes.
             rules.no_evict_prefixes = NoEvictPrefixes::default();
         }
         Ok(rules)

@@ -22,13 +22,13 @@ const BYTES_MAX: u64 = 1024;
 /// The stores at the target, and the function libraries if they have changed since.
 type Rewound = (Manifest, Option<Vec<u8>>);
 
-/// The last point-in-time recovery of a cluster node, in Unix milliseconds. Its files lack the writes between the two
-/// times.
+/// The last point-in-time recovery of a cluster node. The node's files lack the writes between `target` and `time`,
+/// which are in Unix milliseconds.
 #[derive(Serialize, Deserialize)]
 struct Rewind {
     target: u64,
     time: u64,
-    /// The ID of the WAL that it began.
+    /// The ID of the WAL that the recovery began.
     log_id: u64,
 }
 
@@ -60,7 +60,8 @@ impl OpenParams<'_> {
         self.settings.recover_to.is_none_or(|target| is_in_time(base, target))
     }
 
-    /// The manifest with the stores that a data directory had at a target. Fails if all files of one are more recent.
+    /// The manifest with the stores that a data directory had at a target. Fails if all files of some store are more
+    /// recent than the target.
     pub fn manifest_at(
         disk: &Arc<dyn Disk>,
         directory: &Path,
@@ -71,7 +72,7 @@ impl OpenParams<'_> {
             .map(|(rewound, _)| rewound)
     }
 
-    /// What this start loads.
+    /// The stores and function libraries that this start loads.
     pub(super) fn rewind(&self, manifest: &Manifest) -> Result<Rewound, RecoveryError> {
         let Some(target) = self.settings.recover_to else { return Ok((manifest.clone(), None)) };
         let definitions = Definitions::read(&self.disk, self.directory, manifest.log_id)?;
@@ -110,8 +111,8 @@ impl OpenParams<'_> {
         replaced.map_err(|error| RecoveryError::Disk { path, error })
     }
 
-    /// Whether the node was already recovered to another time, after the target. Its replicas would pass for recovered
-    /// ones.
+    /// Whether an earlier recovery to a different target ran after the current target. If the node started anyway, its
+    /// replicas would be mistaken for replicas at the current target.
     pub(super) fn has_other_rewind(&self) -> bool {
         let Some(RecoverTo::Time(target)) = self.settings.recover_to else { return false };
         last_rewind(&*self.disk, self.directory)

@@ -1,4 +1,4 @@
-//! Replays the WAL on several threads. Each owns some of the shards and sees the records in order.
+//! Replays the WAL on several threads. Each thread owns some of the shards and sees the records in order.
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
@@ -154,7 +154,8 @@ impl OpenParams<'_> {
         let recorded = RecordedEnd::read(&*self.disk, self.directory, manifest.log_id);
         if let Some(damage) = reader.shortfall(recorded).filter(|_| !segments.is_empty()) {
             found.damages += 1;
-            // A member starts all the same: its replicas count as damaged, and the other nodes or the operator decide.
+            // A cluster member starts despite the damage: its replicas count as damaged, and the other nodes or the
+            // operator decide how to recover them.
             self.log_wal_damage(damage).or_else(|error| if is_member { Ok(()) } else { Err(error) })?;
         }
         if let Some(Ending::Torn(tail)) = reader.ending() {
@@ -209,7 +210,7 @@ impl OpenParams<'_> {
         let mut replay = Replay::new(self.registry, destinations);
         let mut dispatcher = Dispatcher { threads, lookahead, batch: Batch::default() };
         let (large_bytes, mut past_target) = (large_bytes(self.registry), None);
-        // The size of a snapshot in memory is unknown.
+        // A snapshot's size in memory is unknown, so the whole memory limit is assumed.
         let snapshot_bytes = self.registry.pressure().limit().bytes;
         while past_target.is_none() {
             // A large frame is read and applied alone, so that it needs no more memory than when it was written.
@@ -327,7 +328,7 @@ impl OpenParams<'_> {
         counts: &mut Counts,
     ) -> Result<(), RecoveryError> {
         for (block, sequence, record) in batch.records_of(number) {
-            // A flush, such as that of a full sync, spans shards.
+            // Measure the memory that a flush frees, such as the flush of a full sync. A flush always spans shards.
             let before = batch.spans_shards.then(|| self.registry.held_bytes());
             let applied = replay.apply(sequence, record, |store, args| {
                 let is_void = overflow.voids(store, args);
@@ -342,7 +343,7 @@ impl OpenParams<'_> {
                 continue;
             };
             if let ReplayError::Malformed(newer @ Malformed::Version(_)) = error {
-                // A repair would discard the record.
+                // A record in a newer format is not reported as damage, because a repair would discard it.
                 return Err(RecoveryError::Disk {
                     path: block.path.clone(),
                     error: std::io::Error::other(newer),

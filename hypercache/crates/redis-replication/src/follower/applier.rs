@@ -239,7 +239,8 @@ impl<'a> Applier<'a> {
             Run::Node(NodeCommand::Publish | NodeCommand::SPublish) => return Ok(self.client.send(args)?),
             _ => {}
         }
-        // An earlier release can run the stream commands of Redis 8. Copying a stream for each would be too slow.
+        // A node with an earlier release can run stream commands only in the dialect of Redis 8. Emulating another
+        // dialect would copy the stream for each command, which is too slow.
         let dialect = if self.is_upgraded || command.spec.group != Group::Stream {
             self.dialect
         } else {

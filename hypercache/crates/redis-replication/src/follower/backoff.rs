@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use hypercache_protocol::backoff::Backoff;
 
-/// The first and the longest pause after any failure.
+/// The pause after any failure: its initial value and its maximum.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-/// The first and the longest pause after an attempt with a full sync, which costs the primary a fork.
+/// The pause after a failed attempt with a full sync: its initial value and its maximum. It is longer because a full
+/// sync costs the primary a fork.
 const FULL_SYNC_PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
 
 /// How far a connection got before it failed.

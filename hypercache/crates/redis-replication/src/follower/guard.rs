@@ -60,7 +60,8 @@ impl Follower {
             }
             Ok(items)
         };
-        // Other nodes accept this identity only from a link. Any link may read complete data.
+        // Other nodes accept the primary's identity only with a link number other than 0. Any such number may read
+        // complete data.
         let identity = (Some(Identity::of_primary()), registry.following().link().max(1));
         let counted = self.local.with_client((0, SocketAddr::from(([0; 4], 0))), identity, count)?;
         counted.map_err(|failure: Failure| failure.error)
@@ -78,8 +79,8 @@ impl Follower {
         self.settings.lock().is_unguarded
     }
 
-    /// Applies `replicaof.address`. The guard allows each value to be applied only once. Returns false if the cluster
-    /// is not ready.
+    /// Applies `replicaof.address`. Under the guard, each configured address is applied only once. Returns false if the
+    /// cluster is not ready.
     pub(super) fn apply_configured(&self) -> Result<bool, ReplyError> {
         let is_unguarded = self.is_unguarded();
         let address = self.settings.lock().address.clone();

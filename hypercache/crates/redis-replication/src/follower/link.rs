@@ -319,7 +319,8 @@ impl<'a> Link<'a> {
 
     fn handshake(&self, server: &Server, position: Option<&Position>) -> io::Result<Socket<'_>> {
         let mut connection = server.connect(HANDSHAKE_TIMEOUT)?;
-        // A server that refuses these options may still serve the link. If it cannot, its reply to `PSYNC` says why.
+        // Errors are ignored, because a server that refuses these options may still serve the link. Otherwise its reply
+        // to `PSYNC` gives the reason.
         let settings = self.follower.settings.lock().clone();
         let port = if settings.announce_port == 0 { self.follower.port } else { settings.announce_port };
         connection.send(["REPLCONF", "listening-port", &port.to_string()]);
@@ -328,7 +329,8 @@ impl<'a> Link<'a> {
             connection.send(["REPLCONF", "ip-address", &settings.announce_ip]);
         }
         connection.send(["REPLCONF", "capa", "eof", "capa", "psync2"]);
-        // Valkey writes its newest RDB version, which can hold field TTLs, only for a replica that knows it.
+        // Valkey writes its newest RDB version, which can hold field TTLs, only if the replica announces a version that
+        // supports the format.
         connection.send(["REPLCONF", "version", "9.1.0"]);
         (0..3 + u8::from(has_address)).try_for_each(|_| connection.reply().map(drop))?;
         match position {

@@ -88,8 +88,8 @@ impl Follower {
         objection.map_or(Ok(()), |objection| Err(objection.report("a Sentinel or a transaction", primary)))
     }
 
-    /// Whether Sentinels should treat this server as down. After a cut-over they would otherwise try to make it a
-    /// replica again, and could promote it, because they do not read the priority of a primary.
+    /// Whether Sentinels should treat this server as down. After a cut-over, Sentinels would otherwise try to make this
+    /// server a replica again. They could also promote it, because they do not read the priority of a primary.
     #[inline]
     pub fn has_left_sentinels(&self) -> bool {
         self.is_cut_over.load(Relaxed) && self.settings.lock().priority == 0

@@ -28,7 +28,7 @@ pub(super) enum Start {
     Continue { id: Option<String> },
 }
 
-/// The next line that is not empty. The primary sends empty ones while it prepares a full sync.
+/// The next line that is not empty. The primary sends empty lines while it prepares a full sync.
 fn line(input: &mut impl Input) -> io::Result<String> {
     loop {
         let received = input.received();

@@ -44,7 +44,7 @@ pub(super) struct Baseline {
     /// The indexes of the stores that were outside the group. A store that joins the group has keys that were never
     /// sent.
     outside: Vec<usize>,
-    /// The indexes of the stores that were inside.
+    /// The indexes of the stores that were inside the group.
     inside: Vec<usize>,
     /// The function libraries that the replicas have. None if the replicas may have different libraries.
     libraries: Option<Vec<Vec<u8>>>,
@@ -120,8 +120,8 @@ impl Primary {
         (indexes(false), indexes(true))
     }
 
-    /// Ends the stream if it no longer has every write. Otherwise adds changed libraries and session deadlines to it, and
-    /// a `PING` now and then.
+    /// Ends the stream if it no longer covers every write. Otherwise adds changed libraries, session deadlines and a
+    /// periodic `PING` to the stream.
     pub(super) fn maintain_stream(&self) {
         let (feed, mut baseline) = (self.node.registry.feed(), self.baseline.lock());
         let Some(baseline) =

@@ -131,8 +131,8 @@ impl Reporter {
         }
     }
 
-    /// Whether the samples are outdated although no size may have changed. Reads make keys hot, and a full cache evicts as
-    /// much as it adds.
+    /// Whether the samples are outdated even if no size has changed. That happens when reads make keys hot, or when a
+    /// full cache evicts as much as it adds.
     fn needs_samples(&self, registry: &Registry, is_periodic: bool) -> bool {
         let is_full = |(bytes, capacity): (u64, u64)| {
             bytes > capacity - if is_periodic { CACHE_VARIATION.of(capacity) } else { 0 }
@@ -281,7 +281,7 @@ fn limit_backlogs(replication: &Replication, map: &ClusterMap, me: NodeId) {
     let replicated = map.used_partitions().filter(|it| it.replicas.len() > 1 && it.replicas.contains(&me));
     let (bytes, partitions) = (pressure.limit().bytes, replicated.count());
     let mut limits = BacklogLimits::under(bytes, partitions);
-    // `syncing` stays, because lowering it would end a full sync that depends on it.
+    // Only `normal` is lowered. Lowering `syncing` would end a full sync that depends on that limit.
     if pressure.level() >= Level::High {
         limits.normal = limits.normal.min(BACKLOGS_AT_HIGH.of(bytes) as usize / partitions.max(1));
     }

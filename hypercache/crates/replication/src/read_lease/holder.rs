@@ -105,7 +105,7 @@ impl Replication {
         if !has_lease && (!self.has_read_fault(ReadFault::NoLease) || !stream.reads.was_leased()) {
             return Err(ForwardReason::NoLease);
         }
-        // A lease may still have the leader's time from before the jump.
+        // After a jump of the clock, a lease may still carry the leader's time from before the jump.
         if view.clock().has_jumped_within(2 * LENGTH, now) {
             return Err(ForwardReason::NoLease);
         }

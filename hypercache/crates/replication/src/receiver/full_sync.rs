@@ -34,7 +34,8 @@ impl Receiver<'_> {
         if !self.admits(stream, mark.generation) {
             return ReplicaState::Waits;
         }
-        // The map of the leader's generation says whether an election has passed this replica over.
+        // Wait for a map of the leader's generation or later, which shows whether an election has passed over this
+        // replica.
         let map = self.replication.view().map().clone();
         let wanted = map.get(mark.partition).filter(|wanted| wanted.generation >= mark.generation);
         if !wanted.is_some_and(|wanted| self.replication.protect(stream, wanted)) {
@@ -75,7 +76,8 @@ impl Receiver<'_> {
         StagedImage::create(data_dir, mark)
     }
 
-    /// Deletes the old keys. Without the claim, a capture could keep them in memory beside the new ones.
+    /// Deletes the old keys. The caller needs the claim, because a running capture could retain the old keys in memory
+    /// beside the new keys.
     fn empty(&mut self, stream: &Stream, mark: Mark, _: &Claim) {
         // Until the sync ends, no position describes the data.
         stream.forget(backlog::new_era(0));
@@ -233,7 +235,7 @@ impl Replication {
             let Some(stream) = replication.stream(partition) else { return };
             Receiver::new(&replication, me).install(stream, image);
             if replication.positions.is_rolled_back() {
-                // The image is as old as the other files.
+                // The staged image was rolled back together with the other files.
                 replication
                     .update_mark(stream, |mark| mark.integrity = mark.integrity.min(Integrity::Restored));
             }

@@ -21,7 +21,8 @@ const BYTES_BEFORE_TRANSACTION_MAX: usize = 1 << 20;
 #[derive(Default)]
 pub struct BatchAnswer {
     outcomes: Vec<u8>,
-    /// The relayed messages, each with the offset in `outcomes` where its reply belongs. A pipeline of them waits only once.
+    /// The relayed messages, each with the offset in `outcomes` where its reply belongs. They are awaited together, so
+    /// a pipeline of messages waits only once.
     relayed: Vec<(usize, Publication)>,
     /// Whether the last request was between `MULTI` and `EXEC`.
     in_transaction: bool,

@@ -46,17 +46,18 @@ pub struct ForwardedCommand {
     position: u32,
     pub(crate) parts: Vec<Part>,
     pub(crate) join: Join,
-    /// The error of the last attempt, if it had its own. It becomes the reply unless a retry succeeds.
+    /// The error of the last attempt, if that attempt had a specific error. It becomes the reply unless a retry
+    /// succeeds.
     last_error: Option<ReplyError>,
     /// Why the last attempt did not run, if it is known not to have run.
     not_run: Option<NotRun>,
     /// The keys found so far, if the command is a `SCAN`.
     pages: Option<Box<ClusterScan>>,
-    /// The combined effects of its parts.
+    /// The combined effects of the command's parts.
     pub effects: Effects,
-    /// The time that its parts took.
+    /// The time that the command's parts took.
     pub remote: Remote,
-    /// The offset of its reply in the batch's output.
+    /// The offset of the command's reply in the batch's output.
     pub mark: usize,
     /// False if `CLIENT REPLY` suppresses the reply.
     pub wanted: bool,
@@ -102,7 +103,8 @@ impl ForwardedCommand {
         }
     }
 
-    /// If the command has `Spec::combine` and all leaders have sent their parts, replaces them with its reply.
+    /// If the command has `Spec::combine` and all leaders have sent their parts, replaces the parts with the combined
+    /// reply.
     pub(super) async fn combine(&mut self, registry: &Arc<Registry>, store: usize, protocol: Protocol) {
         /// Larger requests and parts are combined on another thread.
         const INLINE_BYTES_MAX: usize = 16 << 10;
@@ -389,12 +391,12 @@ impl Delivered {
         }
     }
 
-    /// The offset of its reply in the batch's output, and whether the client wants the reply.
+    /// The offset of the command's reply in the batch's output, and whether the client wants the reply.
     pub fn place(&self) -> (usize, bool) {
         self.place
     }
 
-    /// Passes its result and its measurements to the executor that deferred it.
+    /// Passes the command's result and measurements to the executor that deferred the command.
     pub fn measure(&self, executor: &dyn Executor, session: &mut Session) {
         let reply_bytes = self.reply.as_ref().map_or(0, Bytes::len);
         executor.forwarded(&self.call(), session, &self.result(), &self.remote, reply_bytes);

@@ -16,7 +16,7 @@ const SILENCE_MAX: Duration = STAY_INTERVAL.saturating_mul(5);
 /// The limit on hosted sessions, far above the number of clients that block at the same time.
 const SESSIONS_MAX: usize = 100_000;
 
-/// The client's node, and the ID that it gave the session.
+/// The client's node, and the ID that the node gave the session.
 type Key = (NodeId, u64);
 
 struct HostedSession {

@@ -40,7 +40,7 @@ const FRAMING_BYTES: usize = 32;
 pub const FAILOVER_WAIT: Duration = Duration::from_secs(3);
 /// The pause before a retry. A newer map ends it early.
 pub(crate) const PAUSE: Duration = Duration::from_millis(25);
-/// A blocking command that is returned after this long has been blocked, and not just refused.
+/// A blocking command that the leader returns as not run after this long was blocked there, and not just refused.
 const BLOCKED: Duration = Duration::from_millis(250);
 /// The deadline of a forwarded request, which may be a long script.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -117,8 +117,8 @@ impl Outbox {
         self.has_own |= is_own;
     }
 
-    /// Whether a local command may run before the queued commands have their replies. It must never overtake one on the
-    /// same key.
+    /// Whether a local command may run before the queued commands have their replies. It must never overtake a queued
+    /// command on the same key.
     pub fn may_overtake(&self, call: &Call<'_>) -> bool {
         let spec = call.command.spec;
         !self.has_own
@@ -228,7 +228,8 @@ impl Outbox {
                 break;
             }
             if self.head.together && unsettled < before {
-                // The leader may have stopped only because its answer was large.
+                // The batch has made progress, so this is not a failure. The leader may have ended the batch only
+                // because its answer was large.
                 failing_since = None;
                 continue;
             }

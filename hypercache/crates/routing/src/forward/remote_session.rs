@@ -122,7 +122,8 @@ impl Drop for RemoteSession {
 }
 
 impl Router {
-    /// Asks the node that has a remote session to end it, which returns a blocked command as not run. None if no node has it.
+    /// Asks the node that hosts a remote session to end the session. That node returns a blocked command as not run.
+    /// Returns `None` if no node hosts the session.
     pub(crate) fn end_remote_session(self: &Arc<Self>, session_id: u64) -> Option<Answer<CallError>> {
         let node = *self.remote_sessions.open.lock().get(&session_id)?;
         Some(self.ask(node, ForwardRequest::Leave(session_id).alone(STAY_INTERVAL)))
@@ -147,7 +148,7 @@ impl Router {
         let nodes: BTreeSet<NodeId> = self.remote_sessions.open.lock().values().copied().collect();
         for node in nodes.into_iter().filter(|node| !left.is_zero() && Some(*node) != self.view.me()) {
             let report = ForwardRequest::Lease { process: self.remote_sessions.process, left };
-            // Not through `ask`, which would measure it as a forwarded batch.
+            // This bypasses `ask`, which would measure the report as a forwarded batch.
             tokio::spawn(self.peers.call(node, report.alone(STAY_INTERVAL)));
         }
         (left / 4).clamp(Duration::from_millis(20), Duration::from_secs(1))

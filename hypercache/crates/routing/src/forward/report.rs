@@ -34,9 +34,9 @@ pub struct CommandReport {
     pub effects: Effects,
     /// The commands that the request ran, if it is an `EXEC`.
     pub nested: Vec<Nested>,
-    /// The declared cause of its error, if it has failed.
+    /// The declared cause of the request's error, if the request has failed.
     pub cause: Option<Cause>,
-    /// Why it has not run.
+    /// Why the request has not run.
     pub not_run: Option<NotRun>,
 }
 
@@ -102,7 +102,8 @@ impl CommandReport {
     }
 }
 
-/// The leader's waits for a whole batch, in nanoseconds, and what it had confirmed after them.
+/// The leader's waits for a whole batch, in nanoseconds, and the position that the leader had confirmed after the
+/// waits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BatchReport {
     /// The wait for the leader's WAL.

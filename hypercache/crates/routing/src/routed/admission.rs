@@ -44,7 +44,8 @@ impl Router {
             return Ok(plan);
         }
         if session.may_forward(call) && self.expects_lease() {
-            // Forward it to this node, so that the outbox retries until there is a lease or a new leader.
+            // Forward the command to this node itself, so that the outbox retries until there is a lease or a new
+            // leader.
             return Ok(Plan::Ask(vec![Part::new(self.view.me(), Anchor::Keys)], Join::One));
         }
         Err(DOWN)

@@ -56,8 +56,8 @@ impl SubscriberCounts {
             }
             if !map.is_live(node) {
                 // A node that rejoins waits for its readers before it confirms a subscription, so the empty table stays
-                // valid briefly after this map is replaced. That needs this node's lease, without which its map could
-                // be of any age.
+                // valid briefly after this map is replaced. That holds only while this node has its lease. Without the
+                // lease, this node's map could be of any age.
                 mirror.clear(node.0, self.view.may_serve_at(asked).then(|| asked + 2 * HOLD));
                 cursor = cursor.restarted();
                 drop(timeout(HOLD, self.view.newer_than(map.version)).await);

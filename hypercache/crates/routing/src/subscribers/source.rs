@@ -1,5 +1,5 @@
-//! Answers the nodes that mirror this node's subscriber counts, and delays confirming a subscription until they have
-//! it.
+//! Answers the nodes that mirror this node's subscriber counts, and delays confirming a subscription until their
+//! mirrors include it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -70,7 +70,7 @@ impl Request {
                 }
             }
         }
-        // The writer checks its memory only for strings.
+        // An empty string triggers the writer's memory check, which runs only for strings.
         row.bulk("");
     }
 }
