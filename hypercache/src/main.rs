@@ -140,7 +140,7 @@ fn transfer(
     })
 }
 
-/// Writes the node's data to the files of the Redis that has the same arguments.
+/// Writes the node's data to the files that Redis would load if it were started with the same arguments.
 fn go_back(flags: &Overrides, request: &str) -> ExitCode {
     offline(flags, |Loaded { config, redis_files, .. }, telemetry| {
         let gone_back = import_export::go_back(&config, redis_files.as_ref(), telemetry, request);
@@ -180,7 +180,7 @@ fn run(mut loaded: Loaded) -> ExitCode {
         Ok(opened) => opened.unzip(),
         Err(error) => return failed(&format!("cannot use the terminal: {error}{}", advice::RESOURCES)),
     };
-    // Scripts read these plain lines. A person would see them twice.
+    // Scripts read these plain lines. They are omitted if the terminal already shows the same text.
     let repeats = terminal.is_some() && stderr().is_terminal();
     if !(repeats && config.telemetry.log.stdout) {
         warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

@@ -80,7 +80,7 @@ fn a_write_that_reclaims_pages_waits_for_one_locked_shard_at_most() {
         config.cache.shards = 2;
         let registry = Registry::new(&config.stores[..1], &config.cache, HashSeed(11));
         let _sparse = fragmented(300);
-        // As a script does.
+        // Hold the shard locks, as a script does.
         let _locked = [0, 1].map(|shard| registry.get(0).unwrap().keyspace().lock(shard));
         for _ in 0..2 {
             assert_eq!(registry.reclaim(0, Urgency::Early, Duration::from_millis(5)), Relief::Later);

@@ -11,9 +11,10 @@ use serde::Deserialize;
 use crate::args::CompareArgs;
 use crate::goals::Status;
 
-/// The fields of a report that the comparison uses.
+/// The size limit of a report file.
 const REPORT_BYTES_MAX: u64 = 1 << 30;
 
+/// The fields of a report that the comparison uses.
 #[derive(Debug, Deserialize)]
 struct Run {
     scenario: String,

@@ -81,7 +81,7 @@ pub struct Phase {
     pub incident: Option<&'static str>,
     /// Whether a culprit runs beside the workload, and gets the remedy of its finding.
     pub shows_remedy: bool,
-    /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
+    /// The prefix of keys that the phase must not leave behind. The key pattern follows this prefix.
     pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
     /// Whether to request a snapshot before the phase.

@@ -77,7 +77,7 @@ enum Line {
 
 #[derive(Debug, PartialEq)]
 struct Recorded {
-    /// Since the Unix epoch.
+    /// The time since the Unix epoch.
     at: Duration,
     client: String,
     /// The store, by name or number.
@@ -102,7 +102,7 @@ pub struct Recording {
 
 #[derive(Debug, Clone, Copy)]
 struct Entry {
-    /// Since the first command.
+    /// The time since the first command.
     at: Duration,
     client: usize,
     store: usize,

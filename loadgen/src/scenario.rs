@@ -60,7 +60,7 @@ pub fn names() -> String {
 #[derive(Debug, Clone)]
 pub struct Draft {
     pub name: &'static str,
-    /// `--protocol http` overrides it.
+    /// The default transport, which `--protocol http` overrides.
     pub transport: Transport,
     pub mix: Mix,
     /// `None` if the scenario is not available over HTTP.
@@ -89,7 +89,7 @@ pub struct Draft {
     pub is_pause: bool,
     /// Whether a culprit runs beside the workload, and gets the remedy of its finding. A shortened tour leaves the phase out.
     pub shows_remedy: bool,
-    /// The prefix, before the key pattern, of keys that would be a problem if they stayed.
+    /// The prefix of keys that the phase must not leave behind. The key pattern follows this prefix.
     pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
     /// An error code that the phase causes deliberately.

@@ -22,10 +22,10 @@ use hypercache_test_support::in_own_process;
 
 use crate::uses::{self, Use};
 
-/// The keys that a use is repeated on.
+/// The number of keys on which each use of a command is repeated.
 const KEYS: usize = 8;
 const PROCESS_LIMIT: usize = 100 << 20;
-/// How far the accounted memory of the keys may be from the allocated.
+/// How far the accounted memory of the keys may differ from the allocated memory.
 const ERROR_PERCENT: u64 = 20;
 const ERROR_BYTES: u64 = 64 * KEYS as u64;
 
@@ -70,7 +70,7 @@ impl Node {
         });
         let connect = |port| {
             let (registration, client) = fixture.connect(port);
-            // No command blocks such a client.
+            // Commands never block an HTTP client.
             (Session::new(client, Frontend::Http, fixture.node.authenticator.anonymous(), 1), registration)
         };
         let (executor, clients) = (Box::new(fixture.node.dispatcher()), (2000..2003).map(connect).collect());
@@ -224,7 +224,7 @@ fn check_commands(node: &mut Node, is_selected: impl Fn(&Command) -> bool) {
     let mut problems = BTreeSet::new();
     for command in uses::commands().filter(|command| is_selected(command)) {
         let (all, mut has_run, mut last_error) = (uses::uses(command), false, String::new());
-        // The options of other commands do not decide whether they are refused.
+        // For a read, or a write that is admitted before it runs, the options do not affect whether it is refused.
         let is_decided = !command.spec.flags.has(Flags::WRITE) || uses::is_admitted_first(command);
         let has_filter = command.name.starts_with("FILTER");
         node.must(&format!("STORE ALTER 0 FILTER {}", if has_filter { "ON" } else { "OFF" }), 0);

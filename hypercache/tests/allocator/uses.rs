@@ -19,8 +19,8 @@ const LEFT_OUT: [&str; 5] = [
     "PFSELFTEST",
 ];
 
-/// The words of a command. `KEY` and `OTHER` stand for keys with data, and `NEW` and `NAME` for an unused key and name.
-/// `PAYLOAD` stands for the result of `DUMP`, and `CHUNK` for the first of `SCANDUMP`.
+/// The words of a command. `KEY` and `OTHER` stand for keys with data. `NEW` stands for an unused key, and `NAME` for
+/// an unused name. `PAYLOAD` stands for the result of `DUMP`, and `CHUNK` for the first chunk from `SCANDUMP`.
 pub type Use = Vec<String>;
 
 /// The data commands of the table.

@@ -8,7 +8,7 @@ use crate::sources::{report, root};
 const PAGE: &str = include_str!("../../../docs/dev/architecture.md");
 const WORKSPACE: &str = include_str!("../../../Cargo.toml");
 
-/// The crates from the highest to the lowest, and whether each has a star.
+/// The crates from the highest to the lowest, and whether the diagram marks each with a star (optimized in `release`).
 fn diagram() -> Vec<(&'static str, bool)> {
     let rows = PAGE.split("```text\n").nth(1).unwrap().split("```").next().unwrap().lines();
     let names = rows.flat_map(|row| row.split_whitespace().skip(1));

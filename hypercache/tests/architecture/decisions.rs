@@ -9,7 +9,7 @@ const READERS_OF_TEXT: &[&str] = &[
     "crates/command/src/error/fallback.rs",
     // Lua reports a failed allocation only by its message.
     "crates/script/src/heap.rs",
-    // A client of Redis has nothing else.
+    // A Redis client receives only the text of an error.
     "crates/cli",
     "crates/test-support",
 ];

@@ -30,7 +30,8 @@ fn pipeline(client: &mut Client, lines: &[&str]) -> Vec<String> {
     lines.iter().map(|_| text(&client.reply())).collect()
 }
 
-/// Sets a rule through the first node, and checks that every node refuses without tearing anything.
+/// Sets a rule through the first node, and checks that every node refuses commands without running part of a
+/// transaction.
 fn check_denial(nodes: &[&TestNode]) {
     let (mut admin, mut clients) =
         (nodes[0].client(), Vec::from_iter(nodes.iter().map(|node| named(node, "batch-1"))));
@@ -80,7 +81,7 @@ fn check_limits(nodes: &[&TestNode]) {
     assert_eq!(admin.text("INCR counter"), "13");
     assert_eq!([count(node, "matched"), count(node, "refused"), count(node, "over_limit")], [12, 0, 0]);
 
-    // Each command of a long pipeline runs once and in order, and the limit gives way.
+    // Each command of a long pipeline runs once and in order, even though that exceeds the rate limit.
     admin.text("RULE SET r NAME batch-1 RATE 0.1 FOR 1h");
     let replies = pipeline(&mut limited, &["INCR counter"; 200]);
     assert_eq!(replies, Vec::from_iter((14..214).map(|number: u32| number.to_string())));

@@ -10,22 +10,22 @@ use crate::reservations::{MB, accept, assert_within_limit, is_oom, limit};
 enum Bound {
     Evicts,
     Refuses,
-    /// It refuses, and a command that it accepts has no reply.
+    /// The table refuses commands when it is full. A command that it accepts blocks, and so has no reply.
     RefusesToBlock,
 }
 
 pub struct Table {
     name: &'static str,
     area: &'static str,
-    /// It may take the limit divided by this.
+    /// The table may take the memory limit divided by this.
     divisor: u64,
     bound: Bound,
     setup: &'static str,
-    /// The command with a given number, and about how much it adds.
+    /// Builds the command with a given number. Each command adds about `step_kb`.
     grow: fn(u64) -> Vec<String>,
     step_kb: u64,
     has_client_per_command: bool,
-    /// None if the clients disconnect instead.
+    /// The command that releases the memory, or `None` if the clients disconnect instead.
     release: Option<&'static str>,
 }
 
@@ -156,14 +156,15 @@ fn refusals(node: &TestNode) -> u64 {
     node.metrics().lines().find_map(|line| line.strip_prefix(name)?.parse().ok()).unwrap_or(0)
 }
 
-/// Asks for 1.5 times a table's share through the first of `nodes`, and releases it. If the nodes `are_full`, the table
-/// gets too little to compare with the allocator.
+/// Grows a table by 1.5 times its share through the first of `nodes`, and releases the memory. If the nodes `are_full`,
+/// the table grows too little for a comparison with the allocator's figures.
 pub fn grow_and_release(table: &Table, nodes: &[&TestNode], are_full: bool) {
     let (name, share) = (table.name, limit() / table.divisor);
     let measure_all = || nodes.iter().map(|node| measure(node, table.area)).collect::<Vec<_>>();
     let all_refusals = || nodes.iter().copied().map(refusals).sum::<u64>();
     let (before, refused_before) = (measure_all(), all_refusals());
-    // Waits until the largest growth of the area on any node is in a range, and explains what is allocated.
+    // Waits until the largest growth of the area on any node is in a range, and the areas account for the allocated
+    // memory.
     let expect = |what: &str, least: u64, most: u64| {
         let holds = |now: &[(u64, i64)]| {
             let pairs = || now.iter().zip(&before);

@@ -18,7 +18,7 @@ mod slow {
         assert_eq!(web.text("ACL SETUSER web on >pw ~session:* +diagnose"), "OK");
         assert_eq!(exporter.text("CLIENT SETNAME exporter"), "OK");
         (0..500).for_each(|id| assert_eq!(web.text(&format!("SET session:{id} v EX {}", 3600 + id)), "OK"));
-        // A pattern is new only beside one that is 20 seconds older.
+        // A pattern counts as new only if another pattern is at least 20 seconds older.
         std::thread::sleep(Duration::from_secs(23));
 
         let (value, mut ids) = ("x".repeat(8000), 0..);

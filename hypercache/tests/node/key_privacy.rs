@@ -107,7 +107,7 @@ fn start(builder: ClusterBuilder, keys: &str) -> Cluster {
 fn load_until(node: &TestNode, what: &str, holds: impl Fn() -> bool) {
     let mut commands = Vec::new();
     for (prefix, reads) in [(FOREIGN, 1500), ("alice", 300)] {
-        // A queue's name must not pass for further labels.
+        // The quotes in the queue's name must not inject further metric labels.
         let queue = format!("{prefix}:queue:\\\",store=\"}}");
         commands.extend([wire(&["RPUSH", &queue, "a", "b"]), wire(&["LPOP", &queue])]);
         commands.extend(vec![wire(&["GET", &format!("{prefix}:hot")]); reads]);

@@ -234,7 +234,8 @@ fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
     assert!(has_warned(&node));
 }
 
-/// A start under a process limit evicts. A replayed request that derives a protected key from an evicted key cannot.
+/// A node that starts under a lower process limit evicts keys. Replay then cannot rebuild a protected key that was
+/// derived from an evicted key.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_start_under_a_lower_limit_keeps_every_protected_key_or_fails() {

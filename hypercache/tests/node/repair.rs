@@ -110,7 +110,7 @@ fn refuse_and_repair(directory: &Path, mode: &str, case: &str) -> String {
 
 #[test]
 fn a_wal_that_is_shorter_than_recorded_is_refused_until_it_is_repaired() {
-    /// Gets the segments of two runs, and the last one before its last write.
+    /// Damages the WAL. Receives the segments of two runs, and the content of the last segment before its last write.
     type Damage = fn(&[PathBuf], &[u8]);
     let cases: [(&str, bool, Damage, &str); 6] = [
         ("all emptied", true, |all, _| all.iter().for_each(|path| std::fs::write(path, "").unwrap()), "0"),

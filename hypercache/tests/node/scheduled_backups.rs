@@ -102,7 +102,7 @@ fn a_restart_neither_repeats_a_backup_nor_forgets_it_and_another_node_leaves_it_
     let page = node.metrics();
     assert_eq!(value_of(&page, "hypercache_backup_last_success_timestamp_seconds").to_string(), time);
     assert!(value_of(&page, "hypercache_backup_age_limit_seconds") > 366.0 * 86_400.0);
-    // It has the same name, but another data directory.
+    // This node has the same name, but another data directory.
     let other = TestNode::start_with(configure);
     wait_until("the other node has run its backup", || logged(&other, "finished").len() == 1);
     assert!(files(&place).is_superset(&first) && files(&place).len() == 4, "{:?}", files(&place));

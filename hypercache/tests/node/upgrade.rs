@@ -16,7 +16,8 @@ use self::accounts::Accounts;
 use self::load::Load;
 use crate::scans::Scan;
 
-/// Every release must accept it. The release is a debug build, which would shed commands on a busy machine.
+/// Every release must accept this configuration. The release is a debug build, which would otherwise shed commands on a
+/// busy machine.
 const CONFIGURATION: &str = "network: {max_queue_delay: 0s}
 security: {users_file: users.acl}
 stores: [{name: default, replication_factor: 2}]";

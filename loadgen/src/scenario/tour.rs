@@ -106,7 +106,7 @@ fn remedy() -> Draft {
     Draft { shows_remedy: true, ..steady().on_shared_keys() }
 }
 
-/// A job that is still queued when the consumers stop would be a stalled queue.
+/// Leftover jobs are deleted, because they would look like a stalled queue after the consumers stop.
 fn messages() -> Draft {
     let draft = Draft::new("messages", "blpop=20,rpush=18,publish=40,eval=22");
     Draft { leftovers: Some("queue:"), ..draft.keys("job:#", 8).choice(KeyChoice::Uniform).no_preload() }

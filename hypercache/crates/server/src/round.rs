@@ -25,12 +25,11 @@ const SPARE_BYTES_MAX: usize = 256 * 1024;
 const BUFFER_BYTES_MIN: usize = 128;
 /// Rounds pay off if a socket poll yields at least this many arrivals on average.
 const CROWD: u32 = 4;
-/// The arrivals per poll are averaged over this many arrivals, which is more than one stall of the thread would queue
-/// up.
+/// The arrivals per poll are averaged over this many arrivals. One stall of the thread queues up fewer than that.
 const ARRIVALS: u32 = 1024;
 
 thread_local! {
-    /// This thread's socket polls during the current `ARRIVALS`.
+    /// This thread's socket polls in the current averaging period of `ARRIVALS` arrivals.
     static POLLS: Cell<u32> = const { Cell::new(0) };
 }
 

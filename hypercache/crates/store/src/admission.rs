@@ -108,12 +108,12 @@ impl Registry {
         let is_high = self.reclaim(Level::High.mark(limit), Urgency::Early, time) != Relief::Enough;
         if arrival == Arrival::Recovered {
             if is_high {
-                // This leaves room for the node's threads, and for the code that has yet to run.
+                // Compressing hot values too leaves room for the node's threads, and for the code that has yet to run.
                 self.compress_loaded(arrival, Step::Hot, 2 * changed);
             }
             return !is_high || self.reclaim_for_recovery(0);
         }
-        // The evictor does this for a write of new data.
+        // For a client's write of new data, the evictor reclaims this memory instead.
         if is_high && arrival != Arrival::Write {
             self.reclaim(Level::Critical.mark(limit), Urgency::Full, time);
         }
@@ -173,7 +173,7 @@ impl Registry {
             let stores = self.all().filter(|store| store.keyspace().compression().goal().compresses());
             freed = self.compress(stores, &mut Demand { wanted: expanded, last: Some(Step::Hot), held }).1;
         }
-        // Compressing by the excess is not enough if it adds a dictionary.
+        // A new dictionary takes memory too, so one round of compression may not remove the excess.
         for _ in 0..2 {
             if !self.is_over_a_limit() || self.fit(arrival, arrival.effort(u64::MAX), held) != Relief::Enough
             {
@@ -188,7 +188,7 @@ impl Registry {
     pub fn finish_loading(&self) -> bool {
         self.compress_loaded(Arrival::Recovered, Step::Existing, CHECK_BYTES);
         self.all().for_each(Store::allow_dense_walk);
-        // Compressing by the excess is not enough if it adds a dictionary.
+        // A new dictionary takes memory too, so one round of compression may not remove the excess.
         let mut before = u64::MAX;
         while self.fit(Arrival::Recovered, Effort::Full, &mut HeldShards::default()) == Relief::Later
             || self.used_bytes() < before
@@ -219,7 +219,7 @@ impl Registry {
             || self.all().any(|it| it.keyspace().approximate_bytes() as u64 > or_unlimited(it.limit_bytes()))
     }
 
-    /// Compresses by as much as the stores and the node exceed their limits.
+    /// Compresses values to free as many bytes as the stores and the node are over their limits.
     #[cold]
     fn fit(&self, arrival: Arrival, effort: Effort, held: &mut HeldShards<'_, '_>) -> Relief {
         let mut result = Relief::Enough;
@@ -301,7 +301,7 @@ impl Registry {
         }
     }
 
-    /// The limit that forbids expanding a value of `store` that might never be compressed again.
+    /// The limit, if any, that forbids decompressing a value of `store` that might never be compressed again.
     pub fn expansion_limit(&self, store: &Store) -> Option<LimitReached> {
         let is_beyond =
             |it: &LimitReached| it.used_bytes > it.limit_bytes + TOLERATED_EXCESS.of(it.limit_bytes);
@@ -323,7 +323,8 @@ impl Registry {
 
     /// How many copies of a write exist at the same time on its way to the WAL and the replicas.
     pub fn record_copies(&self, store: &Store) -> usize {
-        // The record and the WAL buffer; the entry, the backlog and two send buffers.
+        // The WAL has two copies: the record and the WAL buffer. Replication has four: the entry, the backlog and two
+        // send buffers.
         2 * usize::from(store.wal_policy().is_some()) + 4 * usize::from(self.streams().is_some())
     }
 }

@@ -47,8 +47,8 @@ pub struct Placed {
     pub reported: Size,
     /// The keys that its leader last sampled. `None` if the leader runs an older release.
     pub sample: Option<Sample>,
-    /// The partition's number of shards, which determines the partition's share of a full node where samples do not
-    /// decide.
+    /// The partition's number of shards. If samples do not show which leader has the coldest keys, this weight
+    /// determines the partition's share of a full node.
     pub weight: u64,
 }
 
@@ -222,9 +222,9 @@ impl Holder {
         self.excess(load, wanted).min((load.own_evictable + wanted).saturating_sub(share))
     }
 
-    /// What this leader has to evict for a write, however new its keys are. The write itself may exceed the slack,
-    /// because the other leaders cannot evict for it in advance. The `grace` bytes of an earlier write may exceed it
-    /// too.
+    /// The bytes that this leader must evict for a write, even if its keys are not the coldest. The write itself may
+    /// exceed the slack, because the other leaders cannot evict for it in advance. The `grace` bytes of an earlier
+    /// write may also exceed the slack.
     pub(crate) fn overrun(&self, load: &Load, wanted: u64, grace: u64) -> u64 {
         let (after, slack) = (load.bytes + wanted, self.with_slack());
         let too_large = after.saturating_sub(slack.saturating_add(LARGE_WRITE_EXCESS.of(self.capacity)));

@@ -47,7 +47,7 @@ pub struct Stats {
     pub dictionary_bytes: u64,
     /// Values that were written and have not been examined yet.
     pub backlog: u64,
-    /// The counters start with the node, and include earlier stores in the slot.
+    /// This counter and the following ones run from the node's startup, and include earlier stores in the slot.
     pub compressions: u64,
     pub compression_ns: u64,
     pub decompressions: u64,

@@ -13,13 +13,13 @@ use crate::Registry;
 
 /// About what the diagnostics of one store can grow to, at their default sizes.
 const FULL_BYTES: u64 = 4 << 20;
-/// A shard has no miss history with less memory.
+/// The minimum memory of a shard's miss history. With less, the shard would have no history.
 const HISTORY_BYTES_MIN: usize = 64;
-/// In `Registry::diagnostics_halvings`: some shards do not have their share yet.
+/// A value of `Registry::diagnostics_halvings` that means that some shards do not have their share yet.
 const UNAPPLIED: u32 = u32::MAX;
 
 impl Registry {
-    /// How often the default sizes are halved.
+    /// How many times the default sizes are halved.
     fn halvings(&self) -> u32 {
         let budget = memory_policy::DIAGNOSTICS.of(self.pressure().limit().bytes);
         if budget == 0 {

@@ -155,8 +155,8 @@ impl Registry {
             let _editing = self.editing_indexes.lock();
             recorder.adopt(store, &after).map_err(Refusal::Disk)?;
         }
-        // The policy or the limit may change too, so a key loses its protection only after the change and gains
-        // protection before the change.
+        // The policy or the limit may change too. A key therefore gains its protection before the settings change, and
+        // loses its protection only afterwards.
         let has_new_prefixes = before.no_evict_prefixes != after.no_evict_prefixes;
         if has_new_prefixes {
             store.protect(&[&before, &after], &mut held);
@@ -186,7 +186,7 @@ impl Registry {
         let take = |shard: &mut LockedShard<'_>| {
             let taken = shard.take(keyspace.empty_shard());
             shard.forget();
-            // The callback below wakes the blocked clients.
+            // `on_removed` wakes the blocked clients.
             drop(shard.waits().take_changed());
             taken
         };

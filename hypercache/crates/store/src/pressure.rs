@@ -135,8 +135,8 @@ impl Pressure {
         self.level.store(level as u8, Relaxed);
     }
 
-    /// The data size at which a write next measures the process. It allows two resident bytes for each byte of data
-    /// before the level is `high`.
+    /// The data size at which a write next measures the process. Until then, the level stays below `high` even if each
+    /// byte of data takes two resident bytes.
     fn next_measurement(&self, resident_bytes: u64, data_bytes: u64) -> u64 {
         match self.limit().bytes {
             0 => NO_LIMIT,

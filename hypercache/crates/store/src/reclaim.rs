@@ -20,12 +20,13 @@ use crate::compression::Relief;
 use crate::defragmentation::{LOCK_TIMEOUT, Pass, Step};
 use crate::slices::thread_time;
 
-/// The steps of a pass between two measurements, which take about 2 ms.
+/// The number of defragmentation steps between two measurements. These steps take about 2 ms.
 const PASS_STEPS: usize = 64;
-/// What an early step of compression frees.
+/// The bytes that one step of compression frees if the urgency is below `Urgency::Full`.
 const STEP_BYTES: u64 = 512 << 10;
-/// While fragmentation causes the pressure, even a pass that gained nothing is repeated after this long. It may have met
-/// values that were locked or shared with a capture, or data may have been removed behind it.
+/// While fragmentation causes the pressure, even a pass that gained nothing is repeated after this long. The pass may
+/// have skipped values that were locked or shared with a capture, or data may have been removed from the part that it
+/// had finished.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,8 +59,8 @@ impl std::fmt::Debug for Reclaim {
 }
 
 impl Registry {
-    /// Works until the process takes at most `goal_bytes`, or for about `time`, which counts CPU time and waits for
-    /// locked shards. The caller holds no lock.
+    /// Reclaims memory until the process takes at most `goal_bytes`, or for about `time`. Both CPU time and waiting for
+    /// locked shards count toward `time`. The caller holds no lock.
     pub fn reclaim(&self, goal_bytes: u64, urgency: Urgency, mut time: Duration) -> Relief {
         let excess = || process::footprint_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
         let packs = urgency != Urgency::Early;

@@ -54,7 +54,7 @@ pub struct Registry {
     pub(super) shards: usize,
     /// Whether keys are sampled for miss-ratio curves.
     sampled: bool,
-    /// How often the sizes of all stores' `diagnostics` have been halved.
+    /// How many times the sizes of all stores' `diagnostics` have been halved.
     pub(super) diagnostics_halvings: AtomicU32,
     seed: HashSeed,
     /// The number of leading hash bits that select a key's partition; 0 on a standalone node.

@@ -57,7 +57,7 @@ pub struct WalRecord<'a> {
     pub record: &'a mut Vec<u8>,
     /// The index of the store whose policy applies.
     pub store: usize,
-    /// That policy.
+    /// The WAL policy of that store.
     pub wal_policy: WalPolicy,
 }
 
@@ -97,7 +97,7 @@ named_enum! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Read {
     pub is_found: bool,
-    /// Whether it counts for eviction.
+    /// Whether the lookup counts as an access for eviction.
     pub is_access: bool,
 }
 
@@ -161,7 +161,7 @@ pub trait Streams: Debug + Send + Sync {
     /// See `Registry::note_memory_change`.
     fn note_memory_change(&self) {}
 
-    /// Starts to send the entries that would wait for the end of their batch.
+    /// Starts to send the entries that would otherwise wait for the end of their batch.
     fn flush_all(&self) {}
 
     /// The position that a reply must await if it reveals the shard's current state, or `None` if the replicas have

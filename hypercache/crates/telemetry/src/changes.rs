@@ -97,7 +97,8 @@ impl ChangeKind {
 }
 
 impl ChangeEvent {
-    /// A change of a parameter. A change that relieves the node has no subject, so it explains no finding.
+    /// A change of a parameter. A change that raises a limit or enables compression has no subject, so that it is not
+    /// reported as the cause of a finding.
     pub(crate) fn config(name: &str, old: &str, new: &str) -> Self {
         // These values are key patterns.
         if matches!(name, "prefix-patterns" | "prefix-roles" | "no-evict-prefixes") {

@@ -114,7 +114,7 @@ pub struct CommandRecord {
     pub reply_bytes: u64,
     /// The first key.
     pub key: ShownKey,
-    /// The digest of the script that it calls, or the name of the function.
+    /// The digest of the script that the command calls, or the name of the function.
     pub script: Option<Box<str>>,
     /// The caller's trace.
     pub parent: Option<Box<TraceContext>>,
@@ -122,9 +122,9 @@ pub struct CommandRecord {
     pub hit: Option<bool>,
     /// Whether the command is an `EXEC` that was aborted because a watched key changed.
     pub is_aborted: bool,
-    /// This node's replica served it.
+    /// Whether this node's replica served the command.
     pub on_replica: bool,
-    /// The search index that it names.
+    /// The search index that the command names.
     pub index: Option<Box<str>>,
     pub eviction_cost: Option<Box<EvictionCost>>,
     /// The part of the execution spent waiting for locks, after any eviction.
@@ -177,7 +177,7 @@ impl CommandRecord {
 /// The socket write of a batch's replies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Sent {
-    /// The time until the kernel had accepted all of them.
+    /// The time until the kernel had accepted all replies.
     pub flush_ns: u64,
 }
 
@@ -320,7 +320,8 @@ impl CommandTelemetry {
         self.redaction.path(route, path)
     }
 
-    /// The label value for a key pattern; none if patterns get no series. A name that is not `private` is never hashed.
+    /// The label value for a key pattern, or `None` if patterns get no series. The pattern is hashed only if
+    /// `is_private` is set.
     pub fn pattern_label(&self, pattern: &str, is_private: bool) -> Option<String> {
         self.redaction.pattern(pattern, is_private)
     }

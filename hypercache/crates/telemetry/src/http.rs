@@ -33,7 +33,7 @@ pub struct HttpOutcome<'a> {
     pub response_bytes: u64,
 }
 
-/// What a request asks for. Its texts are shared, so that a request that is not sampled copies neither.
+/// The target of a request. Its strings are shared, so a request that is not sampled does not copy them.
 #[derive(Debug, Clone)]
 pub struct HttpTarget {
     pub is_tls: bool,

@@ -250,7 +250,8 @@ impl Telemetry {
 
     /// Sets the log filter, in `tracing`'s syntax: a level, or `target=level` terms. An invalid filter changes nothing.
     pub fn set_log_level(&self, filter: &str) -> Result<(), TelemetryError> {
-        // If a process has one subscriber, `tracing` updates its cached levels from the thread's current one.
+        // If a process has only one subscriber, `tracing` updates its cached levels from the thread's current
+        // subscriber.
         self.scope(|| (self.inner.set_filter)(filter))?;
         filter.clone_into(&mut self.inner.level.lock());
         self.inner.emitter.emit(&LogLevelChanged { filter });

@@ -36,7 +36,7 @@ pub struct Cluster {
 struct Slot {
     node: Option<TestNode>,
     program: PathBuf,
-    /// It is unmounted before `directory` is deleted.
+    /// The volume is unmounted before `directory` is deleted.
     volume: Option<Volume>,
     directory: Arc<TempDir>,
     resp: Port,
@@ -51,8 +51,9 @@ struct Slot {
 impl Cluster {
     /// The options of three nodes with the default configuration.
     ///
-    /// Each call has its own secret. Nodes still gossip to a stopped copy's port after another test has reserved it, and two
-    /// clusters that meet before they have formed never do.
+    /// Each call generates its own secret, to keep the clusters of different tests apart. Nodes still gossip to a
+    /// stopped copy's port after another test has reserved that port. Two clusters that meet before they have formed
+    /// never form.
     pub fn builder() -> ClusterBuilder {
         ClusterBuilder::default()
             .size(3)

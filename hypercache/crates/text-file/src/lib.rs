@@ -55,8 +55,8 @@ pub fn secret(path: &Path, what: &str) -> Result<String, String> {
     }
 }
 
-/// The password that a client sends. It is the same as `secret` returns, but may also be blank or have several lines,
-/// as a password that was set by a command can.
+/// The password that a client sends. As `secret`, but the password may also be blank or have several lines, because a
+/// command can set such a password.
 pub fn client_password(path: &Path) -> Result<String, String> {
     let text = secret_text(path)?;
     match filled_lines(&text)[..] {

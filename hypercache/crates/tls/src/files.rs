@@ -10,7 +10,7 @@ use x509_cert::der::Decode as _;
 
 use crate::{Certificate, TlsError, explain};
 
-/// More than twice the size of a system CA bundle.
+/// The size limit of a PEM file, which is more than twice the size of a system CA bundle.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Reads a PEM file, without the indentation and trailing spaces that copying it from a page or a YAML file leaves.

@@ -53,7 +53,7 @@ pub struct JoinPromise {
 pub struct Epoch {
     /// How often a quorum has been forced.
     pub number: u32,
-    /// The node on which it was last forced.
+    /// The node on which a quorum was last forced.
     pub forced_on: Option<NodeId>,
 }
 
@@ -69,7 +69,7 @@ impl Epoch {
 pub struct Origin {
     /// The cluster's ID, if the identity file survived.
     pub cluster: Option<ClusterId>,
-    /// Its members, as far as the surviving files name them.
+    /// The cluster's members, as far as the surviving files name them.
     pub members: BTreeSet<NodeId>,
 }
 

@@ -87,7 +87,7 @@ impl Kind {
         Self::ALL.iter().position(|known| *known == self).unwrap_or(0)
     }
 
-    /// The lane that carries its requests.
+    /// The lane that carries requests of this kind.
     pub fn lane(self) -> Lane {
         match self {
             Self::Meta

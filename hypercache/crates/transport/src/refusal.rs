@@ -6,7 +6,7 @@ use thiserror::Error;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Reason {
-    /// The text is all that is known.
+    /// The refusal has only a text, and no known reason.
     Other = 0,
     /// The node is starting or stopping. It has not begun the request.
     NotServing = 1,

@@ -75,7 +75,8 @@ fn a_node_that_restarts_with_a_wrong_clock_does_not_lead_until_it_is_corrected()
     wait_until("a finding names the node", || skewed_nodes(&cluster[healthy]) == [Cluster::name(sick)]);
     cluster[healthy].cli(&["cluster", "rebalance"]).success();
 
-    // Nor does it take over in a failover, although it comes first in some partitions.
+    // The node with the wrong clock does not take over in a failover either, although it comes first in some
+    // partitions.
     cluster.fail_over(healthy);
     wait_until_only_a_replica(&cluster, sick);
     assert_keys_live(&cluster[sick], "old");
@@ -151,7 +152,7 @@ fn the_cluster_follows_a_step_of_all_clocks() {
     cluster.wait_until_settled();
 }
 
-/// Each starts a TTL of an hour on the key `$k`, or its field `f`. `$at` is the new time plus an hour.
+/// Each command starts a TTL of an hour on the key `$k`, or on its field `f`. `$at` is the new time plus an hour.
 const TTL_STARTS: [&str; 8] = [
     "SET $k 1 NX EX 3600",
     "SETEX $k 3600 1",
@@ -200,7 +201,7 @@ fn a_ttl_that_starts_after_a_common_step_lasts_as_asked() {
     let mut cluster = start(3);
     assert_ttls_survive_step(&cluster, &[0, 1, 2], TWO_HOURS);
     assert_ttls_survive_step(&cluster, &[0, 1, 2], -TWO_HOURS);
-    // One clock steps long before the second, and the third never does.
+    // The first clock steps long before the second clock, and the third clock never steps.
     cluster.set_clock(0, 2 * TWO_HOURS);
     wait_until_skewed(&cluster[0], true);
     assert_ttls_survive_step(&cluster, &[1], 2 * TWO_HOURS);

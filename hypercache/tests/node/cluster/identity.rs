@@ -56,7 +56,7 @@ fn a_staging_cluster_at_the_address_of_a_seed_stays_separate() {
     production.kill_all();
     production.wipe(2);
     production.start(2);
-    // That also holds if only the one in staging has answered at first.
+    // The replacement joins production even if only the seed in staging has answered at first.
     wait_for_refusal(&staging, "already has this name");
     production.start_nodes(&[0, 1]);
     production.wait_until_in_sync();

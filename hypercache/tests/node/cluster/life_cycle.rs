@@ -33,7 +33,8 @@ impl Writer {
     fn start(node: &TestNode) -> Self {
         let (mut client, (stop, stopped)) = (node.client(), mpsc::channel());
         let write = move || {
-            // The throttle always allows 20 writes per second. Those must fit during a slow sync.
+            // The throttle always allows 20 writes per second, so the values must be small enough for that rate during
+            // a slow sync.
             let (value, mut writes) = ("w".repeat(10_000), 0);
             while stopped.try_recv() == Err(mpsc::TryRecvError::Empty) {
                 writes += 1;
@@ -45,7 +46,7 @@ impl Writer {
         Self(stop, std::thread::spawn(write))
     }
 
-    /// Returns the number of keys that it has added.
+    /// Stops the writer, and returns the number of keys that it has added.
     fn stop(self) -> usize {
         drop(self.0);
         1 + self.1.join().unwrap()
@@ -137,7 +138,8 @@ fn replicas_stay_in_sync_while_a_script_blocks_the_thread_that_sends_to_them() {
     let script = "redis.call('INCR', KEYS[1]) return string.find(string.rep('a', ARGV[1]), 'a-b') or 'done'";
     let (mut length, mut took) = (4000, std::time::Duration::ZERO);
     while took.as_millis() < 1500 {
-        // Frequent writes move the senders to the client's thread. The last one is unsent when the script begins.
+        // Frequent writes move the replication senders to the client's thread. The last write is unsent when the script
+        // begins.
         (0..100).for_each(|_| assert_eq!(client.text("SET key 1"), "OK"));
         let commands: [&[&str]; 2] =
             [&["SET", "key", "2"], &["EVAL", script, "1", "counter", &length.to_string()]];

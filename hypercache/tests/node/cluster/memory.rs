@@ -148,7 +148,7 @@ fn a_leader_that_gets_all_new_keys_keeps_them_while_the_others_have_older_ones()
         (0..120).for_each(|number| assert_eq!(set(&mut client, &format!("{tag}{number}")), "OK"));
     }
     wait_until("the keys have aged", || client.text(&format!("OBJECT IDLETIME {}119", tags[2])) != "0");
-    // Half as much again as an equal share. Each step fits in the slack, so no leader has to be quick.
+    // These keys take 1.5 times an equal share. Each step fits in the slack, so no leader has to evict quickly.
     let keys: Vec<_> = (0..132).map(|number| format!("{}{number}", tags[0])).collect();
     for step in keys.chunks(6) {
         step.iter().for_each(|key| assert_eq!(set(&mut client, key), "OK"));

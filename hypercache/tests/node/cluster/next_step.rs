@@ -13,7 +13,7 @@ use super::reachability::raft_roles;
 
 const KEYS: usize = 100;
 
-/// A loaded machine causes no election, and a failover still ends before a step is logged.
+/// With this election timeout, a busy machine causes no election, and a failover still ends before a step is logged.
 fn durable(size: usize, factor: usize) -> ClusterBuilder {
     let builder = Cluster::builder().size(size).factor(factor);
     builder.persistence("aof+snapshot").yaml("cluster: {election_timeout: 2s}")
@@ -75,7 +75,7 @@ fn the_quorum_is_down_and_the_survivor_has_restarted() {
     cluster.kill_all();
     cluster.start(1);
     assert_eq!(cluster[1].status()["reason"], "a quorum is unreachable");
-    // Without the cluster's users, only the bare command is answered.
+    // The node does not know the cluster's users yet, so it answers `DIAGNOSE` only without arguments.
     assert!(cluster[1].query("DIAGNOSE MUTE cluster-fault node-2 1h").starts_with("CLUSTERDOWN"));
     assert_eq!(cluster[1].get("/api/diagnose?since=1h").status, 503);
     let steps = Operator::of(&mut cluster).expect(&["start-nodes"]);

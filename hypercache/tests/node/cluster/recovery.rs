@@ -142,7 +142,7 @@ fn a_crashed_replica_resumes_without_a_full_sync() {
         !client.text("INFO persistence").contains("aof_last_rewrite_time_sec:-1")
     });
     let mut increments = 0;
-    // The second time the leaders have crashed too, and send what their WAL has.
+    // In the second round, the leaders have crashed too, and send the data from their WAL.
     for others in [&[][..], &[0, 1]] {
         cluster.kill(2);
         cluster.wait_for_partitions("node-3 is left out", |partition| {
@@ -324,7 +324,8 @@ fn recovering_one_node_to_a_point_in_time_loses_nothing() {
     assert_eq!(count(&cluster, "second"), KEYS);
 }
 
-/// Flushes all keys, and takes the snapshots after which these nodes cannot go back. Returns the time before that.
+/// Flushes all keys and stops the cluster. The `forgetful` nodes first take snapshots, after which they cannot recover
+/// to an earlier time. Returns the time before the flush.
 fn flush_and_stop(cluster: &mut Cluster, forgetful: &[usize]) -> String {
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let before = now();
@@ -387,7 +388,7 @@ fn recovered_data_is_set_aside_if_a_node_starts_without_the_target() {
     start_one_node_without_the_target(|_| {});
 }
 
-/// That node cannot prove that it has all its writes, as after a restore or a power cut.
+/// The restored node cannot prove that it has all its writes, as after a power cut.
 #[test]
 fn recovered_data_is_set_aside_if_a_restored_node_starts_without_the_target() {
     start_one_node_without_the_target(|cluster| {

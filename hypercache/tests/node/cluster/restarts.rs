@@ -17,7 +17,7 @@ use self::writes::{Key, Keys, Writes, find_versions, value};
 
 const WRITES_PER_PHASE: usize = 300;
 
-/// How long the cluster has for a recovery that it may decline.
+/// How long to wait for a recovery that the cluster is not required to make.
 const OPTIONAL_RECOVERY: Duration = Duration::from_secs(2);
 
 /// The state of a data directory at the restart.
@@ -230,7 +230,8 @@ impl Trial {
         );
     }
 
-    /// Until then, a partition without a leader rejects its keys, and `/health` reports it.
+    /// Accepts the data loss. First checks that a partition without a leader rejects its keys, and that `/health`
+    /// reports the problem.
     fn accept_loss(&mut self) {
         let served = self.served();
         self.read(self.keys.iter().filter(|(_, key)| !partition_of(key, &served)).take(20));

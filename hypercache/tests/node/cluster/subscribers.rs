@@ -5,7 +5,7 @@ use hypercache_test_support::{Cluster, TestNode, text, wait_for};
 const LIBRARY: &str = "#!lua name=t\nredis.register_function('count', function() \
     return {redis.call('publish', 'c', 'm'), redis.call('pubsub', 'numsub', 'c')[2]} end)";
 
-/// The replies to `PUBLISH` and `PUBSUB NUMSUB` in a function, once the cluster has a leader that knows them.
+/// The replies to `PUBLISH` and `PUBSUB NUMSUB` in a function, once the cluster has a leader that knows the counts.
 fn counts(node: &TestNode) -> String {
     let is_known = |reply: &String| !reply.starts_with("CLUSTERDOWN");
     wait_for("the counts are known", || Some(node.client().query("FCALL count 0")).filter(is_known))

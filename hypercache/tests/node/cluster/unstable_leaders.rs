@@ -4,7 +4,7 @@ use hypercache_test_support::{Cluster, Disk, STABLE_LEADERS, wait_until, wire};
 
 use super::reachability::raft_roles;
 
-/// The node is the only in-sync replica of some new partitions, and cannot record that.
+/// The crashing node is the only in-sync replica of some new partitions, and its failing disk cannot record that.
 #[test]
 fn a_crash_as_a_migration_begins_blocks_no_partition() {
     let mut cluster = Cluster::builder().faults().persistence("aof_only").yaml(STABLE_LEADERS).start();

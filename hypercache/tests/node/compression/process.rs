@@ -30,7 +30,7 @@ fn yaml(policy: &str, room: u64) -> String {
     format!("node: {{memory_limit: {limit}}}\ncache: {{max_memory: 0, eviction_policy: {policy}}}")
 }
 
-/// It compresses to a small fraction, and quickly in a debug build.
+/// A page that compresses to a small fraction of its size, and does so quickly even in a debug build.
 fn large_page(number: u64) -> String {
     let row = page(number).1;
     row.chars().cycle().take(PAGE_BYTES as usize).collect()
@@ -168,7 +168,7 @@ fn a_cache_starts_under_a_lower_limit_with_whole_values() {
     cluster.start(0);
     assert!((1..=found).contains(&whole_hashes(&cluster[0], count)));
 
-    // The files that were set aside still have them.
+    // The files that were set aside still have the evicted keys.
     cluster.kill(0);
     let kept = cluster.directory(0).join("kept");
     let mut set_aside = std::fs::read_dir(cluster.data_dir(0).join("set-aside")).unwrap();
@@ -317,7 +317,8 @@ fn a_cache_refuses_no_write_at_the_limit_of_its_process() {
 #[test]
 fn a_cache_evicts_for_a_short_command_that_needs_much_memory() {
     let (node, limit) = (configured(&yaml("lru", ROOM)), *IDLE_BYTES + ROOM);
-    // More than a full cache has free, and less than the quarter for which it evicts.
+    // This is more than a full cache has free, and less than a quarter of the limit, up to which the cache evicts for a
+    // command.
     let bytes = limit / 5;
     let commands = [
         format!("SETRANGE large {bytes} x"),

@@ -368,7 +368,7 @@ fn settings_that_only_the_node_has_are_reported_in_both_directions() {
         assert!(output.contains(text), "{text}: {output}");
     }
     assert!(!output.contains("Redis can start") && !output.contains("hunter2"), "{output}");
-    // Bitnami's image applies this variable too.
+    // Bitnami's image applies `REDIS_PASSWORD` too.
     let bitnami = Outcome::of(command().env("HYPERCACHE_GO_BACK", "yes").env("REDIS_PASSWORD", "hunter2"));
     assert_exit(&bitnami, 0, "Redis can start");
 }

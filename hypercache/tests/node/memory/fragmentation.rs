@@ -59,7 +59,7 @@ mod privileged {
 
     use super::*;
 
-    /// The elements of a class are removed together. They lie all over the value.
+    /// The class of an element. The elements of a class are spread over the whole value, and are removed together.
     fn class(number: usize) -> usize {
         mixed(number) % 200
     }

@@ -12,7 +12,8 @@ use super::{IDLE_BYTES, line};
 
 const MB: u64 = 1 << 20;
 
-/// The limit of a node with at least this much room for data. The kernel needs some of a cgroup too, so none is tiny.
+/// The limit of a node with at least this much room for data. The kernel uses part of a cgroup's memory too, so the
+/// limit is never tiny.
 fn limit_with(room: u64) -> u64 {
     ((*IDLE_BYTES).max(80 * MB) + room).next_multiple_of(MB)
 }
@@ -27,7 +28,7 @@ fn logged_limits(node: &TestNode) -> Vec<u64> {
     lines.map(|line| line["hypercache.limit_bytes"].as_u64().unwrap()).collect()
 }
 
-/// Returns the node's limits once it has followed.
+/// Changes a node's cgroup limit. Returns the node's limits once it has applied the change.
 fn resize(cluster: &mut Cluster, index: usize, limit: u64) -> [u64; 2] {
     cluster.limit_memory(index, limit);
     wait_until("the new limit is logged", || logged_limits(&cluster[index]).last() == Some(&limit));

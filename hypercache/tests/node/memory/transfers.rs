@@ -18,7 +18,8 @@ mod privileged {
 
     const MB: u64 = 1 << 20;
 
-    /// At least `room` bytes more than an idle standalone node. The kernel needs some of a cgroup too, so none is tiny.
+    /// A limit of at least `room` bytes more than an idle standalone node takes. The kernel uses part of a cgroup's
+    /// memory too, so the limit is never tiny.
     fn limit_with(room: u64) -> u64 {
         ((*IDLE_BYTES).max(80 * MB) + room) / MB * MB
     }

@@ -166,7 +166,7 @@ fn a_missing_archive_is_reported_and_replaced() {
         "{missing:?}"
     );
 
-    // A running node notices it without a restart.
+    // A running node notices a deleted archive without a restart.
     fs::remove_file(place.path().join(info(&mut node.client(), "last_archive"))).unwrap();
     wait_until("the backup is repeated again", || logged(&node, "finished").len() == 3);
     assert_eq!(info(&mut node.client(), "missing_archives"), "2");

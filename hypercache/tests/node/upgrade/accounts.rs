@@ -8,12 +8,12 @@ use hypercache_test_support::{Client, Cluster, TestNode, text, wait_for, wait_un
 
 pub const CREATE_STORE: &str = "STORE CREATE accounts SHARDED NO REPLICAS 3";
 
-/// Their names hash to different slots.
+/// The number of accounts. Their names hash to different slots.
 const ACCOUNTS: u64 = 32;
 const OPENING_BALANCE: u64 = 1000;
 const TRANSFERS_PER_NODE: usize = 16;
 
-/// It declares no keys, which Redis allows outside a cluster.
+/// The script declares no keys, which Redis allows outside a cluster.
 const SCRIPT: &str = "redis.call('DECRBY', ARGV[1], ARGV[3])
 redis.call('INCRBY', ARGV[2], ARGV[3])
 return redis.call('INCR', 'transfers')";

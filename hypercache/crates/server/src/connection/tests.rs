@@ -31,8 +31,9 @@ fn begin(registration: Registration, shared: &Shared) -> Box<ConnectionState> {
     )
 }
 
-/// Arrivals per socket poll: for a thread that replies immediately, and for one that uses rounds.
+/// The arrivals per socket poll of a thread that replies immediately.
 const ALONE: u32 = 1;
+/// The arrivals per socket poll of a thread that uses rounds.
 const CROWDED: u32 = 50;
 
 /// The buffers of a thread that has seen `found` arrivals per poll.

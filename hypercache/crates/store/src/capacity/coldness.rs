@@ -70,7 +70,7 @@ impl Layout {
         let excess = holder.excess(&load, 0) as f64 / load.evictable.max(1) as f64;
         // Access times and deadlines cannot be compared, so each group loses the same fraction, as two stores do.
         let keys = own_cold_keys(accesses, excess, now) + own_cold_keys(deadlines, excess, now);
-        // The estimate may be too high, so the second half waits for the next sample.
+        // The estimate may be too high, so only half of the keys are evicted before the next sample.
         Some((keys / 2.0).ceil() as u64)
     }
 }

@@ -172,7 +172,7 @@ impl Queue {
     pub(super) fn relieve(&mut self, resident_bytes: u64, limit_bytes: u64) -> Vec<Arc<Control>> {
         (self.resident_bytes, self.limit_bytes) = (resident_bytes, limit_bytes);
         self.running().for_each(|job| self.set_limit(job));
-        // One at a time: the next reading shows whether that was enough.
+        // Only one capture is cancelled or hurried at a time: the next reading shows whether that was enough.
         let is_pressed = |job: &Job| self.process_bytes_max(job).is_some_and(|max| resident_bytes >= max);
         let pressed = self.running().filter(|job| !job.is_cancelled() && is_pressed(job));
         let largest = pressed.map(|job| (job.control.retained_bytes(), job)).max_by_key(|(bytes, _)| *bytes);
@@ -245,7 +245,8 @@ impl Queue {
         self.jobs.iter().filter(|job| job.is_running())
     }
 
-    /// A flush or write cancels a capture under shard locks and without this queue, so cancellations are logged when they are found.
+    /// Logs the cancellations that it finds. A flush or a write cancels a capture under shard locks, without access to
+    /// this queue, so the cancellation is logged later.
     fn log_cancellations(&mut self) {
         for job in self.jobs.iter_mut().filter(|job| job.is_running() && !job.is_cancellation_logged) {
             if let Some(reason) = job.control.cancellation() {

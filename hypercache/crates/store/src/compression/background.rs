@@ -13,7 +13,7 @@ use crate::compression::or_unlimited;
 use crate::slices::{Slices, thread_time};
 use crate::{Registry, Store};
 
-/// The longest round, and the pause after one while a store compresses.
+/// The maximum duration of a round. It is also the pause after a round while values are queued for compression.
 const ROUND: Duration = Duration::from_millis(250);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// A series of full syncs has ended if none has begun for this long.

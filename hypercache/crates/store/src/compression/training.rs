@@ -28,13 +28,13 @@ const TABLES_BYTES: u64 = 3 << 19;
 /// A smaller store gets no estimate.
 const ESTIMATED_BYTES_MIN: u64 = 1 << 20;
 
-/// A training is due when the data divided by this has been written since the last training.
+/// A training is due once the bytes written since the last training reach the compressible data divided by this.
 const WRITTEN_DIVISOR: u64 = 4;
 /// No training is due until this much has been written since the last training.
 const WRITTEN_BYTES_MIN: u64 = 32 << 10;
 /// After this long, `WRITTEN_BYTES_MIN` alone makes a training due.
 const STALE: Duration = Duration::from_secs(600);
-/// A new dictionary must reduce the memory by this fraction, because all values are then compressed again.
+/// A new dictionary must save at least the memory divided by this, because all values are then compressed again.
 const GAIN_DIVISOR: u64 = 32;
 /// Replaces `GAIN_DIVISOR` for a quick dictionary in an evicting store. Few values are tried, so a small gain may be
 /// noise.
@@ -87,7 +87,7 @@ impl Schedule {
 #[derive(Debug, Clone)]
 pub(super) struct Estimate {
     pub trial: Arc<Trial>,
-    /// The store's size without compression, and its generation, at the time.
+    /// The store's size without compression when the estimate was made.
     plain_bytes: u64,
     generation: u64,
 }
@@ -96,7 +96,7 @@ impl Estimate {
     /// The saving for a store that has grown or shrunk to this size.
     pub(super) fn saved_of(&self, plain_bytes: u64) -> u64 {
         let saved = self.trial.candidate_bytes.saturating_sub(self.trial.compressed_bytes());
-        // Sampling can put the candidates above the whole store.
+        // Because of sampling error, the estimated size of the compressible values can exceed the store's size.
         let whole = self.plain_bytes.max(self.trial.candidate_bytes).max(1);
         (saved as f64 * plain_bytes as f64 / whole as f64) as u64
     }

@@ -20,14 +20,14 @@ use crate::eviction::overtime;
 use crate::registry::{LimitKind, LimitReached};
 use crate::{Registry, Store};
 
-/// What a write evicts in addition to twice its own size, if the excess is that large. This brings usage back under the
-/// limit even with small writes. It is only about ten small keys, because slow writes would queue up.
+/// The bytes that a write evicts in addition to twice its own size, if the excess is that large. This brings usage back
+/// under the limit even with small writes. The amount is only about ten small keys, because slow writes would queue up.
 const QUOTA_BYTES_MIN: u64 = 1024;
 /// A command evicts more than its own quota only if usage exceeds the limit by more than this.
 const BATCH_BYTES: u64 = 1 << 20;
 /// Without memory pressure, the process has room for a write of this size.
 const UNMEASURED_BYTES_MAX: u64 = 1 << 20;
-/// The least excess that `WAITING_EXCESS` allows.
+/// The minimum excess that is tolerated while compression is postponed, if `WAITING_EXCESS` of the limit is less.
 const WAITING_BYTES_MIN: u64 = 64 << 10;
 /// Beyond `WAITING_EXCESS`, a write that would be refused waits this long for locked shards with values to compress.
 const WAITING_TIME_MAX: Duration = Duration::from_millis(100);

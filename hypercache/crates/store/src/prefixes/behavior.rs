@@ -124,8 +124,8 @@ impl Behavior {
         self.probes.extract_if(.., move |(_, at)| now.abs_diff(*at) >= PROBE_MS).map(|(key, _)| key)
     }
 
-    /// Counts a watched key. `is_disposable` is `None` if the key is still missing, or else whether it can expire or be
-    /// evicted.
+    /// Counts a watched key. `is_disposable` is `None` if the key is still missing. Otherwise it says whether the key
+    /// can expire or be evicted.
     pub(super) fn conclude(&mut self, is_disposable: Option<bool>) {
         self.probed = self.probed * PROBE_FADING + 1.0;
         self.refilled = self.refilled * PROBE_FADING + f64::from(u8::from(is_disposable.is_some()));
@@ -186,7 +186,7 @@ impl Behavior {
     /// Takes over the result of a census.
     pub(super) fn measured(&mut self, totals: &Figures, wave: Option<Wave>, now: UnixMillis) {
         let [keys, without_ttl] = [Figure::Keys, Figure::KeysWithoutTtl].map(|it| totals[it].value);
-        // A few keys can be between their write and their `EXPIRE`. For counters, a single one matters.
+        // A few keys can be between their write and their `EXPIRE`. For counters, even one key without a TTL matters.
         let is_counted = totals[Figure::Counts].value > totals[Figure::Puts].value;
         let tolerated = if is_counted && self.all_expiring.is_some() { 0.0 } else { 2.0 + keys / 1000.0 };
         if without_ttl <= tolerated && (keys >= 10.0 || self.all_expiring.is_some()) {

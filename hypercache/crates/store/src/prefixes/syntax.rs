@@ -25,7 +25,7 @@ pub(super) enum Verdict {
     Collapse,
 }
 
-/// What the judge of `write_pattern` is asked about.
+/// The part of a key that `write_pattern` passes to its `judge` callback.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Part<'a> {
     Word(&'a str),
@@ -128,7 +128,7 @@ fn base64_run(text: &[u8]) -> Option<&[u8]> {
         let length =
             text.iter().take_while(|byte| byte.is_ascii_alphanumeric() || extra.contains(byte)).count();
         let padded = length + text[length..].iter().take(2).take_while(|byte| **byte == b'=').count();
-        // In `name=value`, the sign is no padding.
+        // In `name=value`, the `=` is not Base64 padding.
         let is_padding =
             padded.is_multiple_of(4) && text.get(padded).is_none_or(|next| !next.is_ascii_alphanumeric());
         &text[..if is_padding { padded } else { length }]

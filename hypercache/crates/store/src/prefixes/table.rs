@@ -35,10 +35,10 @@ pub struct Row {
     pub rates: Rates,
     /// Whether the operator has pinned the pattern.
     pub is_pinned: bool,
-    /// When it was listed.
+    /// When the pattern was listed.
     pub since: UnixMillis,
     pub behavior: Behavior,
-    /// The elements of its largest collection at the last census.
+    /// The number of elements in the pattern's largest collection at the last census.
     pub elements: f64,
     /// The pattern's busiest time of expiry at the last census.
     expiries: Option<Wave>,
@@ -48,7 +48,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// How its stored keys have grown.
+    /// How the pattern's stored keys have grown.
     pub fn trends(&self) -> Trends {
         self.size_series.trends()
     }
@@ -76,7 +76,7 @@ impl Row {
         self.behavior.types |= stored.types;
     }
 
-    /// The history of the sum is not known, so it starts again.
+    /// Adds another row to this one. The size history of the combined row is unknown, so that history starts again.
     fn merge(&mut self, other: &Self) {
         self.figures.merge(&other.figures);
         self.rates.merge(&other.rates);

@@ -67,7 +67,7 @@ impl ResidentTarget {
             excess.refused_ms = 0;
             excess.target_bytes = excess.target_bytes.min(data_bytes.saturating_sub(resident_bytes - goal));
         }
-        // A write must reach the target before it reaches the ceiling.
+        // Writes must reach the eviction target before they reach the size at which they are refused.
         Some(excess.target_bytes.min(data_bytes + headroom / 2))
     }
 }

@@ -12,7 +12,7 @@ use tikv_jemalloc_sys::{mallctlbymib, mallctlnametomib};
 
 use crate::allocator::is_jemalloc;
 
-/// A slab is sparse if at least this fraction of its regions is free.
+/// A slab is sparse if at least one in this many of its regions is free.
 const FREE_DIVISOR: usize = 4;
 
 /// Tests addresses for sparse slabs. Use it only on the thread that created it.

@@ -67,12 +67,12 @@ pub fn kernel_files_root() -> Option<&'static Path> {
     None
 }
 
-/// Unknown.
+/// Always `None`: POSIX has no interface for the mount table.
 pub fn mount_table() -> Option<String> {
     None
 }
 
-/// Unknown, so the caller must assume that the machine has restarted.
+/// Always `None`, so the caller must assume that the machine has restarted.
 pub fn boot_id() -> Option<String> {
     None
 }
@@ -85,7 +85,7 @@ pub fn drop_cached_pages(_file: &File, _bytes: Range<u64>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Unknown.
+/// Always `None`: POSIX does not report the CPU that receives a socket's packets.
 pub fn incoming_cpu(_socket: &impl AsFd) -> Option<usize> {
     None
 }
@@ -95,7 +95,7 @@ pub fn pin_to_current_cpu() -> Option<usize> {
     None
 }
 
-/// Unknown.
+/// Always `None`: POSIX does not report idle CPU time.
 pub fn idle_cpu_seconds() -> Option<f64> {
     None
 }
@@ -115,12 +115,12 @@ impl ThreadId {
 pub struct SchedulerStats;
 
 impl SchedulerStats {
-    /// There are none.
+    /// Always `None`: POSIX has no scheduler statistics.
     pub fn open(_thread: ThreadId) -> Option<Self> {
         None
     }
 
-    /// Unknown.
+    /// Always `None`.
     pub fn seconds(&self) -> Option<(f64, f64)> {
         None
     }

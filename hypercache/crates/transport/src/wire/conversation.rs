@@ -106,7 +106,7 @@ impl InboundConnection {
 
     /// Registers the connection with another runtime's I/O driver.
     pub fn register_with(&mut self, runtime: &Handle) {
-        // A failure only costs speed.
+        // After a failure the connection still works, only more slowly.
         drop(self.stream.register_with(runtime));
     }
 

@@ -192,7 +192,7 @@ pub fn read_answer(mut frame: Bytes) -> Result<ResponseFrame, FrameError> {
     }
 }
 
-/// The caller has checked the size limit.
+/// Converts a length for a frame header. The caller has checked the size limit.
 fn length(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }

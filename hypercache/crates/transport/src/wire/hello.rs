@@ -64,7 +64,7 @@ pub struct Introduction {
     pub to: Option<NodeId>,
     /// The lane that the caller opens the connection for.
     pub lane: Option<Lane>,
-    /// Builds below `features::SAFEGUARDS` send none.
+    /// The node's claim. Builds below `features::SAFEGUARDS` send none.
     #[serde(default)]
     pub claim: Option<Claim>,
     /// Whether the node accepts a proof for each of two secrets, one after the other.

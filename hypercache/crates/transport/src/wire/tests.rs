@@ -57,7 +57,7 @@ struct Node {
     wire: Wire,
     endpoint: Endpoint,
     calls: Arc<AtomicU32>,
-    /// The requests `never` that have started and are not cancelled.
+    /// The number of requests with the body `never` that have started and are not cancelled.
     stuck: Arc<AtomicU32>,
 }
 

@@ -76,7 +76,7 @@ fn lost_voters_that_return_with_a_quorum_of_their_own_follow_the_survivor() {
 
 #[test]
 fn a_running_non_voter_keeps_its_partitions_and_follows_the_survivor() {
-    // Two nodes have one voter.
+    // A cluster of two nodes has only one voter.
     let (mut cluster, expected) = filled(2, 1);
     let nodes = cluster[0].status()["nodes"].take();
     let votes = |node: &&serde_json::Value| node["votes"] == true;

@@ -87,7 +87,7 @@ impl<'a> Operator<'a> {
         let steps: Vec<Value> =
             asked.iter().map(|index| self.cluster[*index].status()["next_step"].take()).collect();
         for step in steps.iter().filter(|step| DESTRUCTIVE.contains(&text(step, "kind"))) {
-            // A node repeats the last step until gossip has the news.
+            // A node repeats the last step until gossip reports that the step was taken.
             assert!([expected, self.last.as_deref()].contains(&step["kind"].as_str()), "{step}");
         }
         let Some(expected) = expected else {

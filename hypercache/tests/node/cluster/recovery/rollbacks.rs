@@ -28,7 +28,7 @@ fn witnessed(cluster: &Cluster, index: usize) -> std::collections::BTreeMap<u64,
     lines.map(|(node, progress)| (node, progress["written"].as_u64().unwrap())).collect()
 }
 
-/// Copies the running first node, and writes until a witness has recorded more than that.
+/// Copies the running first node's data, and writes until `witness` has recorded progress beyond the copy.
 fn copy_while_running(cluster: &Cluster, witness: usize) -> PathBuf {
     let path = copy_of(cluster, 0, "old");
     // The first update may have been on its way during the copy.
@@ -58,7 +58,7 @@ fn a_copy_from_an_earlier_run_waits_for_the_newer_replica() {
     write(&cluster, "second");
     cluster.kill_all();
     cluster.roll_back(0, &old);
-    // The number of the start is enough.
+    // The recorded start number is enough to detect the rollback, even without the progress log.
     drop(std::fs::remove_file(cluster.data_dir(1).join("cluster/progress.log")));
     cluster.start_nodes(&[0, 1]);
     await_unavailable(&cluster, "(restored)");

@@ -48,7 +48,7 @@ impl Writes {
         keys
     }
 
-    /// A key is overwritten only after an acknowledged write, because one with an unknown outcome could run later.
+    /// A key is overwritten only after an acknowledged write, because a write with an unknown outcome could run later.
     fn write_batch(
         &self,
         client: &mut Client,

@@ -109,7 +109,7 @@ fn a_restore_that_cannot_work_changes_nothing() {
     succeeds(place, "restore good.hcb --verify-only");
     let good = std::fs::read(place.join("good.hcb")).unwrap();
     let mut flipped = good.clone();
-    // In the last key frame's checksum. A flipped length would read as a truncation.
+    // This byte is in the last key frame's checksum. A flipped length would be reported as a truncation.
     flipped[good.len() - 18] ^= 1;
     std::fs::write(place.join("flipped.hcb"), flipped).unwrap();
     std::fs::write(place.join("cut.hcb"), &good[..good.len() - 17]).unwrap();
@@ -152,7 +152,7 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
 
     use hypercache::persistence::backup::frame::{Decoder, FrameError, KeyBlock, Kind};
 
-    // More than the pages and the socket buffers hold.
+    // These keys take more space than the backup's pages and the socket buffers hold.
     const KEYS: usize = 24_000;
     let node = TestNode::start();
     let mut client = node.client();
@@ -220,7 +220,8 @@ fn a_restore_completes_although_its_estimate_was_too_low() {
         let output = succeeds(work.path(), &format!("restore all.hcb {}", url(&target)));
         assert!(output.contains("but max_memory of store default is"), "{output}");
         assert_eq!(target.query("DBSIZE"), "3000");
-        // The excess is the node's own, so its backup is accepted. Other writes are subject to the limit.
+        // The node already holds this excess, so a restore of the same backup is accepted. Other writes are subject to
+        // the limit.
         succeeds(work.path(), &format!("restore all.hcb --replace {}", url(&target)));
         assert_eq!(target.query("SET more 1").starts_with("OOM"), policy == "none");
         wait_until("the excess is evicted", || {

@@ -218,7 +218,7 @@ fn other_placement_groups(cluster: &Cluster) {
         }
         check_error(&mut client, "MULTI; FLUSHALL; EXEC", "some stores are in another placement group");
         check(&mut client, &[("GET a", "1"), ("MULTI; SELECT jobs; DBSIZE; EXEC", "[OK 0]")]);
-        // The script is loaded only where another store is led.
+        // The script is loaded only on the leader of another store.
         let script = format!("return {}", node.resp.port());
         pipeline(&mut node.client(), &format!("EVAL `{script}` 0"));
         let port = node.resp.port().to_string();

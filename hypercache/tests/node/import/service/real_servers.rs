@@ -147,7 +147,8 @@ mod against_redis {
         let service = Service::new(AOF);
         let mut keys = serve(&service, "imported", &service.fill(REDIS_7, Left::Files), 2);
         let original = fs::read(service.path(MANIFEST)).unwrap();
-        // The states before the manifest is replaced, before the end, and after it.
+        // The rounds simulate a crash before the manifest is replaced, a crash before going back has ended, and no
+        // crash.
         for (round, steps) in [(3, 0), (4, 1), (5, 2)] {
             assert_exit(&service.go_back("yes"), 0, "Redis can start");
             if steps < 2 {
@@ -206,7 +207,7 @@ mod against_redis {
         assert_eq!(service.redis(REDIS_7).client().query("SELECT 200; GET k"), "v");
     }
 
-    /// Redis 7.0 reads it too, and computes the counters of streams as the node does.
+    /// Redis 7.0 reads this format too, and computes the counters of streams as the node does.
     #[test]
     fn the_format_of_redis_5_has_every_key_but_no_functions() {
         let service = Service::new(AOF);

@@ -57,7 +57,7 @@ fn data_that_redis_cannot_hold_changes_nothing() {
     ] {
         with_arguments(&service, arguments).assert_stays(request, 1, expected);
     }
-    // As recorded by a start in a container. A limit of the test's own cgroup would take precedence.
+    // Write the limit as a start in a container records it. A limit of the test's own cgroup would take precedence.
     if hypercache::config::MemoryLimit::Auto.resolve().source == hypercache::config::LimitSource::Machine {
         let file = service.path("hypercache-data/last-start");
         fs::write(&file, (24 << 20).to_string()).unwrap();
@@ -135,7 +135,7 @@ fn compare_estimates(kind: RedisKind, format: &str) {
         let mut client = redis.client();
         let used: f64 = info(&mut client, "used_memory").parse().unwrap();
         let resident = || info(&mut redis.client(), "used_memory_rss").parse::<f64>().unwrap();
-        // Redis samples it in the background.
+        // Redis samples its resident size in the background.
         wait_until("the resident size is known", || resident() > used / 2.0);
         let ratios = [max_memory as f64 / used, limit as f64 / resident()];
         println!("{format}, {shape}: {used} bytes; estimate / used_memory, limit / RSS: {ratios:.2?}");

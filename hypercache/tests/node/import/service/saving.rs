@@ -204,7 +204,7 @@ fn modification_times_of_a_copy_prove_nothing() {
     assert!(service.refusal().contains("dump.rdb was written after this node last ran"));
 }
 
-/// Swaps, runs a backup job, and goes back.
+/// Replaces Redis with a node, runs a backup job, and goes back to Redis.
 fn back_up_and_go_back(kind: RedisKind, arguments: &'static str) {
     let service = Service::new(arguments);
     service.fill(kind, Left::Files);

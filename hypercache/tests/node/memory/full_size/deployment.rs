@@ -22,12 +22,12 @@ pub const MAX_MEMORY: usize = 320 * MB;
 /// Snapshots and full syncs pace themselves, and can take minutes.
 pub const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// `$PING_TIMEOUT_SECONDS` can raise it for a busy machine.
+/// How long `PING` may take. `$PING_TIMEOUT_SECONDS` can raise the timeout for a busy machine.
 static PING_TIMEOUT: LazyLock<Duration> = LazyLock::new(|| {
     Duration::from_secs(std::env::var("PING_TIMEOUT_SECONDS").map_or(5, |seconds| seconds.parse().unwrap()))
 });
 
-/// Deployments that compete for the CPU would miss `PING_TIMEOUT`.
+/// Runs one deployment at a time, because deployments that compete for the CPU would miss `PING_TIMEOUT`.
 pub static MACHINE: Mutex<()> = Mutex::new(());
 
 pub struct Deployment {
@@ -108,7 +108,7 @@ impl Drop for Deployment {
     }
 }
 
-/// A node that is down closes or refuses the connection.
+/// Sends `PING` until `stop`, and fails on a timeout. A node that is down closes or refuses the connection instead.
 fn ping_until(stop: &AtomicBool, address: SocketAddr) {
     while !stop.load(Relaxed) {
         thread::sleep(Duration::from_millis(100));
@@ -127,7 +127,8 @@ fn ping_until(stop: &AtomicBool, address: SocketAddr) {
 /// Starts the nodes with an eviction policy, runs `steps`, and then checks the data and the memory.
 pub fn deploy(options: ClusterBuilder, policy: &str, steps: impl FnOnce(&mut Deployment, &Writes)) {
     let _machine = MACHINE.lock();
-    // The nodes share a machine, and a stall that `PING` may have should not cause a failover.
+    // The nodes share a machine, so they can stall. A longer election timeout keeps such stalls from causing a
+    // failover.
     let election = (*PING_TIMEOUT * 2 / 5).as_millis().min(10_000);
     let yaml = format!("cluster: {{election_timeout: {election}ms}}\npersistence: {{snapshot_interval: 1m}}");
     let options = options.persistence("aof+snapshot").yaml(&yaml);

@@ -19,7 +19,7 @@ const PIPELINE: usize = 200;
 fn cases() -> Vec<(String, String)> {
     let repeated = |part: &dyn Fn(usize) -> String| (1..=600).map(part).collect::<String>();
     let (fields, ids) = (repeated(&|it| format!(" f{it}")), repeated(&|it| format!(" {it}-1")));
-    // With the key, this fills a size class.
+    // Together with its key, this value fills an allocator size class.
     let string = format!("SET seed {}", "v".repeat(33));
     let hash = format!("HSET seed{}", repeated(&|it| format!(" f{it} {it}")));
     let stream = format!("{}XGROUP CREATE seed g 0", repeated(&|it| format!("XADD seed {it}-1 f v;")));

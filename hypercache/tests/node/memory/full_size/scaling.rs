@@ -15,12 +15,12 @@ use crate::reservations::accept;
 const SMALL_BYTES: usize = 20 * MB;
 const ELEMENT_BYTES: usize = 1000;
 const OVERHEAD_MAX: usize = 32 * MB;
-/// Ten times the size may take this many times as long. Shorter times than the minimum are mostly noise.
+/// Saving or loading ten times the size may take this many times as long. Times below `SECONDS_MIN` are mostly noise.
 const TIME_RATIO_MAX: f64 = 25.0;
 const SECONDS_MIN: f64 = 0.2;
 
-/// The command that adds an element, and the one that returns the size. `#` stands for the element's number, `@` for its
-/// offset, `$` for its bytes and `%` for the first 16 of them.
+/// For each type: its name, the command that adds an element, and the command that returns the size. `#` stands for the
+/// element's number, `@` for its offset, `$` for its bytes and `%` for its first 16 bytes.
 const TYPES: [(&str, &str, &str); 8] = [
     ("string", "SETRANGE k @ $", "STRLEN k"),
     ("list", "RPUSH k $", "LLEN k"),
@@ -34,7 +34,7 @@ const TYPES: [(&str, &str, &str); 8] = [
 
 fn grow(client: &mut Client, kind: &str, template: &str, bytes: usize) {
     match kind {
-        // Growing it in steps would need room for two copies.
+        // Growing the string in steps would need room for two copies.
         "string" => accept(client, &["SETRANGE", "k", &bytes.to_string(), "."]),
         "bloom" => accept(client, &["BF.RESERVE", "k", "0.01", &(bytes * 2 / 3).to_string()]),
         "cuckoo" => accept(client, &["CF.RESERVE", "k", &(bytes / 3).to_string()]),

@@ -45,7 +45,7 @@ fn each_limit_is_named_with_the_step_that_raises_it() {
     restart(&mut cluster);
 }
 
-/// A slightly lower limit stands for a start at which more code is resident.
+/// The slightly lower limit simulates a start at which more code is resident.
 #[test]
 fn a_full_node_restarts_with_a_margin() {
     let limit = limit_with(24 * MB);
@@ -76,7 +76,7 @@ fn scattered_deletions_make_room_for_ttls() {
     let expire = json!({"action": "expire", "match": "session:*", "seconds": 86400, "nx": true});
     let refused = bulk(&cluster[0], &expire);
     assert!(refused["error"].as_str().is_some_and(|it| it.contains("BULK DELETE")), "{refused}");
-    // No page becomes a quarter free.
+    // This deletes only a fifth of the keys, so no page becomes a quarter free.
     assert_eq!(bulk(&cluster[0], &json!({"action": "delete", "match": "session:*[05]"}))["state"], "done");
     let job = bulk(&cluster[0], &expire);
     assert_eq!(job["changed"].to_string(), cluster[0].query("DBSIZE"), "{job}");

@@ -137,7 +137,7 @@ fn data_that_fits_only_compressed_is_migrated() {
         assert_eq!(node.query("CONFIG SET value-compression auto"), "OK");
         expect(migrate(source.address, node.resp, &["--method", method]), 0, "all 6000 keys are equal");
     }
-    // The lower bounds of both commands are in their refusals.
+    // Both `import` and `migrate` state a lower bound of the required memory when they refuse.
     let node = TestNode::configured("cache: {max_memory: 256KB}");
     run_all(&mut source.client(), &["SAVE"]);
     let url = format!("http://{}", node.http);

@@ -14,11 +14,13 @@ use crate::pressure::Level;
 use crate::reclaim::Urgency;
 use crate::registry::LimitReached;
 
-/// How much may be written between two attempts that have run out of time. It is also freed on top of a reservation.
+/// The bytes that may be written between two attempts to reclaim memory that have run out of time. The same amount is
+/// freed in addition to a reservation.
 const CREDIT_BYTES: u64 = 512 << 10;
-/// The CPU time of an attempt, after which a small write proceeds if the process is below `WRITES_WHILE_RECLAIMING`.
+/// The CPU time of one attempt to reclaim memory. A small write then proceeds if the process is below
+/// `WRITES_WHILE_RECLAIMING`.
 const SLICE: Duration = Duration::from_millis(20);
-/// Keys are evicted after this many attempts in a row.
+/// Keys are evicted after this many consecutive attempts have run out of time.
 const SLICES_PER_EVICTION: u32 = 50;
 /// If no key can be evicted, the write is refused after this many attempts.
 const SLICES_MAX: u32 = 250;
@@ -90,7 +92,7 @@ impl Evictor {
         let (limit, resident) = (pressure.limit().bytes, || process::footprint_bytes().unwrap_or(0));
         let room = Level::Critical.mark(limit).saturating_sub(peak);
         let has_room = || peak > 0 && resident() <= room && registry.pressure_limit().is_none();
-        // There is also no `room` if the process has no limit.
+        // `room` is also 0 if the process has no limit.
         if room == 0 || pressure.exhausted.is_within(PAUSE) || has_room() {
             return;
         }
@@ -108,7 +110,7 @@ impl Evictor {
                 Relief::Later | Relief::Exhausted => {}
             }
             let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
-            // If not even all keys would make room, none is evicted.
+            // No key is evicted if even evicting all keys would not make room.
             if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
                 self.free(Scope::All, quota.max(excess), u32::MAX, now, freed);
             }

@@ -38,7 +38,7 @@ impl Evictor {
             if missing > total.min(allowance.saturating_sub(before)) {
                 break;
             }
-            // Each round moves most of the data, so it frees more than is missing.
+            // Each round defragments all data, which is slow, so the round frees more than the missing bytes.
             let share = (missing + step).max(bytes / 8) as f64 / total as f64;
             for (store, _) in shares {
                 for at in (0..store.keyspace().shards()).filter(|at| self.may_evict_from((store, None), *at))

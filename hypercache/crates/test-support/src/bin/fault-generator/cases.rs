@@ -1,4 +1,4 @@
-//! Pinned scenarios. Most have found a bug, and the seed draws only what it leaves open.
+//! Pinned scenarios, most of which have found a bug. The seed draws only the settings that a scenario leaves open.
 
 pub struct Case {
     pub name: &'static str,
@@ -234,7 +234,7 @@ pub const CASES: &[Case] = &[
     ),
 ];
 
-/// These run only if they are named.
+/// These cases run only if they are selected by name.
 pub const LONG_CASES: &[Case] = &[case(
     "soak",
     "sharded,factor=2,partitions=16,persistence=aof+snapshot,fsync=periodic,snapshots=5,eviction=none,fill=1,orders=0,spool=4096,burst=0,memory=512,limit=1024",

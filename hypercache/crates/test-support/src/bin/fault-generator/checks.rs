@@ -141,7 +141,7 @@ pub fn single_fault(run: &Run<'_>, failed: &[usize], was_redundant: bool) {
     }
     let since = run.now();
     if was_redundant && !writes_resume(run, "failover", failed) {
-        // The health check would wait as long again for the same writers.
+        // Health is checked only once, because waiting would time out again on the same writers.
         return health_agrees(run, failed, since).unwrap_or_else(|problem| run.fail("health", &problem));
     }
     run.wait("health", || health_agrees(run, failed, since));
@@ -151,13 +151,14 @@ pub fn single_fault(run: &Run<'_>, failed: &[usize], was_redundant: bool) {
 pub fn is_redundant(run: &Run<'_>) -> bool {
     match run.scenario.shape.factor {
         1 => false,
-        // The leader may be alone at any time, without refusing writes.
+        // With factor 2, the leader can become the only in-sync replica at any time, and still accept writes.
         2 => !run.scenario.has(Trait::Moves) && run.status(0).and_then(|it| is_in_sync(run, &it)).is_ok(),
         _ => true,
     }
 }
 
-/// A node whose clients are not served must not report that it is healthy. A disk is reported by its own node.
+/// A node whose clients are not served must not report that it is healthy. For a disk fault, a report from the node
+/// with that disk is enough.
 fn health_agrees(run: &Run<'_>, failed: &[usize], since: Duration) -> Result<(), String> {
     for node in run.members() {
         let Err(problem) = is_served(run, node, since) else { continue };
@@ -215,7 +216,7 @@ pub fn timeline_answers(run: &Run<'_>) {
     run.wait("timeline", || run.members().into_iter().try_for_each(check));
 }
 
-/// Waits until the timeline of these nodes shows that another one is or was missing.
+/// Waits until the timeline on the `asked` nodes shows that the node `missing` is or was missing.
 pub fn timeline_shows(run: &Run<'_>, missing: usize, asked: &[usize]) {
     let check = |node: &usize| {
         let (_, timeline) = run.get(*node, &format!("{TIMELINE}&node={}", Cluster::name(*node)))?;
@@ -265,7 +266,7 @@ pub fn info_field(connection: &mut Connection, section: &str, field: &str) -> Re
     Ok(page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap_or(0))
 }
 
-/// For the time before the last node of an upgrade has started.
+/// Checks that no value is compressed. This must hold until the last node of an upgrade has started.
 pub fn nothing_is_compressed(run: &Run<'_>) {
     for node in run.members() {
         let mut connection = Connection::new(run.nodes.lock().resp(node), Duration::from_secs(1));
@@ -320,7 +321,8 @@ pub fn logs(run: &Run<'_>) {
     }
 }
 
-/// The leaders, and then the replicas, have what the history requires. Each has its own name for the check.
+/// Checks that the leaders, and then the replicas, have the data that the history requires. The array has the names of
+/// these two checks.
 pub fn data(run: &Run<'_>, [of_leaders, of_replicas]: [&'static str; 2]) -> bool {
     let (history, members) = (*run.history.lock(), run.members());
     // A replica may lag behind writes with an unknown outcome, but has every acknowledged one.

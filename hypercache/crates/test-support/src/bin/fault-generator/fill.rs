@@ -161,7 +161,7 @@ fn write_strings(
         / shape.factor as u64
         / strings.values.stored_bytes_min(shape.value_bytes);
     let wanted = if shape.fill == 100 { overflowing } else { fitting };
-    // Above the default, the limit of the process may be reached first.
+    // If `max_memory` is above its default, the limit of the process may be reached first.
     let promised = if shape.memory_mb <= shape.default_memory_mb() { fitting * 4 / 5 } else { 0 };
     let blocks = if shape.size == Size::Small { 1 } else { 4 };
     for (round, numbers) in chunks(0..wanted, blocks * strings.block()).enumerate() {

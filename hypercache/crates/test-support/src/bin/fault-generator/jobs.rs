@@ -23,7 +23,7 @@ const CHECK: &str = "jobs";
 const PUSH_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const LONG_TIMEOUT: Duration = Duration::from_secs(5);
-/// The short ones expire while jobs arrive.
+/// The timeouts of the workers' blocking commands. The short timeouts expire while jobs arrive.
 const TIMEOUTS: [Duration; 4] =
     [Duration::from_millis(10), Duration::from_millis(200), LONG_TIMEOUT, LONG_TIMEOUT];
 
@@ -35,7 +35,7 @@ const BUSY_STOPS: u32 = 6;
 pub struct Jobs {
     /// One for each of `QUEUES`.
     tallies: [Mutex<Tally>; QUEUES.len()],
-    /// When the first operation began that is not planned.
+    /// When the first unplanned operation began.
     first_fault: Mutex<Option<Duration>>,
     steady_workers: AtomicUsize,
 }

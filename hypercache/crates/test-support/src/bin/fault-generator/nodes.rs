@@ -68,7 +68,8 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
     )
 }
 
-/// A build lists all variables that it does not know, and exits. The second one ensures that it does not start.
+/// Returns the program, and whether it knows `SPOOL_VARIABLE`. A build lists all unknown variables and exits. No build
+/// knows the second variable, so the node never starts.
 fn build(program: &Path) -> (PathBuf, bool) {
     let variables = [(SPOOL_VARIABLE, "0"), ("HYPERCACHE_NO_SUCH_VARIABLE", "0")];
     let errors = Outcome::of(Command::new(program).env_clear().envs(variables)).failure();

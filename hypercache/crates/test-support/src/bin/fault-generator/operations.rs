@@ -142,14 +142,14 @@ fn survives_a_lost_disk(scenario: &Scenario) -> bool {
     scenario.shape.factor >= 3 && scenario.guarantees_data()
 }
 
-/// With factor 2, another fault can have left the node the only replica in sync.
+/// Requires a single disruption: with factor 2, another fault could leave the node as the only in-sync replica.
 fn survives_a_rollback(scenario: &Scenario) -> bool {
     let shape = &scenario.shape;
     shape.factor >= 2 && shape.has_wal() && scenario.disruptions() == 1 && !scenario.has(Moves)
 }
 
-/// Without its Raft log, a node cannot prove that its data is current. With factor 2, another fault can have left it the
-/// only replica in sync, and the partition then waits for an operator.
+/// Without its Raft log, a node cannot prove that its data is current. With factor 2, another fault could leave the
+/// node as the only in-sync replica, and the partition would then wait for an operator.
 fn survives_a_lost_raft_log(scenario: &Scenario) -> bool {
     is_clustered(scenario)
         && scenario.shape.has_wal()
@@ -384,7 +384,7 @@ pub const OPERATIONS: &[Operation] = &[
         .with(&[WorksOnRelease])
         .mistake(3),
     Operation::new("clone", "A copy of a node starts with the cluster's seeds", Online, copies::clone)
-        // A copy replaces a node that is away.
+        // The copy would replace its original if a disruption took the original away.
         .when(|it| is_clustered(it) && it.disruptions() == 0)
         .mistake(2),
     Operation::new(

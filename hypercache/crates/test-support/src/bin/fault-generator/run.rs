@@ -253,7 +253,7 @@ impl Run<'_> {
         self.nodes.lock().members()
     }
 
-    /// This node if it is running, or else any that is.
+    /// Returns `preferred` if that node is running, or else any running node.
     pub fn reachable(&self, preferred: usize) -> usize {
         let nodes = self.nodes.lock();
         [preferred]

@@ -94,7 +94,8 @@ impl Scenario {
                 scenario.steps = steps.collect::<Result<_, _>>()?;
             }
             if scenario.is_valid() {
-                // It fits beside all other operations, so it does not take the place of one.
+                // The `indexes` operation is compatible with the other operations, so it is added instead of replacing
+                // one.
                 if operations.is_empty() && !scenario.has(Trait::RunsAlone) && random.pick(&[false, true]) {
                     scenario.steps.push(Step::parse(&mut random, "indexes:leader@0+3000")?);
                 }
@@ -183,7 +184,7 @@ impl Scenario {
             return exits == 1 && has_snapshots && self.shape.snapshot_seconds <= 30 && is_quiet;
         }
         let is_saved_at_exit = has_snapshots && crashes == 0 && !self.has(Trait::BreaksDisk);
-        // With factor 2, the leader goes on alone when its replica is late, so only a handover is safe.
+        // With factor 2, the leader continues alone when its replica lags, so only a handover is safe.
         let is_replicated = match self.shape.factor {
             1 => false,
             2 => crashes == 0 && self.disruptions() == 1,

@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_millis(20);
 /// A transfer also increments the key that is named after its kind.
 const KINDS: [&str; 2] = ["transactions", "scripts"];
 
-/// It declares no keys, which Redis allows outside a cluster.
+/// The script declares no keys, which Redis allows outside a cluster.
 const SCRIPT: &str = "redis.call('DECRBY',ARGV[1],ARGV[3])redis.call('INCRBY',ARGV[2],ARGV[3])return(redis.call('INCR','scripts'))";
 
 /// The number of transfers of each kind.
@@ -62,7 +62,7 @@ fn transfer(
     let commands = if KINDS[kind] == "scripts" {
         format!("EVAL {SCRIPT} 0 {payer} {payee} {amount}")
     } else {
-        // If it were pipelined and refused, the other commands would run without it.
+        // If `MULTI` were pipelined and refused, the other commands would run outside a transaction.
         connection.run("MULTI")?;
         format!("DECRBY {payer} {amount}; INCRBY {payee} {amount}; INCR transactions; EXEC")
     };

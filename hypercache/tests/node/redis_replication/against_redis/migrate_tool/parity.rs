@@ -13,7 +13,7 @@ const APP: &str = "ACL SETUSER app on >app-secret ~app:* +@read +@write (%R~shar
 const PASSWORD: &str = "CONFIG SET requirepass root-secret";
 const CACHE: &str = "CONFIG SET maxmemory 64mb maxmemory-policy allkeys-lru notify-keyspace-events Ex";
 const AOF: &str = "CONFIG SET appendonly yes appendfsync always";
-/// Also gives the source save points.
+/// With this command, the source also starts with save points.
 const SAVE: &str = "SAVE";
 
 /// A source with one key after these commands, and its URL.

@@ -103,7 +103,7 @@ fn the_estimate_is_close_to_the_size_on_the_target() {
             let mut numbers = store.split_once(name).unwrap().1.split(|it: char| !it.is_ascii_digit());
             numbers.find_map(|number| number.parse().ok()).unwrap()
         };
-        // The estimate is for uncompressed values, and one suite compresses all.
+        // The estimate is for uncompressed values, and one test suite forces the compression of all values.
         let used = figure("memory-bytes") + figure("saved-bytes");
         run_all(&mut client, &["REPLICAOF NO ONE", "CONFIG SET value-compression no"]);
         run_all(&mut client, &[&format!("CONFIG SET maxmemory {}", used * 19 / 20)]);

@@ -9,10 +9,10 @@ use hypercache_test_support::Cluster;
 use crate::load::hold;
 use crate::run::{Run, ensure, list};
 
-/// In this order, the files of a running node are consistent.
+/// Copying the files of a running node in this order gives a consistent copy.
 const FILES: [&str; 3] = ["identity.json", "consensus.log", "agreement.json"];
 
-/// Copies the identity and the Raft state of some nodes. Their keys would only cost time.
+/// Copies the identity and the Raft state of some nodes. Copying their keys would only cost time.
 fn copy(run: &Run<'_>, originals: &[usize]) -> Cluster {
     let nodes = run.nodes.lock();
     let copies = nodes.cluster.lookalike();
@@ -28,7 +28,7 @@ fn copy(run: &Run<'_>, originals: &[usize]) -> Cluster {
     copies
 }
 
-/// No member has the address of a copy.
+/// Checks that no member has the address of a copy.
 pub(super) fn check_addresses(run: &Run<'_>, copies: &Cluster) {
     let addresses: Vec<String> =
         (0..copies.size()).map(|node| copies.addresses(node).1.to_string()).collect();

@@ -56,7 +56,7 @@ pub fn cut_all(run: &Run<'_>, _: usize, duration: Duration) {
     cut(run, &run.members(), duration, |_, _| true);
 }
 
-/// The leader, or the next node if this one leads.
+/// The leader, or the next node if `node` is the leader.
 fn peer(run: &Run<'_>, node: usize) -> usize {
     run.leader().ok().filter(|leader| *leader != node).unwrap_or((node + 1) % run.scenario.shape.nodes)
 }

@@ -61,7 +61,7 @@ pub fn drain(run: &Run<'_>, node: usize, _: Duration) {
     }
 }
 
-/// When nothing else takes a node away, a command that waits must have returned at full redundancy.
+/// Checks that a command that waits has returned only at full redundancy, unless another operation takes a node away.
 fn check_redundancy(run: &Run<'_>, command: &str, asked: usize, leaving: &str) {
     if run.scenario.disruptions() > usize::from(!leaving.is_empty()) {
         return;
@@ -75,11 +75,11 @@ fn check_redundancy(run: &Run<'_>, command: &str, asked: usize, leaving: &str) {
     }
 }
 
-/// The configuration also gains a store, which changes the index that it gives to `orders`.
+/// Deletes a node's Raft log. The configuration also gains a store, which changes the configured index of `orders`.
 pub fn lose_raft_log(run: &Run<'_>, node: usize, _: Duration) {
     processes::restart_with(run, node, || {
         let mut nodes = run.nodes.lock();
-        // Another operation may have started it again.
+        // Another operation may have started the node again.
         nodes.kill(node);
         fs::remove_file(nodes.cluster.data_dir(node).join("cluster/consensus.log"))
             .expect("a member has a Raft log");

@@ -20,7 +20,7 @@ const LONG_OUTAGE: Duration = Duration::from_secs(5);
 enum Loss {
     Nothing,
     UnsyncedWrites,
-    /// Only this node loses it.
+    /// Only the node with this index loses its data directory.
     DataDirectory(usize),
 }
 
@@ -90,7 +90,7 @@ fn await_exit(run: &Run<'_>, node: usize, pid: Option<Pid>) {
         ensure(pid.is_none() || nodes.pid(node) != pid, || format!("{name} has not exited after SIGTERM"))?;
         Ok(nodes.reap(node))
     });
-    // A node reports that it could not save, and a signal may arrive before a new process handles it.
+    // A node exits with an error if it could not save, or if the signal arrives before its handler is installed.
     let may_fail = run.scenario.has(Trait::BreaksDisk) || run.scenario.disruptions() > 1;
     if let Some(status) = status.flatten().filter(|status| !status.success() && !may_fail) {
         run.fail("stop", &format!("{name} stopped with {status}"));
@@ -191,10 +191,10 @@ pub fn roll_back_running(run: &Run<'_>, node: usize, duration: Duration) {
     outage_with_rollback(run, node, &copy, duration);
 }
 
-/// The next node, which has later writes, starts last.
+/// Kills all nodes and rolls `node` back to `copy`. The next node, which has later writes, starts last.
 fn outage_with_rollback(run: &Run<'_>, node: usize, copy: &Path, duration: Duration) {
     hold(run, duration / 2);
-    // With factor 2, no other node may have the writes that the node has acknowledged alone.
+    // With factor 2, the node may have acknowledged writes that no other node has.
     run.wait("redundancy", || ensure(checks::is_redundant(run), || "a replica is out of sync".to_owned()));
     kill_nodes(run, &run.members(), Loss::Nothing);
     run.nodes.lock().cluster.roll_back(node, copy);
@@ -212,7 +212,7 @@ fn has_saved(run: &Run<'_>, node: usize) -> Result<(), String> {
     ensure(is_saved, || format!("{} takes no snapshot of its changes", Cluster::name(node)))
 }
 
-/// Freezes all of them first, so that none sees another one fail.
+/// Kills these nodes. All are frozen first, so that none of them sees another one fail.
 fn kill_nodes(run: &Run<'_>, killed: &[usize], loss: Loss) {
     let mut nodes = run.nodes.lock();
     for node in killed {

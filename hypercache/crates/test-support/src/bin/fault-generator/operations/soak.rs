@@ -11,7 +11,7 @@ use crate::run::{Run, ensure};
 use crate::shape::MB;
 use crate::{checks, linearizability};
 
-/// The faults of the first rounds. The later ones spare the first node, so that one process gets old.
+/// The faults of the first rounds. Later rounds spare the first node, so that one process runs for a long time.
 const FIRST_FAULTS: [Action; 3] = [processes::kill, processes::roll, processes::kill_all];
 const LATER_FAULTS: [Action; 2] = [faults::freeze, processes::kill];
 
@@ -34,10 +34,11 @@ const WORKLOADS: [(&str, &str); 9] = [
     ("tour", "resp2"),
 ];
 
-/// How much each resource may grow. The replication backlogs fill slowly, and the threads of a full sync outlast it.
+/// How much each resource may grow. Memory grows because the replication backlogs fill slowly. The threads of a full
+/// sync can outlast the sync.
 const RESOURCES: [(&str, u64); 3] = [("memory", 192 * MB), ("file descriptors", 8), ("threads", 8)];
 
-/// A process needs this many rounds to be judged. Its first one fills tables and buffers, and does not count.
+/// A process is checked only if it has run this many rounds. Its first round fills tables and buffers, and is ignored.
 const ROUNDS_MIN: usize = 5;
 
 /// After this many rounds, the backlogs are full.
