@@ -92,7 +92,8 @@ impl Sampler {
         }
         let length = self.base.get() as f64 + amount as f64;
         let weight = if state.spacing > 0.0 { -1.0 / (-length / state.spacing).exp_m1() } else { 1.0 };
-        let shared = shared.fetch_add(weight as u64, Relaxed) as f64;
+        let whole_events = (state.events + weight) as u64 - state.events as u64;
+        let shared = shared.fetch_add(whole_events, Relaxed) as f64;
         let probability = state.count(amount as f64, weight, (budget as f64, shared), now / 1000);
         let base = state.mean_amount.ceil().max(1.0);
         state.spacing = (base + state.mean_amount) * (1.0 / probability - 1.0);
