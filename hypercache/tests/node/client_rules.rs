@@ -307,7 +307,7 @@ fn a_consumer_that_leaves_while_it_is_delayed_takes_no_job() {
 fn rules_work_on_a_full_node() {
     let node = TestNode::start();
     let mut client = node.client();
-    client.query("CONFIG SET maxmemory 2mb maxmemory-policy noeviction");
+    client.query("CONFIG SET maxmemory 2mb maxmemory-policy noeviction value-compression no");
     let value = "v".repeat(10_000);
     let refusal =
         (0..).map(|number| client.text(&format!("SET k{number} {value}"))).find(|reply| reply != "OK");
