@@ -34,8 +34,15 @@ const VOLATILE_WAIT: Duration = Duration::from_secs(10);
 const PAST_TARGET: &str = "no replica has reported data as old as --recover-to; once all nodes are up, restart this node \
                            without --recover-to to keep the present data of this partition";
 
-/// A copy of the data directory, and the marks that the partitions had in it.
-pub(super) type SetAside = (PathBuf, Vec<(Partition, Mark)>);
+/// The latest copy of the data directory.
+#[derive(Debug, Default)]
+pub(super) struct SetAside {
+    directory: PathBuf,
+    /// The marks that the partitions have in the copy. Empty if there is no copy.
+    marks: Vec<(Partition, Mark)>,
+    /// The mark with which each replica was last reported. A full sync that is retried must not report it again.
+    reported: BTreeMap<Partition, Mark>,
+}
 
 /// Why a partition is unavailable, and since when.
 struct Outage {
@@ -238,19 +245,21 @@ impl Replication {
         let (name, own) = (stream.name(), (stream.partition, self.positions.mark(stream.partition)));
         let mut latest = self.set_aside.lock();
         // One copy of the data directory serves all partitions that have not changed since the copy was made.
-        if latest.as_ref().is_none_or(|(_, marks)| !marks.contains(&own)) {
+        if !latest.marks.contains(&own) {
             let marks = self.positions.marks();
             match self.deps.durability.set_aside() {
                 None => return true,
-                Some(Ok(directory)) => *latest = Some((directory, marks)),
+                Some(Ok(directory)) => (latest.directory, latest.marks) = (directory, marks),
                 Some(Err(message)) => {
                     SetAsideFailed { partition: &name, message: &message }.emit();
                     return false;
                 }
             }
         }
-        let directory = latest.as_ref().map(|(directory, _)| directory.to_string_lossy()).unwrap_or_default();
-        ReplicaSetAside { partition: &name, keys: report.keys, directory: &directory }.emit();
+        if latest.reported.insert(own.0, own.1) != Some(own.1) {
+            let directory = latest.directory.to_string_lossy();
+            ReplicaSetAside { partition: &name, keys: report.keys, directory: &directory }.emit();
+        }
         // After an election that seemed complete, the extra writes were never acknowledged, unless a rolled-back member
         // misled the election.
         if is_ahead

@@ -127,7 +127,7 @@ pub struct Replication {
     read_leases: read_lease::ReadLeases,
     /// The last WAL record that an acknowledgement required to be synced.
     awaited_sync: AtomicU64,
-    set_aside: Mutex<Option<leaderless::SetAside>>,
+    set_aside: Mutex<leaderless::SetAside>,
     spool_space: Arc<SpoolSpace>,
     spooler: OnceLock<Thread>,
     /// The bytes of full syncs and spooled writes that this node has received.
