@@ -310,14 +310,18 @@ final class LettuceCases {
         connectionRefused("NOAUTH", () -> client.connect(uri("COMPAT_GUARDED_RESP").build()).sync().get("key"));
     }
 
-    /** Lettuce discards the server's error if the handshake fails before Lettuce has added its listener. Only that case is repeated. */
+    /**
+     * On a busy machine, Lettuce sometimes replaces the server's error with one of two of its own, also with Valkey. Only those cases are
+     * repeated.
+     */
     private void connectionRefused(String wanted, Cases.Body connect) throws Exception {
         for (int attempt = 0; ; attempt++) {
             try {
                 refused(wanted, connect);
                 return;
             } catch (RedisConnectionException lost) {
-                boolean isLost = String.valueOf(lost.getCause()).contains("RedisHandshakeHandler not registered");
+                String cause = String.valueOf(lost.getCause());
+                boolean isLost = cause.contains("RedisHandshakeHandler not registered") || cause.contains("Connection closed prematurely");
                 if (!isLost || attempt == 10) {
                     throw lost;
                 }
