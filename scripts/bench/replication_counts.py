@@ -31,8 +31,9 @@ class Counts:
     system_calls: float
 
 
-# By endpoint and number of connections, for two idle cores. With one connection, the machine decides how often the leader
-# wakes for each acknowledgement separately. Those budgets allow that for every write, and 0.4 wake-ups of background work.
+# By endpoint and number of connections, for two idle cores. With one connection, the machine decides how often the
+# leader wakes for each acknowledgement separately. Those budgets allow that for every write, and 0.4 wake-ups of
+# background work.
 BUDGETS = {
     (LEADER, 1): Counts(5.4, 20),
     (LEADER, 50): Counts(0.4, 4.3),
