@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use hypercache_test_support::{Cluster, Outcome, TestNode, poll, wait_for, wait_until};
+use hypercache_test_support::{Client, Cluster, Outcome, TestNode, poll, wait_for, wait_until};
 use serde_json::Value;
 
 use self::Directory::*;
@@ -195,20 +195,25 @@ impl Trial {
             wait_until("every partition has a leader", || self.serves_all());
         }
         poll(OPTIONAL_RECOVERY, || self.serves_all().then_some(()));
-        let served = self.served();
-        self.read(self.keys.iter().filter(|(_, key)| *partition_of(key, &served)));
-    }
-
-    fn read<'a>(&self, keys: impl Iterator<Item = (&'a String, &'a Key)>) {
-        let mut client = self.entry().client();
-        for (name, key) in keys {
-            let command = format!("GET {name}");
-            let reply =
-                if self.must_serve_all() { client.text_when_served(&command) } else { client.text(&command) };
-            if !reply.starts_with("CLUSTERDOWN") {
-                self.judge(name, key, &reply);
+        let (mut client, mut served) = (self.entry().client(), self.served());
+        for (name, key) in &self.keys {
+            if *partition_of(key, &served) && !self.read(&mut client, name, key) {
+                // The map may have listed a leader from before the crash, and each refused read takes seconds.
+                served = self.served();
             }
         }
+    }
+
+    /// Checks the value of a key. Returns false if the read was refused.
+    fn read(&self, client: &mut Client, name: &str, key: &Key) -> bool {
+        let command = format!("GET {name}");
+        let reply =
+            if self.must_serve_all() { client.text_when_served(&command) } else { client.text(&command) };
+        let is_served = !reply.starts_with("CLUSTERDOWN");
+        if is_served {
+            self.judge(name, key, &reply);
+        }
+        is_served
     }
 
     fn judge(&self, name: &str, key: &Key, reply: &str) {
@@ -233,8 +238,10 @@ impl Trial {
     /// Accepts the data loss. First checks that a partition without a leader rejects its keys, and that `/health`
     /// reports the problem.
     fn accept_loss(&mut self) {
-        let served = self.served();
-        self.read(self.keys.iter().filter(|(_, key)| !partition_of(key, &served)).take(20));
+        let (mut client, served) = (self.entry().client(), self.served());
+        for (name, key) in self.keys.iter().filter(|(_, key)| !partition_of(key, &served)).take(20) {
+            self.read(&mut client, name, key);
+        }
         assert!(self.entry().get("/health").json()["status"] != "ok" || self.serves_all());
         self.entry().cli(&["cluster", "recover", "--accept-data-loss"]).success();
         self.has_accepted_loss = true;
