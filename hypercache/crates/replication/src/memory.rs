@@ -1,6 +1,7 @@
 //! Exchanges memory reports with the other nodes, and accounts for replication's own memory.
 
 mod busy;
+mod compression_wait;
 mod large_writes;
 mod reporter;
 

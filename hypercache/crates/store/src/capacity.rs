@@ -66,6 +66,9 @@ pub struct Holder {
     pub partitions: Vec<usize>,
     /// How many of the node's coldest keys this leader evicts before the next sample. Set by `Registry::set_layout`.
     pub cold_keys: Option<u64>,
+    /// Whether the node holds less than the leaders report, because they have yet to compress what it has compressed.
+    /// Only writes evict for the node meanwhile.
+    pub awaits_compression: bool,
 }
 
 /// Which nodes hold which partitions.
@@ -364,25 +367,25 @@ impl Registry {
         replicated.map(|census| census.total_bytes() as u64).sum()
     }
 
-    /// Replaces the layout, and starts to evict if it requires that.
+    /// Replaces the layout, and starts to compress or evict if it requires that.
     pub fn set_layout(&self, mut layout: Layout) {
         let (capacity, sizes, now) = (self.capacity(), layout.sizes(self), unix_millis());
         for at in 0..layout.holders.len() {
             layout.holders[at].cold_keys = layout.cold_keys(&layout.holders[at], &sizes, now);
         }
         let is_sample_spent = layout.is_sample_spent();
-        let (mut step, mut must_evict) = (u64::MAX, false);
+        let (mut step, mut has_excess) = (u64::MAX, false);
         for holder in &layout.holders {
             let load = layout.load(holder, &sizes);
             let least = CAPACITY_REPORT.of(holder.capacity) + Self::ENTRY_BYTES_MIN;
             step = step.min(least.max(FREE_PER_REPORT.of(holder.free(&load))));
-            must_evict |= holder.own_excess(&load, 0) > 0;
+            has_excess |= holder.excess(&load, 0) > 0;
         }
         capacity.layout.store(Arc::new(layout));
         capacity.report_step.store(step, Relaxed);
         capacity.held.store(self.held_bytes(), Relaxed);
         capacity.grant(0, 0);
-        if must_evict {
+        if has_excess {
             self.eviction().wake();
         }
         if is_sample_spent {

@@ -88,6 +88,33 @@ fn a_replica_with_the_smallest_limit_compresses_before_its_leader_evicts_or_refu
     }
 }
 
+/// The node with the large limit loads its partitions uncompressed, while the others must compress the same keys.
+#[test]
+fn a_restart_evicts_nothing_because_one_leader_has_room_for_uncompressed_values() {
+    let mut cluster = Cluster::builder().factor(2).sharded(true).persistence("aof_only").build();
+    let start_all = |cluster: &mut Cluster| {
+        for (index, limit) in [16 * LIMIT, LIMIT, LIMIT].into_iter().enumerate() {
+            cluster.configure(|options| options.yaml(&for_tests(&limited("lru", limit))));
+            cluster.start(index);
+        }
+        cluster.wait_until_settled();
+    };
+    start_all(&mut cluster);
+    cluster.wait_for_status("all nodes support compression", |status| {
+        status["feature_level"] == hypercache::cluster::features::SUPPORTED
+    });
+    let numbers = fill(&cluster[1], order);
+    // This leaves room for a worse dictionary after the restart.
+    let deletions = numbers.clone().step_by(6).map(|number| wire(&["DEL", &order(number).0]));
+    pipelined(&mut cluster[0].client(), deletions);
+    cluster.wait_until_in_sync();
+    let before = keys(&cluster[0]);
+    cluster.stop_all();
+    start_all(&mut cluster);
+    wait_until("the large node has compressed for the others", || compressed_keys(&cluster[0]) > 0);
+    assert_eq!(read(&mut cluster[0].client(), order, numbers), before);
+}
+
 /// The nodes have room for two compressed copies of the data, but not for an uncompressed one.
 #[test]
 fn a_store_is_resharded_if_its_compressed_data_fits() {

@@ -23,6 +23,7 @@ use hypercache_telemetry::events::replication::DiskUnhealthy;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
+use super::compression_wait::CompressionWaits;
 use super::{Message, Peer};
 use crate::Replication;
 use crate::stream::BacklogLimits;
@@ -62,6 +63,7 @@ struct Reporter {
     sampled_at: Option<Instant>,
     /// See `Layout::evicted_keys`.
     evicted_keys: Arc<AtomicU64>,
+    compression_waits: CompressionWaits,
 }
 
 impl Replication {
@@ -99,6 +101,9 @@ impl Reporter {
         let map = Arc::clone(&view.map());
         // A node that restarts has lost the reports, and its return changes the map.
         let is_new_map = std::mem::replace(&mut self.map_version, map.version) != map.version;
+        if is_new_map {
+            self.compression_waits.note_map(&map);
+        }
         let Some(me) = view.me() else { return };
         let changes = registry.capacity().limit_changes();
         if std::mem::replace(&mut self.limit_changes, changes) != changes {
@@ -182,7 +187,7 @@ impl Reporter {
     }
 
     /// Passes the limits that follow from the reports to the write path and the senders.
-    fn apply(&self, replication: &Replication, map: &ClusterMap, me: NodeId) {
+    fn apply(&mut self, replication: &Replication, map: &ClusterMap, me: NodeId) {
         let reports = replication.view().reports().read(map).unwrap_or_default();
         let partitions = placed(replication.registry(), map, &reports, me);
         let (mut holders, mut peers) = (Vec::new(), Vec::new());
@@ -218,6 +223,12 @@ impl Reporter {
                     ceiling,
                     partitions: admitted.partitions.iter().filter_map(index).collect(),
                     cold_keys: None,
+                    awaits_compression: self.compression_waits.applies_to(
+                        node,
+                        &admitted.partitions,
+                        map,
+                        &reports,
+                    ),
                 });
             }
             if node != me {

@@ -15,6 +15,7 @@ fn holder(partitions: usize) -> Holder {
         ceiling: u64::MAX,
         partitions: (0..partitions).collect(),
         cold_keys: None,
+        awaits_compression: false,
     }
 }
 

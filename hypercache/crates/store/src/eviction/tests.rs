@@ -226,6 +226,7 @@ fn a_leader_without_keys_accepts_small_evictable_writes_while_another_leader_evi
             ceiling: CAPACITY,
             partitions: vec![0, 1],
             cold_keys: None,
+            awaits_compression: false,
         };
         let limit_changes = registry.capacity().limit_changes();
         registry.set_layout(Layout {

@@ -157,7 +157,8 @@ impl Evictor {
         }
     }
 
-    /// Evicts this leader's part of each holder's excess, until about `until`. Returns whether more is left.
+    /// Compresses for each holder's excess, and then evicts this leader's part of it, until about `until`. Returns
+    /// whether more is left.
     pub(super) fn relieve_replicas(&self, until: Instant, now: UnixMillis, freed: &mut Freed) -> bool {
         let Some((layout, store)) = self.registry.capacity().layout().zip(self.registry.get(0)) else {
             return false;
@@ -165,9 +166,12 @@ impl Evictor {
         let (mut sizes, mut more) = (layout.sizes(&self.registry), false);
         for holder in &layout.holders {
             let mut load = layout.load(holder, &sizes);
-            while let excess @ 1.. = holder.own_excess(&load, 0) {
-                let end = match self.compress(Scope::All, excess.min(COMPRESSION_STEP_BYTES)) {
-                    (Relief::Exhausted, 0) if self.registry.tolerates_loaded(excess, holder.capacity) => {
+            while let total @ 1.. = holder.excess(&load, 0) {
+                let excess = if holder.awaits_compression { 0 } else { holder.own_excess(&load, 0) };
+                let end = match self.compress(Scope::All, total.min(COMPRESSION_STEP_BYTES)) {
+                    (Relief::Exhausted, 0)
+                        if excess == 0 || self.registry.tolerates_loaded(excess, holder.capacity) =>
+                    {
                         End::Nothing
                     }
                     (Relief::Exhausted, 0) => {
