@@ -72,6 +72,7 @@ fn a_corrupt_wal_is_reported_dumped_and_repaired() {
     assert_eq!(std::fs::read(&segment).unwrap(), bytes, "nothing is changed without --yes");
     let (code, report) = log(&data, &["repair", "--yes"]);
     assert!(code == 0 && report.contains("discarded: ") && report.contains("2 keys"), "{report}");
+    assert!(report.ends_with(": no corruption found\n"), "{report}");
     let previous = report.lines().find_map(|line| line.strip_prefix("The previous files are in ")).unwrap();
     assert_eq!(std::fs::read(Path::new(previous).join(segment.strip_prefix(&data).unwrap())).unwrap(), bytes);
     assert_eq!(log(&data, &["verify"]).0, 0);

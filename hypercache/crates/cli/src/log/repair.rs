@@ -6,7 +6,7 @@ use hypercache_persistence::DataDir;
 use hypercache_persistence::disk::RealDisk;
 use hypercache_persistence::survey::find_manifest;
 
-use crate::log::verify::{inspect, report};
+use crate::log::verify::{inspect, report, verify};
 
 /// Loads the intact data of a data directory, and rewrites it if needed or if `is_damaged` is set. Returns lines that
 /// say what was discarded, and where the previous files are.
@@ -40,7 +40,6 @@ pub(super) fn repair(directory: &Path, yes: bool, rewrite: Rewrite) -> Result<bo
     for line in rewrite(directory, is_damaged)? {
         println!("{line}");
     }
-    let survey = inspect(directory)?;
-    print!("After the repair:\n{}", report(&survey));
-    Ok(survey.damages.is_empty())
+    println!("After the repair:");
+    verify(directory)
 }
