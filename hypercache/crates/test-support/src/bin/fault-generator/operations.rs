@@ -86,6 +86,8 @@ pub enum Trait {
     MountsVolumes,
     /// Fails the same nodes so often that they wait minutes before they lead again.
     FailsRepeatedly,
+    /// Adds a few megabytes of keys to the fill.
+    AddsKeys,
     /// Must be the only step of its schedule.
     RunsAlone,
 }
@@ -329,7 +331,8 @@ pub const OPERATIONS: &[Operation] = &[
         .weight(4),
     Operation::new("merge", "Adds the keys of another node with restore --merge", Online, admin::merge)
         // A merge refuses to evict, and a cluster that follows Redis refuses writes.
-        .when(|it| it.shape.fill <= 60 && !it.has(FollowsRedis)),
+        .when(|it| it.shape.fill <= 60 && !it.has(FollowsRedis))
+        .with(&[AddsKeys]),
     Operation::new("flush", "FLUSHALL", Online, admin::flush).with(&[Erases, WorksOnRelease]),
     Operation::new("bulk", "BULK DELETE and BULK EXPIRE, for the duration", Online, bulk::jobs)
         // The operation's keys must fit, and must not return with a backup.
@@ -365,15 +368,17 @@ pub const OPERATIONS: &[Operation] = &[
         .weight(8),
     Operation::new("migrate", "STORE ALTER of the sharding and the factor", Online, admin::migrate)
         // The nodes hold the old and the new replicas.
-        .when(|it| is_clustered(it) && it.shape.fill <= 30)
+        .when(|it| {
+            is_clustered(it) && it.shape.fill <= 30 && !(it.has(AddsKeys) && it.shape.size == Size::Small)
+        })
         .with(&[Migrates, Moves])
         .weight(6),
     Operation::new("join", "Adds a node and rebalances", Online, membership::join)
         .when(is_clustered)
         .with(&[Moves]),
     Operation::new("leave", "Replaces a node: join, leave, stop and remove", Leave, membership::leave)
-        // A node that leaves needs room elsewhere.
-        .when(|it| is_clustered(it) && !(it.shape.refuses() && it.shape.is_sharded()))
+        // A new replica may fill only 95 % of a node, so a full store that cannot evict fits nowhere.
+        .when(|it| is_clustered(it) && !it.shape.refuses())
         .with(&[RemovesMember, Moves]),
     Operation::new("drain", "A node leaves, and joins again", Online, membership::drain)
         .when(|it| it.shape.factor < it.shape.nodes && it.shape.fill <= 30 && !it.has(Migrates))
