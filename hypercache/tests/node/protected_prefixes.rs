@@ -10,6 +10,7 @@ use hypercache_test_support::{
 use serde_json::{Value, json};
 
 use crate::counting::Metrics;
+use crate::databases::setting;
 
 const MB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 40_000;
@@ -344,4 +345,44 @@ fn a_sharded_cluster_keeps_protected_keys_at_the_nodes_limit() {
 fn a_sharded_cluster_keeps_protected_keys_at_the_stores_limit() {
     let yaml = "stores: {default: {max_memory: 4MB, eviction: lru, value_compression: no}}";
     survive_failures(cluster(Cluster::builder().sharded(true), yaml));
+}
+
+#[test]
+fn a_full_cache_keeps_protected_keys_through_resharding() {
+    let yaml = "stores: {default: {max_memory: 4MB, eviction: lru, value_compression: no}}";
+    let cluster = cluster(Cluster::builder().sharded(false), yaml);
+    let mut client = cluster[(cluster.leader_of("default", 0) + 1) % 3].client();
+    write(&mut client, "{job}:", 0..2 * KEYS_PER_MB);
+    overflow(&mut client);
+    for sharded in ["yes", "no"] {
+        run(&mut client, &format!("STORE ALTER default SHARDED {sharded}"));
+        cluster.wait_for_status("the migration has ended", |status| status["migrations"][0].is_null());
+        wait_until("every node has the new layout", || {
+            cluster.running().all(|node| setting(node, "default", "sharded") == sharded)
+        });
+        overflow(&mut client);
+        assert_eq!(count(&mut client, "{job}:", 0..2 * KEYS_PER_MB), 2 * KEYS_PER_MB, "sharded: {sharded}");
+    }
+}
+
+/// A store that the restore creates gets the archive's prefixes. An existing store keeps its own prefixes.
+#[test]
+fn a_restore_keeps_the_protection_or_warns() {
+    let (source, target, directory) = (TestNode::configured(CACHE), TestNode::configured(CACHE), temp_dir());
+    let mut client = source.client();
+    run(&mut client, "STORE ALTER default NOEVICTPREFIXES other:; SET other:1 v");
+    run(&mut client, "STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");
+    run(&mut client, "SELECT jobs");
+    write(&mut client, "job:", 0..KEYS_PER_MB);
+    let archive = directory.path().join("all.hcb").display().to_string();
+    source.cli(&["backup", &archive]).success();
+
+    let restored = target.cli(&["restore", &archive]);
+    let warnings = restored.stderr.clone();
+    restored.success();
+    assert!(warnings.contains("had no-evict-prefixes other:") && !warnings.contains("job:"), "{warnings}");
+    let mut client = target.client();
+    run(&mut client, "SELECT jobs");
+    overflow(&mut client);
+    assert_eq!(count(&mut client, "job:", 0..KEYS_PER_MB), KEYS_PER_MB);
 }
