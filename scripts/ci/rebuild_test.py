@@ -15,6 +15,8 @@ import unittest
 from compose_test import ROOT, without_settings
 
 NODES = ["node-1", "node-2", "node-3"]
+# The Lua build and the patched crates are built in the layer of the dependencies.
+DEPENDENCIES = {"lua", "lru", "base2histogram"}
 CARGO = r"""#!/bin/sh
 mkdir -p target/release
 cat /proc/sys/kernel/random/uuid >>target/marks
@@ -74,9 +76,9 @@ class Rebuild(unittest.TestCase):
         return self.run_command("git", "rev-parse", "--short=7", "HEAD")
 
     def change_sources(self):
-        """Changes and adds a Rust file in every package, except the Lua build, which counts as a dependency."""
+        """Changes and adds a Rust file in every package, except those that count as dependencies."""
         for manifest in self.root.rglob("Cargo.toml"):
-            if manifest.parent != self.root and manifest.parent.name != "lua":
+            if manifest.parent != self.root and manifest.parent.name not in DEPENDENCIES:
                 for file in [next(manifest.parent.glob("src/*.rs")), manifest.parent / "src/added.rs"]:
                     with file.open("a") as source:
                         source.write(f"// {self.root}\n")
