@@ -17,6 +17,10 @@ Comments before a `text` block change how it is compared:
   <!-- test: figures vary -->       any number, size or duration matches any other
   <!-- test: eventually -->         repeat the commands until their output matches, as the page tells the reader to
 
+A `console` block is a transcript: each line that starts with `$ ` is a command, and the lines up to the
+next command are its output. The comments before the block apply to all outputs. A command that ends
+with `# in another terminal` runs in the background.
+
 A command for redis-cli in running text, such as `redis-cli -p 8080 CONFIG SET timeout 300`, is run like a block.
 
 The pages run in their own network and PID namespaces, so their ports are free and no process
@@ -43,7 +47,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from local_cluster import apart
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in sorted((ROOT / "docs").glob("**/*.md")) if "```sh" in page.read_text())]
+COMMANDS = re.compile(r"```(sh|console)")
+MANUAL = sorted((ROOT / "docs").glob("**/*.md"))
+PAGES = ["README.md", *(str(page.relative_to(ROOT)) for page in MANUAL if COMMANDS.search(page.read_text()))]
 MARK = re.compile(r"<!-- test: (.*) -->")
 INLINE = re.compile(r"`(redis-cli (?:-\w \d+ )*[A-Z]+\b[^`]*)`")
 FIGURE = re.compile(r"just now|<?\d+(?:[.,]\d+)*(?: (?:[µm]?s|min|h|[KMG]?B)\b)?(?: ago)?")
@@ -73,13 +79,28 @@ class Block:
         return "\n".join(self.lines)
 
 
+def split_transcript(transcript: Block) -> list[Block]:
+    """Converts a `console` block to an `sh` block for each command and a `text` block for each output."""
+    parts: list[Block] = []
+    for number, line in enumerate(transcript.lines, transcript.line + 1):
+        if line.startswith("$ "):
+            line, in_background, _ = line.removeprefix("$ ").partition("# in another terminal")
+            parts.append(Block("sh", ["in the background"] if in_background else [], number))
+        elif not parts or "in the background" in parts[-1].marks:
+            raise ValueError(f"line {number}: this output cannot be checked")
+        elif parts[-1].kind == "sh":
+            parts.append(Block("text", transcript.marks, number))
+        parts[-1].lines.append(line)
+    return parts
+
+
 def blocks(page):
     found, current, marks = [], None, []
     for number, line in enumerate(page.splitlines(), 1):
         if current and line != "```":
             current.lines.append(line)
         elif current:
-            found.append(current)
+            found.extend(split_transcript(current) if current.kind == "console" else [current])
             current, marks = None, []
         elif line.startswith("```"):
             current = Block(line[3:], marks, number)
