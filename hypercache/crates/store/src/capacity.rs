@@ -67,7 +67,7 @@ pub struct Holder {
     /// How many of the node's coldest keys this leader evicts before the next sample. Set by `Registry::set_layout`.
     pub cold_keys: Option<u64>,
     /// Whether the node holds less than the leaders report, because they have yet to compress what it has compressed.
-    /// Only writes evict for the node meanwhile.
+    /// Meanwhile the node counts as exactly full: only writes evict for it, and only their own size.
     pub awaits_compression: bool,
 }
 

@@ -7,8 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use hypercache_cluster::capacity::Reports;
-use hypercache_cluster::map::PartitionId;
+use hypercache_cluster::capacity::{Admitted, Reports};
 use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_protocol::memory_policy::CAPACITY_EXCESS;
 
@@ -32,23 +31,23 @@ impl CompressionWaits {
         self.leaders = leaders;
     }
 
-    /// Whether leaders should not yet evict in the background for `node`, which holds or awaits `partitions`.
+    /// Whether leaders should not yet evict in the background for `node`, which holds or awaits `admitted`.
     pub(super) fn applies_to(
         &mut self,
         node: NodeId,
-        partitions: &[PartitionId],
+        admitted: &Admitted,
         map: &ClusterMap,
         reports: &Reports,
     ) -> bool {
-        let now = Instant::now();
+        let (now, partitions) = (Instant::now(), &admitted.partitions);
         let wait = self.waits.entry(node).or_insert_with(|| Wait::new(now));
         let Some(own) = reports.0.get(&node).filter(|_| !wait.has_ended) else { return false };
-        let sizes = || partitions.iter().map(|id| (reports.size(map, *id).bytes, own.size(*id).bytes));
+        let sizes = partitions.iter().map(|id| (reports.size(map, *id).bytes, own.size(*id).bytes));
         // A replica counts even if it is not in sync, as after a restart. An empty one says nothing about compression.
-        let surplus = sizes().filter(|(_, held)| *held > 0).map(|(led, held)| led.saturating_sub(held));
+        let surplus = sizes.filter(|(_, held)| *held > 0).map(|(led, held)| led.saturating_sub(held));
         let has_reported = |leader| reports.0.get(&leader).is_some_and(|it| it.map_version >= map.version);
         let estimate = Estimate {
-            bytes: sizes().map(|(led, _)| led).sum(),
+            bytes: admitted.bytes,
             surplus: surplus.sum(),
             is_complete: partitions.iter().filter_map(|id| map.get(*id)?.leader).all(has_reported),
         };

@@ -216,6 +216,7 @@ impl Reporter {
             // A node that leads all its data needs only its own limits.
             if leaders.contains(&me) && (node != me || leaders.len() > 1) {
                 let index = |held: &Partition| partitions.binary_search_by_key(held, |it| it.partition).ok();
+                let awaits_compression = self.compression_waits.applies_to(node, &admitted, map, &reports);
                 holders.push(Holder {
                     is_local: node == me,
                     capacity: limits.capacity(),
@@ -223,12 +224,7 @@ impl Reporter {
                     ceiling,
                     partitions: admitted.partitions.iter().filter_map(index).collect(),
                     cold_keys: None,
-                    awaits_compression: self.compression_waits.applies_to(
-                        node,
-                        &admitted.partitions,
-                        map,
-                        &reports,
-                    ),
+                    awaits_compression,
                 });
             }
             if node != me {

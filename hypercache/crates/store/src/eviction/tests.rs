@@ -204,41 +204,58 @@ fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
     }
 }
 
+/// Makes the node lead one of two partitions. Their replica has room for half of what the other leader reports.
+fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition; 1] {
+    const CAPACITY: u64 = 1 << 20;
+    registry.set_streams(Arc::new(Leader(1)));
+    let placed = |number, role, bytes| {
+        let partition = Partition { group: registry.get(0).unwrap().group(), number };
+        Placed { partition, role, reported: Size { bytes, evictable: bytes }, sample: None, weight: 1 }
+    };
+    let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
+    let own = [partitions[0].partition];
+    let replica = Holder {
+        is_local: false,
+        capacity: CAPACITY,
+        process_capacity: CAPACITY,
+        ceiling: CAPACITY,
+        partitions: vec![0, 1],
+        cold_keys: None,
+        awaits_compression,
+    };
+    let limit_changes = registry.capacity().limit_changes();
+    registry.set_layout(Layout { partitions, holders: vec![replica], limit_changes, ..Layout::default() });
+    own
+}
+
+fn led_keys<'a>(registry: &'a Registry, store: &'a Store) -> impl Iterator<Item = [u8; 8]> + 'a {
+    let keys = (0_u64..).map(u64::to_le_bytes);
+    keys.filter(|key| registry.leads(store, store.keyspace().shard_of(store.keyspace().hashed(key).hash)))
+}
+
+#[test]
+fn only_writes_evict_for_a_replica_that_awaits_compression_and_only_their_own_size() {
+    for awaits_compression in [true, false] {
+        let (registry, evictor, _) = registry_of(&[(Rule::Lru, 0)], 0, 16, 2);
+        let (own, store) = (overfill_replica(&registry, awaits_compression), registry.get(0).unwrap());
+        led_keys(&registry, store).take(1000).for_each(|key| set(store, &key, 100, None, 1));
+        let mut freed = Freed::default();
+        let reached = evictor.evict_for_replicas((store, &own, true), (100, Arrival::Write), 1, &mut freed);
+        assert_eq!(reached, None);
+        assert_eq!(freed.keys == 1, awaits_compression, "the write evicted {} keys", freed.keys);
+        let (freed, _) = evictor.relieve(2, Duration::from_secs(60));
+        assert_eq!(freed.keys == 0, awaits_compression, "background eviction removed {} keys", freed.keys);
+    }
+}
+
 #[test]
 fn a_leader_without_keys_accepts_small_evictable_writes_while_another_leader_evicts() {
-    const CAPACITY: u64 = 1 << 20;
     for (rule, wanted, is_accepted) in
         [(Rule::Lru, 1000, true), (Rule::Lru, 100_000, false), (Rule::VolatileLru, 1000, false)]
     {
         let (registry, evictor, _) = registry_of(&[(rule, 0)], 0, 16, 2);
-        registry.set_streams(Arc::new(Leader(1)));
-        let store = registry.get(0).unwrap();
-        let placed = |number, role, bytes| {
-            let partition = Partition { group: store.group(), number };
-            Placed { partition, role, reported: Size { bytes, evictable: bytes }, sample: None, weight: 1 }
-        };
-        let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
-        let own = [partitions[0].partition];
-        let replica = Holder {
-            is_local: false,
-            capacity: CAPACITY,
-            process_capacity: CAPACITY,
-            ceiling: CAPACITY,
-            partitions: vec![0, 1],
-            cold_keys: None,
-            awaits_compression: false,
-        };
-        let limit_changes = registry.capacity().limit_changes();
-        registry.set_layout(Layout {
-            partitions,
-            holders: vec![replica],
-            limit_changes,
-            ..Layout::default()
-        });
-        let is_own = |key: &[u8; 8]| {
-            registry.leads(store, store.keyspace().shard_of(store.keyspace().hashed(key).hash))
-        };
-        for key in (0_u64..).map(u64::to_le_bytes).filter(is_own).take(100) {
+        let (own, store) = (overfill_replica(&registry, false), registry.get(0).unwrap());
+        for key in led_keys(&registry, store).take(100) {
             let reached = evictor.evict_for_replicas(
                 (store, &own, store.evicts_any_key()),
                 (wanted, Arrival::Write),

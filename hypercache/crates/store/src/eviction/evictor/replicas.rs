@@ -148,7 +148,9 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) -> End {
-        let (quota, before) = (2 * wanted + QUOTA_BYTES_MIN, freed.bytes);
+        // While compression is about to remove the excess, a write only makes room for itself.
+        let quota = if holder.awaits_compression { wanted.max(1) } else { 2 * wanted + QUOTA_BYTES_MIN };
+        let before = freed.bytes;
         let target = holder.own_excess(load, wanted).min(quota);
         let end = self.free_on(place, target, steps_within(load, u32::MAX), now, freed);
         match holder.overrun(load, wanted, grace).min(quota).saturating_sub(freed.bytes - before) {
