@@ -238,7 +238,7 @@ fn only_writes_evict_for_a_replica_that_awaits_compression_and_only_their_own_si
     for awaits_compression in [true, false] {
         let (registry, evictor, _) = registry_of(&[(Rule::Lru, 0)], 0, 16, 2);
         let (own, store) = (overfill_replica(&registry, awaits_compression), registry.get(0).unwrap());
-        led_keys(&registry, store).take(1000).for_each(|key| set(store, &key, 100, None, 1));
+        led_keys(&registry, store).take(5000).for_each(|key| set(store, &key, 100, None, 1));
         let mut freed = Freed::default();
         let reached = evictor.evict_for_replicas((store, &own, true), (100, Arrival::Write), 1, &mut freed);
         assert_eq!(reached, None);
