@@ -30,12 +30,16 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     run.begin_stage("the final restart");
     // Without persistence, the replicas have to keep the data. Otherwise, one restart of all nodes is faster.
     let is_rolling = !shape.is_persistent() && shape.factor > 1;
+    let mut evicted_until_stop = 0;
     for nodes in members.chunks(if is_rolling { 1 } else { members.len() }) {
         thread::scope(|scope| {
             for node in nodes {
                 scope.spawn(|| run.guard(|| _ = processes::stop(run, *node)));
             }
         });
+        if !is_rolling {
+            evicted_until_stop = logged_evictions(run).saturating_sub(evicted_before);
+        }
         nodes.iter().for_each(|node| run.nodes.lock().start(*node));
         if !checks::settles(run, CHECK) {
             return false;
@@ -45,13 +49,7 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
         let peak = run.nodes.lock().resident_mb_max(node);
         run.note(&format!("{} has started with at most {peak} MB resident", Cluster::name(node)));
     }
-    // A standalone node loads expired keys too, and counts them until its first sweep.
-    let swept = |after: Contents| {
-        let has_expired_keys = after.keys > before.keys && (shape.has_wal() || !shape.evicts());
-        ensure(!has_expired_keys, || format!("there were {} keys, and are {}", before.keys, after.keys))?;
-        Ok(after)
-    };
-    let Some(after) = run.wait(CHECK, || contents(run).and_then(swept)) else { return false };
+    let Some(after) = swept_contents(run, CHECK, &before) else { return false };
     // Leaders evict to make room for a partition that has still to move.
     let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
     // In a few megabytes, the nodes' new dictionaries take more than the excess that a node tolerates.
@@ -60,12 +58,14 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let may_differ = is_tight || shape.is_persistent() && !shape.has_wal();
     let differs_little = before.keys.abs_diff(after.keys) <= before.keys / 16;
     let may_evict = may_evict || shape.evicts() && may_differ && differs_little;
+    // The digest delays background eviction, so the old processes may have evicted their last excess after it.
+    let missing = before.keys.saturating_sub(after.keys);
+    let may_evict = may_evict || evicted_until_stop >= missing.max(1);
     if !shape.is_persistent() && !is_rolling {
         run.history.lock().loss = Some(run.now());
     } else if after != before && !may_evict {
         let problem =
             format!("the digest has changed; there were {} keys, and are {}", before.keys, after.keys);
-        let missing = before.keys.saturating_sub(after.keys);
         // A full node may be up to 3 % above its capacity, and evict that excess later.
         if shape.evicts() && shape.size == Size::Small && (1..=before.keys / 32).contains(&missing) {
             run.wait(CHECK, || ensure(logged_evictions(run) >= evicted_before + missing, || problem.clone()));
@@ -78,6 +78,17 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     }
     checks::data_fits(run);
     true
+}
+
+/// The contents after a restart. A standalone node loads expired keys too, and counts them until its first sweep.
+pub fn swept_contents(run: &Run<'_>, check: &'static str, before: &Contents) -> Option<Contents> {
+    let shape = &run.scenario.shape;
+    run.wait(check, || {
+        let after = contents(run)?;
+        let has_expired_keys = after.keys > before.keys && (shape.has_wal() || !shape.evicts());
+        ensure(!has_expired_keys, || format!("there were {} keys, and are {}", before.keys, after.keys))?;
+        Ok(after)
+    })
 }
 
 /// The keys that all processes have logged as evicted.

@@ -78,6 +78,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
                 "OOM" if may_refuse(edit) => {}
                 "OOM" if may_reach_process_limit && error.contains("node.memory_limit") => {}
                 "OOM" => run.fail("out-of-memory", &problem()),
+                "MISCONF" if scenario.has(Trait::BreaksDisk) => {}
                 _ if may_be_missing && error.contains("no such key") => {}
                 _ => run.fail("undocumented-error", &problem()),
             }

@@ -6,11 +6,14 @@ use std::time::Duration;
 use hypercache_test_support::{REDIS_7, Redis};
 
 use crate::checks;
-use crate::connection::Connection;
+use crate::connection::{Connection, Pipeline};
 use crate::data_types::LIST;
 use crate::ledger::{Lane, Outcome, Span, Write};
 use crate::operations::admin::erase;
 use crate::run::{Run, ensure};
+
+/// A full store refuses a plain `SET`, and a transaction may have left it far above its limit.
+const SET_MARKER: &str = "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 'last')";
 
 /// Redis keeps following until the end, and must then have the same data.
 pub fn replica(run: &Run<'_>, _: usize, _: Duration) {
@@ -18,8 +21,10 @@ pub fn replica(run: &Run<'_>, _: usize, _: Duration) {
     run.wait("redis-replica", || follow_leader(run, &redis));
     run.finally(move |run| {
         let has_caught_up = run.wait("redis-replica", || {
-            // A full store accepts no write, so this makes room for the marker.
-            run.connect(follow_leader(run, &redis)?).run("DEL fill:0 fill:1; SET marker last")?;
+            let mut marker = Pipeline::default();
+            marker.begin("EVAL", 3);
+            [SET_MARKER, "1", "marker"].into_iter().for_each(|word| marker.argument(word.as_bytes()));
+            run.connect(follow_leader(run, &redis)?).all_succeed(&marker)?;
             ensure(run.connect_to(redis.address).text("GET marker")? == "last", || {
                 format!("Redis has not caught up: {}", redis.log().lines().last().unwrap_or_default())
             })
