@@ -30,16 +30,14 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     run.begin_stage("the final restart");
     // Without persistence, the replicas have to keep the data. Otherwise, one restart of all nodes is faster.
     let is_rolling = !shape.is_persistent() && shape.factor > 1;
-    let mut evicted_until_stop = 0;
+    let mut evicted_until_stop = None;
     for nodes in members.chunks(if is_rolling { 1 } else { members.len() }) {
         thread::scope(|scope| {
             for node in nodes {
                 scope.spawn(|| run.guard(|| _ = processes::stop(run, *node)));
             }
         });
-        if !is_rolling {
-            evicted_until_stop = logged_evictions(run).saturating_sub(evicted_before);
-        }
+        evicted_until_stop.get_or_insert_with(|| logged_evictions(run).saturating_sub(evicted_before));
         nodes.iter().for_each(|node| run.nodes.lock().start(*node));
         if !checks::settles(run, CHECK) {
             return false;
@@ -60,7 +58,7 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
     let may_evict = may_evict || shape.evicts() && may_differ && differs_little;
     // The digest delays background eviction, so the old processes may have evicted their last excess after it.
     let missing = before.keys.saturating_sub(after.keys);
-    let may_evict = may_evict || evicted_until_stop >= missing.max(1);
+    let may_evict = may_evict || evicted_until_stop >= Some(missing.max(1));
     if !shape.is_persistent() && !is_rolling {
         run.history.lock().loss = Some(run.now());
     } else if after != before && !may_evict {

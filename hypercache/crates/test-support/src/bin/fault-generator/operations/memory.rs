@@ -53,6 +53,8 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
     };
     // Nor does a script get room in the process, of which a node under pressure has little.
     let may_reach_process_limit = is_script && run.fill().causes_pressure;
+    // Nothing is evicted on a replica for a large write, whether that is a script or a transaction.
+    let may_reach_replica_limit = scenario.shape.factor > 1 && run.fill().causes_pressure;
     let sent = run.wait("operation", || {
         let (node, start) = (run.reachable(node), run.now());
         let replies = run.load.unless_paused(|| send(&mut run.connect(node), &edits, is_script));
@@ -77,6 +79,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
             match code(&error) {
                 "OOM" if may_refuse(edit) => {}
                 "OOM" if may_reach_process_limit && error.contains("node.memory_limit") => {}
+                "OOM" if may_reach_replica_limit && error.contains("a replica has free") => {}
                 "OOM" => run.fail("out-of-memory", &problem()),
                 "MISCONF" if scenario.has(Trait::BreaksDisk) => {}
                 _ if may_be_missing && error.contains("no such key") => {}
@@ -88,7 +91,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
     let writes: Vec<_> = edits.iter().enumerate().map(|it| Write { span, outcome: outcome(it) }).collect();
     let done = writes.iter().filter(|write| write.outcome == Outcome::Acknowledged).count();
     run.note(&format!("{done} of {} cold keys were changed; error: {:?}", edits.len(), replies.err()));
-    let is_atomic = !may_reach_process_limit && !edits.iter().any(may_refuse);
+    let is_atomic = !may_reach_process_limit && !may_reach_replica_limit && !edits.iter().any(may_refuse);
     cold.changed.get_or_init(|| Changed { change, writes, is_atomic });
 }
 
