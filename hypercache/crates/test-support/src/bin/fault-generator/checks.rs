@@ -238,9 +238,7 @@ pub fn count_keys(shape: &Shape, connection: &mut Connection) -> Result<u64, Str
 /// Watches the number of keys until the load stops.
 pub fn monitor(run: &Run<'_>) {
     let (scenario, shape) = (run.scenario, &run.scenario.shape);
-    // Leaders evict to make room for a partition that moves to a full node.
-    let makes_room = scenario.has(Trait::Moves) && shape.is_sharded();
-    let may_shrink = makes_room
+    let may_shrink = scenario.evicts_for_moves()
         || [Trait::Erases, Trait::Rewinds, Trait::Expands, Trait::ChangesColdKeys]
             .into_iter()
             .any(|it| scenario.has(it));

@@ -6,7 +6,7 @@ use hypercache_test_support::Cluster;
 use serde_json::Value;
 
 use crate::checks;
-use crate::operations::{Trait, processes};
+use crate::operations::processes;
 use crate::run::{Run, ensure, list};
 use crate::shape::Size;
 
@@ -48,14 +48,12 @@ pub fn restart_all(run: &Run<'_>, has_right_data: bool) -> bool {
         run.note(&format!("{} has started with at most {peak} MB resident", Cluster::name(node)));
     }
     let Some(after) = swept_contents(run, CHECK, &before) else { return false };
-    // Leaders evict to make room for a partition that has still to move.
-    let may_evict = shape.evicts() && shape.is_sharded() && run.scenario.has(Trait::Moves);
     // In a few megabytes, the nodes' new dictionaries take more than the excess that a node tolerates.
     let is_tight = shape.is_compressible() && shape.size == Size::Small || was_under_pressure;
     // Evictions alone cause no snapshot, so the last evicted keys can return.
     let may_differ = is_tight || shape.is_persistent() && !shape.has_wal();
     let differs_little = before.keys.abs_diff(after.keys) <= before.keys / 16;
-    let may_evict = may_evict || shape.evicts() && may_differ && differs_little;
+    let may_evict = run.scenario.evicts_for_moves() || shape.evicts() && may_differ && differs_little;
     // The digest delays background eviction, so the old processes may have evicted their last excess after it.
     let missing = before.keys.saturating_sub(after.keys);
     let may_evict = may_evict || evicted_until_stop >= Some(missing.max(1));

@@ -160,6 +160,13 @@ impl Scenario {
         self.count(|operation| operation.effect != Effect::Online)
     }
 
+    /// Whether leaders may evict to make room for a partition that moves to a full node. A replacement member has a
+    /// new ID, and therefore gets other partitions unless every node holds all of them.
+    pub fn evicts_for_moves(&self) -> bool {
+        let is_rebalanced = self.has(Trait::RemovesMember) && self.shape.factor < self.shape.nodes;
+        self.shape.evicts() && self.shape.is_sharded() && (self.has(Trait::Moves) || is_rebalanced)
+    }
+
     /// Whether every write through a running node must succeed.
     pub fn forbids_errors(&self) -> bool {
         let is_covered = |operation: &Operation| {
