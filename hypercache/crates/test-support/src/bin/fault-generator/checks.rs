@@ -102,8 +102,11 @@ fn is_in_sync(run: &Run<'_>, status: &Value) -> Result<(), String> {
         ensure(is_complete && has_its_leader, || partition.to_string())?;
     }
     ensure(list(&status["migrations"]).is_empty(), || status["migrations"].to_string())?;
+    // A partition also counts as misplaced while its preferred leader waits to lead again.
+    let waiting = list(&status["partitions"]).iter().filter(|it| it["leader"] != it["replicas"][0]).count();
+    let is_placed = status["misplaced"].as_u64().is_some_and(|misplaced| misplaced <= waiting as u64);
     // A full cluster may have no room to balance its partitions.
-    ensure(status["misplaced"] == 0 || run.scenario.shape.fill == 100, || {
+    ensure(is_placed || run.scenario.shape.fill == 100, || {
         format!("{} partitions are misplaced", status["misplaced"])
     })
 }
