@@ -355,11 +355,15 @@ fn a_full_cache_keeps_protected_keys_through_resharding() {
     write(&mut client, "{job}:", 0..2 * KEYS_PER_MB);
     overflow(&mut client);
     for sharded in ["yes", "no"] {
-        run(&mut client, &format!("STORE ALTER default SHARDED {sharded}"));
+        // A store that is above its limit may be refused a migration, so this limit holds all keys that the test writes.
+        run(&mut client, &format!("STORE ALTER default SHARDED {sharded} MAXMEMORY 64MB"));
         cluster.wait_for_status("the migration has ended", |status| status["migrations"][0].is_null());
         wait_until("every node has the new layout", || {
             cluster.running().all(|node| setting(node, "default", "sharded") == sharded)
         });
+        run(&mut client, "STORE ALTER default MAXMEMORY 4MB");
+        let has_limit = |node: &TestNode| setting(node, "default", "max-memory") == (4 * MB).to_string();
+        wait_until("every node has the limit", || cluster.running().all(has_limit));
         overflow(&mut client);
         assert_eq!(count(&mut client, "{job}:", 0..2 * KEYS_PER_MB), 2 * KEYS_PER_MB, "sharded: {sharded}");
     }
