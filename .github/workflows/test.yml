@@ -46,6 +46,26 @@ jobs:
         if: runner.environment == 'github-hosted'
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - uses: ./.github/actions/rust
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - name: Install Maven
+        run: |
+          mvn --batch-mode --quiet dependency:unpack -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin \
+            "-DoutputDirectory=$RUNNER_TEMP" "-DmarkersDirectory=$RUNNER_TEMP"
+          echo "$RUNNER_TEMP/apache-maven-3.10.3/bin" >>"$GITHUB_PATH"
+        working-directory: ${{ runner.temp }}
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -60,6 +80,6 @@ jobs:
         run: |
           arguments=()
           if [ "$FULL" = true ]; then arguments=(--full); fi
-          sudo env "PATH=$PATH" "HOME=$HOME" "BUILD_COMMIT=$BUILD_COMMIT" .ci/run "${arguments[@]}"
+          sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "BUILD_COMMIT=$BUILD_COMMIT" .ci/run "${arguments[@]}"
       - name: Make the files that root created readable for the cache
         run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/hypercache-ci ~/.cargo .

@@ -13,6 +13,7 @@ import contextlib
 import gc
 import itertools
 import math
+import multiprocessing
 import os
 import pathlib
 import random
@@ -135,7 +136,7 @@ def at_rate(server, keys, rate, seconds, processors, idlers):
     """Milliseconds that requests took, in order, after a second that is not measured; and the share of requests that was left out. `idlers`: processes that
     only have a processor which nobody wants."""
     others = processes() - {server.pid, *idlers}
-    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
+    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
         waits = pool.submit(steady_probe, server.port, keys, processors[1], rate, 1 + seconds).result()[rate:]
     took = sorted(1000 * (back - sent) for sent, back in undisturbed(waits, looks, others))
     return took, 1 - len(took) / len(waits)
@@ -145,7 +146,7 @@ def longest(server, keys, seconds, meanwhile, processors):
     """Milliseconds, and the functions that were seen most in them, while keys are written that `steady_load.fill` has written. `meanwhile` is called after a
     second, with a function that tells whether so many `seconds` more are yet to pass; the probe goes on until both are over. `processors`: the server's and the probe's."""
     others = processes() - {server.pid}
-    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
+    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
         done, end = server.folder / "done", time.monotonic() + 1 + seconds
         probing = pool.submit(probe, server.port, keys, processors[1], done)
         try:

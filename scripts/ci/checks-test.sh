@@ -15,7 +15,7 @@ export CARGO_TARGET_DIR
 unset CHECKS_LOG CI CI_SKIP_SMOKE SUITE_JOBS
 source scripts/lib/own-processes.sh
 own_folder checks-test
-cp --parents --recursive Cargo.toml ruff.toml mypy.ini scripts/{lint,test.sh,test/lint.sh,test/rust-tests.sh,lib/toolchain.sh} \
+cp --parents --recursive .python-version Cargo.toml ruff.toml mypy.ini scripts/{lint,test.sh,test/lint.sh,test/rust-tests.sh,lib/toolchain.sh} \
   scripts/lib/{await-node,programs,own-processes}.sh \
   scripts/ci/{checks,client-libraries,install-libraries,repeat-tests,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
 cd "$folder"

@@ -25,8 +25,8 @@ lack_of() { # runtime: what keeps it from being used here
       ;;
     node)
       lack=$(missing node npm)
-      if [ -z "$lack" ] && [ "$(node -p 'process.versions.node.split(".")[0]')" -lt 20 ]; then
-        lack="node is $(node --version), but the libraries need 20 or later"
+      if [ -z "$lack" ] && [ "$(node -p 'process.versions.node.split(".")[0]')" -lt 26 ]; then
+        lack="node is $(node --version), but 26 or later is required"
       fi
       ;;
     ruby) lack=$(missing ruby sidekiq) ;;

@@ -57,7 +57,7 @@ def install() -> pathlib.Path:
 
 
 @functools.cache
-def _grafana() -> "subprocess.Popen[str]":
+def _grafana() -> subprocess.Popen[str]:
     environment = {**os.environ, "NODE_PATH": str(install() / "node_modules")}
     command = ["node", str(SOURCE / "panel_text.js")]
     process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)

@@ -36,8 +36,8 @@ Suites (default: all):
 Each suite runs once. A suite whose runtime is missing is reported as skipped. In CI (CI=true) it
 fails instead.
 
-Requires cargo and openssl. The suites require python3 (with venv), Node.js 20 or later with npm,
-Go 1.26 or later, JDK 17 or later with mvn, Ruby with Sidekiq 6.4 or 6.5, redis-cli, redis-benchmark,
+Requires cargo and openssl. The suites require Python 3.14 (with venv), Node.js 26+ with npm,
+Go 1.27+, JDK 25+ with Maven 3.10+, Ruby with Sidekiq 6.4 or 6.5, redis-cli, redis-benchmark,
 redis-server, curl and chromium. The console suites run in a network namespace, which requires unshare
 and ip. Outside CI, they also run without one. The suite roles requires nginx and libnginx-mod-nchan.
 

@@ -29,7 +29,7 @@ Environment:
 
 Requires Linux, python3 and a C compiler, and cargo unless both variables are set. The alerts need
 prometheus; without Maven and Java their log queries are skipped, or fail if CI is set. The apps need
-prometheus, venv, Node.js 20 or later with npm, and Ruby with Sidekiq 6.4 or 6.5. Their libraries are
+prometheus, venv, Node.js 26 or later with npm, and Ruby with Sidekiq 6.4 or 6.5. Their libraries are
 installed in target/compat.
 HELP
 }

@@ -10,7 +10,7 @@ Usage: test.sh lint [--help]
 Runs ruff on Python files, mypy on Python files that are not tests, and eslint on JavaScript files.
 Files listed in scripts/lint/exempt.txt are not checked. The linters are installed in target/lint.
 
-Requires python3 (with venv), and Node.js 20.19 or later with npm.
+Requires Python 3.14 or later (with venv), and Node.js 26 or later with npm.
 HELP
 }
 

@@ -24,7 +24,7 @@ Environment:
   SCRAPE_INTERVAL
             seconds between the scrapes of the dashboard check (default: 1); raise it on a slow machine
 
-Requires prometheus, cc, Python 3.11 (with venv), Node.js 20.19 with npm, and cargo unless both
+Requires prometheus, cc, Python 3.14+ (with venv), Node.js 26+ with npm, and cargo unless both
 variables are set.
 HELP
 }

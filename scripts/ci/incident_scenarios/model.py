@@ -33,7 +33,7 @@ class Verdict:
     evidence: str
     absent: bool = False
 
-    def __and__(self, other: "Verdict") -> "Verdict":
+    def __and__(self, other: Verdict) -> Verdict:
         return Verdict(self.valid and other.valid, f"{self.evidence}; {other.evidence}", self.absent and other.absent)
 
 
@@ -42,7 +42,7 @@ class Scenario:
     """A workload and its model-labelled ground truth. A scenario without culprits is healthy."""
 
     name: str
-    play: Callable[["Stage"], Awaitable[Verdict]]
+    play: Callable[[Stage], Awaitable[Verdict]]
     culprits: tuple[str, ...] = ()
     victims: tuple[str, ...] = ()
     source: str = COMMON_PATTERN

@@ -6,6 +6,7 @@ import multiprocessing
 import signal
 import sys
 from multiprocessing.connection import Connection, wait
+from multiprocessing.context import ForkProcess
 
 from . import player
 from .catalog import SCENARIOS
@@ -20,14 +21,17 @@ def play_all(names: list[str], options: Options, jobs: int, first_port: int) -> 
         if scenario.name in names:
             waiting.append((scenario, first_port))
         first_port += scenario.nodes * PORTS_PER_NODE
-    active: dict[Connection, tuple[Scenario, multiprocessing.Process]] = {}
+    active: dict[Connection, tuple[Scenario, ForkProcess]] = {}
     outcomes = []
     try:
         while waiting or active:
             if waiting and len(active) < jobs:
                 scenario, port = waiting.pop(0)
                 receiver, sender = multiprocessing.Pipe(duplex=False)
-                process = multiprocessing.Process(target=_work, args=(scenario, options, port, sender))
+                # The child inherits the signal handlers and the loaded scenarios.
+                process = multiprocessing.get_context("fork").Process(
+                    target=_work, args=(scenario, options, port, sender)
+                )
                 process.start()
                 active[receiver] = (scenario, process)
                 sender.close()
@@ -49,7 +53,7 @@ def _work(scenario: Scenario, options: Options, port: int, sender: Connection) -
         sender.send(asyncio.run(player.play(scenario, options, port)))
 
 
-def _collect(receiver: Connection, scenario: Scenario, process: multiprocessing.Process) -> Outcome:
+def _collect(receiver: Connection, scenario: Scenario, process: ForkProcess) -> Outcome:
     try:
         outcome: Outcome = receiver.recv()
     except EOFError:

@@ -5,12 +5,11 @@ import re
 import time
 import zlib
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 
 DIMENSION = 256
-T = TypeVar("T")
 
 
 @dataclasses.dataclass
@@ -42,7 +41,7 @@ def embed(text: str) -> list[float]:
     return vector
 
 
-def wait_for(description: str, condition: Callable[[], T | None]) -> T:
+def wait_for[T](description: str, condition: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + 60
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out waiting until {description}"
