@@ -1,6 +1,6 @@
 """Runs a search node that stores log lines as Elasticsearch does: OpenSearch, which is made of the same parts and comes as a package.
 
-Needs Maven and a Java runtime of version 11 or later.
+Needs Maven and a Java runtime of version 25 or later.
 """
 
 import json
@@ -21,25 +21,9 @@ from local_server import free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TEMPLATES = ROOT / "elasticsearch"
-VERSION = "2.19.6"
-# The smallest distribution that there is, and what it lacks for our pipeline: its modules, the first of which the second needs.
+VERSION = "3.6.0"
+# The only distribution that is published as a Maven artifact. It includes the modules that the ingest pipeline needs.
 DISTRIBUTION = ("org.opensearch.distribution.integ-test-zip", "opensearch", "zip")
-MODULES = {
-    "lang-painless": ("org.opensearch.painless.PainlessPlugin", ("lang-painless", "opensearch-scripting-painless-spi", "asm", "antlr4")),
-    "ingest-common": ("org.opensearch.ingest.common.IngestCommonPlugin", ("ingest-common", "opensearch-grok", "opensearch-dissect", "joni", "jcodings")),
-}
-# A module's own description, which its package does not have.
-DESCRIPTOR = """description={name}
-name={name}
-version={version}
-opensearch.version={version}
-java.version=11
-classname={main}
-extended.plugins={extends}
-custom.foldername=
-has.native.controller=false
-"""
-PERMISSIONS = 'grant { permission java.lang.RuntimePermission "createClassLoader"; permission java.lang.RuntimePermission "getClassLoader"; };'
 # Settings that only Elasticsearch has.
 ONLY_ELASTICSEARCH = ("index.mode", "index.lifecycle.name")
 
@@ -151,11 +135,10 @@ def java_home():
 
 def install(folder):
     """Lays the distribution with its modules into `folder`; returns where it is."""
-    group, name, kind = DISTRIBUTION
-    wanted = [(group, name, kind), *(("org.opensearch.plugin", module, "jar") for module in MODULES)]
+    _, name, _ = DISTRIBUTION
     packages = folder / "packages"
     packages.mkdir()
-    (packages / "pom.xml").write_text(project(wanted))
+    (packages / "pom.xml").write_text(project([DISTRIBUTION]))
     fetch = ["mvn", "--batch-mode", "--quiet", "--file", packages / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={packages}"]
     fetched = subprocess.run(fetch, capture_output=True, text=True, check=False)
     if fetched.returncode:
@@ -165,16 +148,6 @@ def install(folder):
     home = folder / f"{name}-{VERSION}"
     for program in (home / "bin").iterdir():
         program.chmod(0o755)
-    before = ""
-    for module, (main, parts) in MODULES.items():
-        place = home / "modules" / module
-        place.mkdir()
-        for jar in packages.glob("*.jar"):
-            if jar.name.startswith(parts):
-                shutil.copy(jar, place)
-        (place / "plugin-descriptor.properties").write_text(DESCRIPTOR.format(name=module, version=VERSION, main=main, extends=before))
-        (place / "plugin-security.policy").write_text(PERMISSIONS)
-        before = module
     return home
 
 
