@@ -73,7 +73,9 @@ def main():
         shutil.copy(SOURCE / "panel_text.js", folder)
         for path in sorted((ROOT / "grafana/dashboards").glob("*.json")):
             (folder / f"{path.stem}.ts").write_text(source(json.loads(path.read_text(encoding="utf-8"))), encoding="utf-8")
-        options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "esnext", "--moduleResolution", "node"]
+        options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "esnext", "--moduleResolution", "bundler"]
+        # @grafana/schema does not export the types of panels and queries.
+        options += ["--resolvePackageJsonExports", "false"]
         options += ["--allowJs", "--checkJs", "--target", "es2022", "--types", "node"]
         files = sorted(path.name for path in folder.iterdir())
         return subprocess.run([installed / "node_modules/.bin/tsc", *options, *files], cwd=folder, check=False).returncode
