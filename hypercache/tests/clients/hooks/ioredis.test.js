@@ -8,8 +8,9 @@ const fs = require('node:fs');
 const { after, describe, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { context, createTraceState, trace } = require('@opentelemetry/api');
+const { AsyncLocalStorageContextManager } = require('@opentelemetry/context-async-hooks');
 const { IORedisInstrumentation } = require('@opentelemetry/instrumentation-ioredis');
-const { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } = require('@opentelemetry/sdk-trace-node');
+const { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } = require('@opentelemetry/sdk-trace');
 const hook = require('hypercache-otel');
 
 const LIMIT_MS = 60_000;
@@ -18,7 +19,8 @@ const first = process.env.COMPAT_ENABLED_FIRST;
 assert.ok(first, 'COMPAT_ENABLED_FIRST is not set: run scripts/test.sh compat hooks');
 
 const exporter = new InMemorySpanExporter();
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
 if (first === 'hook') hook.enable();
 const instrumentation = new IORedisInstrumentation({ requestHook: (span) => span.setAttribute('own.hook', true) });
 const Redis = require('ioredis');

@@ -6,7 +6,8 @@ const { createServer } = require('node:http');
 const { after, before, describe, it } = require('node:test');
 const { setTimeout: pause } = require('node:timers/promises');
 const { FlowProducer, Queue, QueueEvents, Worker } = require('bullmq');
-const { RedisStore } = require('connect-redis');
+// The package exports only to import(), which ignores NODE_PATH. A path selects its `main` file.
+const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis`);
 const express = require('express');
 const session = require('express-session');
 const { Redis } = require('ioredis');

@@ -65,7 +65,7 @@ public final class LimitedLocks {
         long delayedBefore = delayed(operator);
         long began = System.nanoTime();
         do {
-            holder.getScript().eval(RScript.Mode.READ_WRITE, BUSY_SCRIPT, RScript.ReturnType.INTEGER);
+            holder.getScript().eval(RScript.Mode.READ_WRITE, BUSY_SCRIPT, RScript.ReturnType.LONG);
             require(!other.tryLock(), name + " excludes the other client");
         } while (TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - began) < HOLD_MILLIS);
         require(own.isHeldByCurrentThread(), name + " outlasts its lease");
