@@ -173,6 +173,8 @@ run_django() {
 }
 
 prepare_search() {
+  # langchain-redis 0.2 and RedisVL 0.13 declare Python below 3.14, but are pure Python and run on it.
+  local -x PIP_IGNORE_REQUIRES_PYTHON=1
   install_python "$clients/search/requirements.txt" "$home/search"
   install_python "$clients/search/requirements-redisvl-0.13.txt" "$home/search-redisvl-0.13"
 }
