@@ -15,7 +15,7 @@ appear in its caller's trace.
 Libraries are cached in target/compat. A language whose runtime is missing is reported as skipped;
 in CI (CI=true) that is a failure.
 
-Requires cargo, curl and Python 3.14+. The languages require Python's venv, Node.js 26+ with npm, Go 1.27+,
+Requires cargo, curl and Python 3.14. The languages require Python's venv, Node.js 26+ with npm, Go 1.27+,
 JDK 25+ with Maven 3.10+, and redis-cli.
 HELP
 }
