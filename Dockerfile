@@ -4,7 +4,7 @@
 #   docker build --target redis -t hypercache:redis .
 #   docker run --rm -p 127.0.0.1:8080:8080 -p 127.0.0.1:9080:9080 hypercache:local
 
-FROM rust:1.95-bookworm AS sources
+FROM rust:1.100-bookworm AS sources
 WORKDIR /sources
 COPY . .
 
@@ -23,7 +23,7 @@ ARG BUILD_COMMIT
 RUN mkdir -p .git/objects .git/refs \
  && echo "${BUILD_COMMIT:-$(git --git-dir=.git rev-parse --short=7 HEAD 2>/dev/null)}" > /commit
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /build
 # The Cargo profile: `release` builds faster, and `dist` adds fat LTO for images that you publish.
 ARG PROFILE=release

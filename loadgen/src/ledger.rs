@@ -231,7 +231,7 @@ impl Ledger {
         match step {
             Step::Read => {}
             Step::Renew(ttl) | Step::Expire(ttl) => {
-                state.end = Some(end(ttl)).filter(|_| state.now != Held::Nothing);
+                state.end = (state.now != Held::Nothing).then_some(end(ttl));
                 state.may_expire &= !state.unsettled.is_empty();
             }
             Step::Write(version, ttl) => {

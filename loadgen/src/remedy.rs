@@ -151,7 +151,9 @@ fn field<'f>(map: &'f Frame, name: &str) -> Option<&'f Frame> {
     let is_name = |key: &Frame| as_text(key) == Some(name);
     match map {
         Frame::Map(pairs) => pairs.iter().find(|(key, _)| is_name(key)).map(|(_, value)| value),
-        Frame::Array(items) => items.chunks_exact(2).find(|pair| is_name(&pair[0])).map(|pair| &pair[1]),
+        Frame::Array(items) => {
+            items.as_chunks::<2>().0.iter().find(|pair| is_name(&pair[0])).map(|pair| &pair[1])
+        }
         _ => None,
     }
 }

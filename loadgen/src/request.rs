@@ -353,7 +353,7 @@ impl Generator {
             None => self.picker.pick(&mut self.rng),
         };
         self.workload.keys.pattern.write(family, number, &mut self.key);
-        self.number = Some(number).filter(|_| family.is_empty());
+        self.number = family.is_empty().then_some(number);
         number
     }
 

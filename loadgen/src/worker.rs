@@ -118,7 +118,7 @@ impl Job {
     fn take(&self) -> usize {
         let wanted = self.phase.pipeline;
         let Some(remaining) = &self.remaining else { return wanted };
-        let taken = remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+        let taken = remaining.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
             (left > 0).then(|| left.saturating_sub(wanted as u64))
         });
         taken.map_or(0, |left| usize::try_from(left).unwrap_or(usize::MAX).min(wanted))

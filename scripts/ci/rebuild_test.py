@@ -16,7 +16,7 @@ from compose_test import ROOT, without_settings
 
 NODES = ["node-1", "node-2", "node-3"]
 # The Lua build and the patched crates are built in the layer of the dependencies.
-DEPENDENCIES = {"lua", "lru", "base2histogram"}
+DEPENDENCIES = {"lua", "lru"}
 CARGO = r"""#!/bin/sh
 mkdir -p target/release
 cat /proc/sys/kernel/random/uuid >>target/marks

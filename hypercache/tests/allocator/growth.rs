@@ -48,8 +48,8 @@ impl Process for Simulated {
 
 /// The bytes that this thread has allocated and not freed.
 fn allocated() -> u64 {
-    let allocated = tikv_jemalloc_ctl::thread::allocatedp::read().unwrap().get();
-    allocated.wrapping_sub(tikv_jemalloc_ctl::thread::deallocatedp::read().unwrap().get())
+    use hypercache_system::allocator::{thread_allocated_bytes, thread_freed_bytes};
+    thread_allocated_bytes().unwrap().wrapping_sub(thread_freed_bytes().unwrap())
 }
 
 /// A node whose clients take turns.

@@ -160,12 +160,15 @@ fn mutated(random: &mut SmallRng, values: &[Vec<u8>]) -> Vec<u8> {
     if random.random_ratio(1, 8) { any_bytes(random, 40) } else { data }
 }
 
+fn allocated() -> u64 {
+    hypercache_system::allocator::thread_allocated_bytes().expect("jemalloc counts allocations")
+}
+
 #[test]
 fn payloads_are_read_or_refused() {
     let mut values = dumped::values();
     values.extend(dumped::REDIS_8_8.map(<[u8]>::to_vec));
-    let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
-    on_seeds(20_000, |random| mutated(random, &values), |data| payloads::run(data, || counter.get()));
+    on_seeds(20_000, |random| mutated(random, &values), |data| payloads::run(data, allocated));
 }
 
 #[test]
@@ -187,8 +190,7 @@ fn files_are_read_or_refused() {
         include_bytes!("../golden/valkey-9.1.rdb").to_vec(),
         commands.concat().into_bytes(),
     ];
-    let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
-    on_seeds(20_000, |random| mutated(random, &files), |data| files::run(data, || counter.get()));
+    on_seeds(20_000, |random| mutated(random, &files), |data| files::run(data, allocated));
 }
 
 #[test]
@@ -199,8 +201,7 @@ fn commands_of_other_servers_are_replayed_or_refused() {
 #[test]
 fn command_sequences_stay_within_limits() {
     engine::on_deep_stack(|| {
-        let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
-        on_seeds(150, |random| any_bytes(random, 6000), |data| engine::run(data, || counter.get()));
+        on_seeds(150, |random| any_bytes(random, 6000), |data| engine::run(data, allocated));
     });
 }
 
@@ -215,8 +216,7 @@ fn mutated_with_kind(random: &mut SmallRng, kinds: &[(u8, Vec<Vec<u8>>)]) -> Vec
 #[test]
 fn persisted_data_is_read_or_refused() {
     let (seeds, directory) = (seeds::persisted(), tempfile::tempdir().expect("a temporary directory"));
-    let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
-    let body = |data: &[u8]| kept::run(data, directory.path(), || counter.get());
+    let body = |data: &[u8]| kept::run(data, directory.path(), allocated);
     for (kind, values) in &seeds {
         values.iter().for_each(|value| body(&[&[*kind], &value[..]].concat()));
     }
@@ -234,9 +234,8 @@ fn node_messages_are_read_or_refused() {
 
 #[test]
 fn filters_are_loaded_or_refused() {
-    let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
-    let seeds = seeds::filters(&|| counter.get());
-    on_seeds(2_000, |random| mutated(random, &seeds), |data| filters::run(data, || counter.get()));
+    let seeds = seeds::filters(&allocated);
+    on_seeds(2_000, |random| mutated(random, &seeds), |data| filters::run(data, allocated));
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub struct PendingCommit {
     /// The last WAL record to wait for, and the strongest fsync policy that applies.
     pub logged: Option<(Sequence, Fsync)>,
     /// The last entry that replicas must acknowledge, for each partition.
-    pub replicated: SmallVec<[Awaited; 1]>,
+    pub replicated: SmallVec<Awaited, 1>,
     /// The group of the last store whose unsynced writes a command may have read.
     pub read_from: Option<PlacementGroup>,
     /// Whether the reply counts subscribers on other nodes, which the published message may not have reached yet.

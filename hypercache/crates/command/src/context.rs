@@ -304,8 +304,8 @@ impl<'a> Context<'a> {
     }
 
     /// Like `read_string`, for several keys that are needed together. A missing key reads as empty.
-    pub fn read_strings(&mut self, keys: Args<'_>) -> Result<SmallVec<[Cow<'_, [u8]>; 4]>, ReplyError> {
-        let mut places = SmallVec::<[_; 4]>::new();
+    pub fn read_strings(&mut self, keys: Args<'_>) -> Result<SmallVec<Cow<'_, [u8]>, 4>, ReplyError> {
+        let mut places = SmallVec::<_, 4>::new();
         for key in keys.iter() {
             let place = self.look_up(key);
             if place.and_then(|found| self.read_at(found)).is_some_and(|entry| !entry.is_string()) {

@@ -36,7 +36,7 @@ struct Expiry {
     is_absolute: bool,
 }
 
-type Amounts = SmallVec<[(Figure, f64); 16]>;
+type Amounts = SmallVec<(Figure, f64), 16>;
 
 /// Counts a command for the patterns of its keys, which share its bytes equally. Call this function after the handler,
 /// while the locks are held.

@@ -200,7 +200,7 @@ fn cluster(args: Args<'_>) -> Translation {
     let mut cursor = Cursor::at(args, 1);
     Ok(vec![if cursor.word("FLUSHSLOT") {
         let slot = slot(&mut cursor)?;
-        Action::DeleteSlots(vec![slot..=slot])
+        Action::DeleteSlots(std::iter::once(slot..=slot).collect())
     } else if cursor.word("SYNCSLOTS") {
         Action::Loss(Loss::SlotImport)
     } else {

@@ -75,11 +75,11 @@ pub fn parse(file: &Arc<str>, text: &str) -> Result<Node, Notice> {
     let options = serde_saphyr::options! {
         strict_booleans: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
         with_snippet: false,
     };
     match serde_saphyr::from_str_with_options::<Option<Spanned<Raw>>>(text, options) {
-        Ok(Some(root)) => Ok(locate(file, root)),
+        Ok(Some(root)) => Ok(locate(file, text, root)),
         Ok(None) => Ok(Node { place: Place::File(Arc::clone(file)), value: Value::Section(Vec::new()) }),
         Err(error) => Err(fault(file, &error)),
     }
@@ -101,28 +101,38 @@ fn fault(file: &Arc<str>, error: &serde_saphyr::Error) -> Notice {
 /// The tree as the deserializer yields it.
 enum Raw {
     Scalar(Value),
+    /// An integer of more than 64 bits. `locate` reads it from the text.
+    WideInteger,
     List(Vec<Spanned<Raw>>),
     Section(Vec<(Spanned<String>, Spanned<Raw>)>),
 }
 
-fn locate(file: &Arc<str>, raw: Spanned<Raw>) -> Node {
+fn locate(file: &Arc<str>, text: &str, raw: Spanned<Raw>) -> Node {
     let line =
         |location: serde_saphyr::Location| Place::Line { file: Arc::clone(file), line: location.line() };
     let value = match raw.value {
         Raw::Scalar(value) => value,
-        Raw::List(items) => Value::List(items.into_iter().map(|item| locate(file, item)).collect()),
+        Raw::WideInteger => wide_integer(text, raw.defined.span()),
+        Raw::List(items) => Value::List(items.into_iter().map(|item| locate(file, text, item)).collect()),
         Raw::Section(entries) => Value::Section(
             entries
                 .into_iter()
                 .map(|(key, node)| Entry {
                     key: key.value,
                     place: line(key.referenced),
-                    node: locate(file, node),
+                    node: locate(file, text, node),
                 })
                 .collect(),
         ),
     };
     Node { place: line(raw.referenced), value }
+}
+
+/// Decimal digits are a number. Any other spelling is text, such as a secret of 32 hexadecimal digits after `0x`.
+fn wide_integer(text: &str, span: serde_saphyr::Span) -> Value {
+    let characters = text.trim_start_matches('\u{feff}').chars();
+    let written: String = characters.skip(span.offset() as usize).take(span.len() as usize).collect();
+    written.parse().map_or(Value::Text(written), Value::Float)
 }
 
 impl<'de> Deserialize<'de> for Raw {
@@ -154,6 +164,14 @@ impl<'de> Visitor<'de> for RawVisitor {
 
     fn visit_u64<E>(self, value: u64) -> Result<Raw, E> {
         Ok(Raw::Scalar(Value::Integer(value.into())))
+    }
+
+    fn visit_i128<E>(self, _: i128) -> Result<Raw, E> {
+        Ok(Raw::WideInteger)
+    }
+
+    fn visit_u128<E>(self, _: u128) -> Result<Raw, E> {
+        Ok(Raw::WideInteger)
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Raw, E> {
@@ -233,6 +251,16 @@ mod tests {
                 number
             ]
         );
+    }
+
+    #[test]
+    fn a_long_hexadecimal_word_is_text() {
+        let word = "0x00c0ffee00c0ffee00C0FFEE00c0ffee";
+        for start in ["", "\u{feff}", "# caf\u{e9}\r\n", "\u{feff}---\n"] {
+            let root = read(&format!("{start}a: {word} # note\nb: &b {word}\nc: *b\n")).unwrap();
+            let values: Vec<_> = entries(&root).iter().map(|entry| entry.node.value.clone()).collect();
+            assert_eq!(values, vec![Value::Text(word.to_owned()); 3], "{start:?}");
+        }
     }
 
     #[test]

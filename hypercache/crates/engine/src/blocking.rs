@@ -255,8 +255,8 @@ impl Engine {
         }
         let mut further = Places::new();
         loop {
-            let mut wanted = Places::from_slice(&keys);
-            wanted.extend_from_slice(&further);
+            let mut wanted = Places::from(&keys[..]);
+            wanted.extend_from_slice_copy(&further);
             let mut locks = Locks::of_places(&self.registry, wanted)?;
             if self.serves_no_waiters(writes) || !self.add_waiter_keys(&keys, &mut locks, &mut further) {
                 return Ok(locks);
@@ -363,7 +363,7 @@ impl Engine {
         drop(waiters);
         for place in places {
             // If a script holds the shard, the next call tries again.
-            let Ok(mut locks) = self.lock(Places::from_slice(&[place]), true) else { continue };
+            let Ok(mut locks) = self.lock(Places::from([place]), true) else { continue };
             if let Some(shard) = locks.shard(place) {
                 shard.waits().note(place.hash);
             }

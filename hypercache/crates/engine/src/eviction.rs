@@ -156,7 +156,7 @@ impl Engine {
         let key = call.command.spec.keys.positions(call.args).next().map(|at| &call.args[at]);
         if !self.registry.leads(store, key.map_or(0, |key| Place::within(store, key).shard)) {
             // The leadership check under the locks sends the command to the leader.
-            return Some(reached).filter(|_| key.is_none() && store.group().is_sharded());
+            return (key.is_none() && store.group().is_sharded()).then_some(reached);
         }
         // The node may have become the leader since the first attempt.
         let reached;

@@ -118,7 +118,7 @@ impl Reach {
         store: usize,
     ) -> Result<Self, ReplyError> {
         if let Some(only) = only_key(command, args).and_then(|key| Place::of(registry, store, key)) {
-            return Ok(Self::Keys(Places::from_slice(&[only])));
+            return Ok(Self::Keys(Places::from([only])));
         }
         let spec = command.spec;
         if spec.uses_undeclared_keys(args) {

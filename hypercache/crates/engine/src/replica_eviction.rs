@@ -27,7 +27,7 @@ impl Engine {
             return None;
         }
         let partition_of = |key| self.registry.section(store, Place::within(store, key).shard).partition;
-        let mut partitions: SmallVec<[Partition; 4]> = call.keys().map(partition_of).collect();
+        let mut partitions: SmallVec<Partition, 4> = call.keys().map(partition_of).collect();
         if partitions.is_empty() {
             // A script without declared keys can write to any partition.
             let group = store.group();

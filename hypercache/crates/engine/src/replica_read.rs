@@ -56,8 +56,8 @@ fn lock_keys<'a, 'k>(
     call: &Call<'k>,
     (registry, store): (&'a Registry, &Store),
     context: &mut Context<'a>,
-) -> Result<SmallVec<[Key<'k>; 2]>, ForwardReason> {
-    let keys: SmallVec<[_; 2]> =
+) -> Result<SmallVec<Key<'k>, 2>, ForwardReason> {
+    let keys: SmallVec<_, 2> =
         call.keys().map(|bytes| Key { bytes, place: Place::within(store, bytes), is_found: false }).collect();
     let first = keys.first().ok_or(ForwardReason::Command)?.place;
     // Without a lease, the shards may be locked for a long time by a full sync.

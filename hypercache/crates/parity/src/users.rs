@@ -249,7 +249,7 @@ fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Differ
             if name == DEFAULT_USER { source.users.is_open() == Some(true) } else { !can_log_in(wanted) };
         let text = format!("user {shown} is not saved on {to}, so a restart resets it");
         return (is_unsaved && !is_initial).then(|| Difference {
-            group: Some(Group::Users).filter(|_| !is_volatile),
+            group: (!is_volatile).then_some(Group::Users),
             command: target.command(["ACL", "SAVE"]).filter(|_| !is_volatile),
             instruction: needs_file,
             ..Difference::new(Area::Access, true, text)

@@ -89,7 +89,7 @@ impl<'e, E: Iterator<Item = &'e [u8]>> Upcoming<E> {
     /// Call this before each entry. Skipping a call only costs speed.
     pub fn step(&mut self, registry: &Registry) {
         if self.expected == 0 {
-            let mut places = SmallVec::<[Place; ahead::TOGETHER]>::new();
+            let mut places = SmallVec::<Place, { ahead::TOGETHER }>::new();
             for entry in self.entries.by_ref().take(ahead::TOGETHER) {
                 // Most commands have their key first. A malformed entry is reported when it is applied.
                 let _malformed = self.requests.read(entry, |request| {

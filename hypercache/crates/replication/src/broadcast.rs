@@ -12,7 +12,7 @@ use tokio::sync::{Notify, oneshot};
 /// one relay task in each runtime, and that task wakes the others.
 #[derive(Debug, Default)]
 pub struct Broadcast {
-    relays: Mutex<SmallVec<[Relay; 2]>>,
+    relays: Mutex<SmallVec<Relay, 2>>,
 }
 
 #[derive(Debug)]

@@ -19,7 +19,7 @@ impl Replication {
             self.memory.changed.notify_one();
         }
         entries.sort_unstable_by_key(|entry| entry.partition);
-        let mut slots = SmallVec::<[_; 1]>::new();
+        let mut slots = SmallVec::<_, 1>::new();
         let write = (entries.len() > 1).then(|| Arc::new(()));
         for entry in &*entries {
             let Some(stream) = self.stream(entry.partition) else { continue };

@@ -350,7 +350,7 @@ impl Stream {
     /// Unlocks the state first: a woken sender may preempt this thread, and needs the lock.
     fn flush_with(&self, state: MutexGuard<'_, State>, wake: fn(&SenderSignal)) {
         self.flushed.store(state.backlog.last().index, Release);
-        let signals: SmallVec<[_; 4]> =
+        let signals: SmallVec<_, 4> =
             state.followers.values().map(|follower| Arc::clone(&follower.signal)).collect();
         drop(state);
         signals.iter().for_each(|signal| wake(signal));
@@ -512,7 +512,7 @@ impl Stream {
         // Copy the entries, because each is a slice of the receive buffer and would keep all of it alive.
         let mut chunk = std::mem::take(&mut self.state.lock().chunk);
         let copy = |entry: &Bytes| copy_if_long(entry).unwrap_or_else(|| copy_into(&mut chunk, entry));
-        let entries: SmallVec<[Bytes; 8]> = entries.iter().map(copy).collect();
+        let entries: SmallVec<Bytes, 8> = entries.iter().map(copy).collect();
         let mut state = self.state.lock();
         state.chunk = chunk;
         state.backlog.extend(era, entries);

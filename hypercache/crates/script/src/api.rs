@@ -179,7 +179,7 @@ pub fn sha1(text: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digest = sha1_smol::Sha1::from(text).digest().bytes();
     let mut digits = [0; 40];
-    for (pair, byte) in digits.chunks_exact_mut(2).zip(digest) {
+    for (pair, byte) in digits.as_chunks_mut::<2>().0.iter_mut().zip(digest) {
         pair.copy_from_slice(&[DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]);
     }
     String::from_utf8(digits.to_vec()).expect("the digits are ASCII")

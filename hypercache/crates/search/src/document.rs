@@ -5,7 +5,7 @@ use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::json::{Json, Node};
 use hypercache_data::value::view::ValueRef;
 use hypercache_protocol::number;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::definition::field::{Field, Kind};
@@ -21,9 +21,9 @@ pub struct Document(pub(crate) Result<Vec<Content>, usize>);
 #[derive(Debug, Clone)]
 pub enum Content {
     Missing,
-    Strings(SmallVec<[Box<[u8]>; 1]>),
+    Strings(SmallVec<Box<[u8]>, 1>),
     /// Numbers, or the geohash scores of points.
-    Numbers(SmallVec<[f64; 1]>),
+    Numbers(SmallVec<f64, 1>),
     /// The elements of any number of vectors.
     Vectors(Vec<f32>),
 }
@@ -91,9 +91,9 @@ fn read_hash(field: &Field, hash: &Hash, now: UnixMillis) -> Option<Content> {
     };
     let value = &*value.bytes();
     Some(match field.kind {
-        Kind::Text { .. } | Kind::Tag { .. } => Content::Strings(smallvec![value.into()]),
-        Kind::Numeric => Content::Numbers(smallvec![number::float(value)?]),
-        Kind::Geo => Content::Numbers(smallvec![geo::point(value)?.score()]),
+        Kind::Text { .. } | Kind::Tag { .. } => Content::Strings(SmallVec::from([value.into()])),
+        Kind::Numeric => Content::Numbers(SmallVec::from([number::float(value)?])),
+        Kind::Geo => Content::Numbers(SmallVec::from([geo::point(value)?.score()])),
         Kind::Vector(vector) => Content::Vectors(vector.element.decode(value, vector.dimension)?),
     })
 }

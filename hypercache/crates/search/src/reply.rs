@@ -51,7 +51,7 @@ pub enum Shown<'a> {
     Bytes(Element<'a>),
     Distance(f32),
     Node(&'a Node),
-    Nodes(SmallVec<[&'a Node; 1]>),
+    Nodes(SmallVec<&'a Node, 1>),
     Failed(json::Error),
 }
 

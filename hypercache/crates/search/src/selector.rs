@@ -27,7 +27,7 @@ impl Selector {
         Ok(steps.unwrap_or_else(|| Self::Query(text.into())))
     }
 
-    pub fn select<'d>(&self, document: &'d Json) -> Result<SmallVec<[&'d Node; 1]>, json::Error> {
+    pub fn select<'d>(&self, document: &'d Json) -> Result<SmallVec<&'d Node, 1>, json::Error> {
         Ok(match self {
             Self::One(steps) => document.follow(steps).map(|found| found.node).into_iter().collect(),
             Self::Children(steps) => match document.follow(steps).map(|found| found.node) {

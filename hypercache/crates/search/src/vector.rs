@@ -78,7 +78,7 @@ impl VectorIndex {
     /// Replaces a document's vectors, which are concatenated in `vectors`. Unchanged ones keep their place in
     /// the graph. New ones are scanned by every search until `maintain` has linked them.
     pub fn put(&mut self, document: u32, vectors: &[f32]) {
-        let mut nodes = SmallVec::<[u32; 4]>::new();
+        let mut nodes = SmallVec::<u32, 4>::new();
         for vector in vectors.chunks_exact(self.storage.dimension()) {
             let (node, is_new) = self.storage.intern(vector);
             if is_new && let Some(graph) = &mut self.graph {

@@ -90,7 +90,7 @@ impl Assignments {
 
     /// Updates an assignment, and returns whether its thread changed. `cpu` returns the connection's incoming CPU.
     pub(super) fn renew(&self, assignment: &mut Assignment, cpu: impl FnOnce() -> Option<usize>) -> bool {
-        let wanted = self.reports_wanted.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let wanted = self.reports_wanted.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         let cpu = wanted.ok().and_then(|_| cpu());
         let mut plan = self.plan.lock();
         let own = if assignment.revision < plan.reset {

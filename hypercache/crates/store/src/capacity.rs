@@ -85,7 +85,7 @@ pub struct Layout {
 }
 
 /// The size of each partition in a `Layout`.
-pub(crate) type Sizes = SmallVec<[Size; 32]>;
+pub(crate) type Sizes = SmallVec<Size, 32>;
 
 /// The data on one holder.
 #[derive(Debug, Clone, Copy, Default)]

@@ -11,7 +11,7 @@ use crate::{Registry, Store};
 #[derive(Debug, Default)]
 pub struct Leadership {
     /// Sorted by partition.
-    decided: SmallVec<[(Partition, bool); 2]>,
+    decided: SmallVec<(Partition, bool), 2>,
 }
 
 impl Leadership {

@@ -161,7 +161,7 @@ impl Pressure {
         if resident_bytes < Level::Elevated.mark(self.limit().bytes) {
             let next = self.next_measurement(resident_bytes, data_bytes);
             // The monitor may have left the normal level meanwhile.
-            _ = self.normal_below.fetch_update(Relaxed, Relaxed, |known| (known != 0).then_some(next));
+            _ = self.normal_below.try_update(Relaxed, Relaxed, |known| (known != 0).then_some(next));
         } else {
             self.normal_below.store(0, Relaxed);
             self.level.fetch_max(Level::Elevated as u8, Relaxed);

@@ -44,7 +44,7 @@ pub struct Entry {
     /// The requests that repeat the changes (`persistence::record`), with cluster-wide store numbers.
     pub record: Vec<u8>,
     /// The changed shards of the partition.
-    pub shards: SmallVec<[u32; 4]>,
+    pub shards: SmallVec<u32, 4>,
     /// Whether a changed store has no WAL.
     pub is_unlogged: bool,
 }

@@ -1,9 +1,11 @@
 //! Reads jemalloc's statistics and purges its unused pages.
 
+mod control;
 mod global;
 mod options;
 pub mod sparse;
 
+use std::ffi::{CStr, CString};
 use std::hint::black_box;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -11,15 +13,16 @@ use std::time::{Duration, Instant};
 pub use global::Jemalloc;
 pub use options::OPTIONS;
 use parking_lot::Mutex;
-use tikv_jemalloc_ctl::{Access, AsName, epoch, stats, thread};
 
 /// The size of the allocation that detects whether jemalloc is the global allocator.
 const PROBE_BYTES: usize = 64 << 10;
 
 /// The bytes in thread caches, over all arenas. 4096 is `MALLCTL_ARENAS_ALL`.
-const THREAD_CACHES: &str = "stats.arenas.4096.tcache_bytes\0";
+const THREAD_CACHES: &CStr = c"stats.arenas.4096.tcache_bytes";
 /// The unused resident pages, over all arenas.
-const DIRTY_PAGES: &str = "stats.arenas.4096.pdirty\0";
+const DIRTY_PAGES: &CStr = c"stats.arenas.4096.pdirty";
+/// Whether the calling thread has a cache.
+const THREAD_CACHE_ENABLED: &CStr = c"thread.tcache.enabled";
 
 /// A purge ends when this fraction of the dirty pages is left, or `DIRTY_BYTES_LEFT_MIN`. It cannot aim for zero,
 /// because other threads keep freeing memory.
@@ -36,20 +39,21 @@ pub struct States(Vec<(&'static str, u64)>);
 impl States {
     /// The result is empty if the process does not use jemalloc.
     pub fn read() -> Self {
-        if !is_jemalloc() || epoch::advance().is_err() {
+        if !is_jemalloc() || refresh_statistics().is_none() {
             return Self::default();
         }
         let states = [
-            ("allocated", stats::allocated::read()),
-            ("active", stats::active::read()),
-            ("resident", stats::resident::read()),
-            ("retained", stats::retained::read()),
-            ("metadata", stats::metadata::read()),
-            ("mapped", stats::mapped::read()),
+            ("allocated", c"stats.allocated"),
+            ("active", c"stats.active"),
+            ("resident", c"stats.resident"),
+            ("retained", c"stats.retained"),
+            ("metadata", c"stats.metadata"),
+            ("mapped", c"stats.mapped"),
             // Freed into a thread cache, but still counted as allocated.
-            ("thread_caches", Access::read(THREAD_CACHES.name())),
+            ("thread_caches", THREAD_CACHES),
         ];
-        Self(states.into_iter().filter_map(|(state, bytes)| Some((state, bytes.ok()? as u64))).collect())
+        let read = |(state, name)| Some((state, control::read::<usize>(name)? as u64));
+        Self(states.into_iter().filter_map(read).collect())
     }
 
     pub fn of(&self, wanted: &str) -> Option<u64> {
@@ -93,15 +97,14 @@ pub fn purge_after_freeing(bytes: u64) {
 /// Releases unused pages by setting each arena's decay time to 0 and restoring it. Returns whether any arena accepted
 /// the setting.
 fn decay_immediately() -> bool {
-    let Ok(arenas) = tikv_jemalloc_ctl::arenas::narenas::read() else { return false };
+    let Some(arenas) = control::read::<u32>(c"arenas.narenas") else { return false };
     let mut accepted = false;
     for arena in 0..arenas {
         for kind in ["dirty", "muzzy"] {
-            let name = format!("arena.{arena}.{kind}_decay_ms\0");
-            let name = name.name();
+            let name = CString::new(format!("arena.{arena}.{kind}_decay_ms")).unwrap_or_default();
             // The setting does not exist in an uninitialized arena.
-            let Ok(before) = Access::<isize>::update(name, 0) else { continue };
-            accepted |= Access::<isize>::write(name, before).is_ok();
+            let Some(before) = control::replace(&name, 0_isize) else { continue };
+            accepted |= control::replace(&name, before).is_some();
         }
     }
     accepted
@@ -110,22 +113,47 @@ fn decay_immediately() -> bool {
 /// Makes the calling thread free memory directly. Its cache would keep blocks from all over the heap, and so their pages.
 pub fn disable_thread_cache() {
     // Without jemalloc there is no such cache.
-    Access::write("thread.tcache.enabled\0".name(), false).unwrap_or_default();
+    control::replace(THREAD_CACHE_ENABLED, false);
 }
 
 /// Returns the calling thread's cached blocks and all unused pages to the OS. A slab that reused such pages would be wholly
 /// resident from its first block.
 pub fn release_temporary_memory() {
-    let cache = "thread.tcache.enabled\0".name();
-    let had_cache = Access::update(cache, false).unwrap_or(false);
+    let had_cache = control::replace(THREAD_CACHE_ENABLED, false).unwrap_or(false);
     purge();
-    Access::write(cache, had_cache).unwrap_or_default();
+    control::replace(THREAD_CACHE_ENABLED, had_cache);
+}
+
+/// Does nothing if this build of jemalloc has no background threads.
+pub fn stop_background_threads() {
+    control::replace(c"background_thread", false);
+}
+
+/// The size of jemalloc's resident pages.
+pub fn resident_bytes() -> Option<u64> {
+    refresh_statistics()?;
+    control::read::<usize>(c"stats.resident").map(|bytes| bytes as u64)
 }
 
 /// The size of the unused resident pages, or 0 if it is unavailable.
 fn dirty_bytes() -> usize {
-    let pages: usize = epoch::advance().and_then(|_| Access::read(DIRTY_PAGES.name())).unwrap_or(0);
-    pages * Access::<usize>::read("arenas.page\0".name()).unwrap_or(0)
+    let pages: usize = refresh_statistics().and_then(|_| control::read(DIRTY_PAGES)).unwrap_or(0);
+    pages * control::read::<usize>(c"arenas.page").unwrap_or(0)
+}
+
+/// jemalloc reports the statistics that it collected at the last change of its epoch.
+fn refresh_statistics() -> Option<u64> {
+    control::replace(c"epoch", 1)
+}
+
+/// The bytes that the calling thread has allocated from jemalloc since it started.
+pub fn thread_allocated_bytes() -> Option<u64> {
+    control::read(c"thread.allocated")
+}
+
+/// The bytes that the calling thread has returned to jemalloc since it started.
+pub fn thread_freed_bytes() -> Option<u64> {
+    control::read(c"thread.deallocated")
 }
 
 pub fn is_jemalloc() -> bool {
@@ -134,11 +162,10 @@ pub fn is_jemalloc() -> bool {
 }
 
 /// jemalloc is always linked, so only an allocation shows whether it is in use.
-fn jemalloc_serves() -> Result<bool, tikv_jemalloc_ctl::Error> {
-    let allocated = thread::allocatedp::read()?;
-    let before = allocated.get();
+fn jemalloc_serves() -> Option<bool> {
+    let before = thread_allocated_bytes()?;
     let probe: Vec<u8> = black_box(Vec::with_capacity(PROBE_BYTES));
-    let after = allocated.get();
+    let after = thread_allocated_bytes()?;
     drop(probe);
-    Ok(after - before >= PROBE_BYTES as u64)
+    Some(after - before >= PROBE_BYTES as u64)
 }

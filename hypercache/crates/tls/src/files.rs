@@ -77,6 +77,10 @@ pub(super) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
 pub(super) fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
     let read = chain.iter().map(|certificate| x509_cert::Certificate::from_der(certificate).ok());
     let read: Vec<x509_cert::Certificate> = read.collect::<Option<_>>()?;
-    let ends = read.iter().map(|read| read.tbs_certificate.validity.not_after.to_unix_duration().as_secs());
-    Some(Certificate { subject: read.first()?.tbs_certificate.subject.to_string(), not_after: ends.min()? })
+    let ends =
+        read.iter().map(|read| read.tbs_certificate().validity().not_after.to_unix_duration().as_secs());
+    Some(Certificate {
+        subject: read.first()?.tbs_certificate().subject().to_string(),
+        not_after: ends.min()?,
+    })
 }

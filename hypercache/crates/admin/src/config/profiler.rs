@@ -101,7 +101,7 @@ fn set_output_limits<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, 
         return Err("Wrong number of arguments in buffer limit configuration.".to_owned());
     }
     let mut changes: Vec<(ClientClass, OutputLimit)> = Vec::new();
-    for group in words.chunks_exact(4) {
+    for group in words.as_chunks::<4>().0 {
         let class = class(group[0]).ok_or("Invalid client class specified in buffer limit configuration.")?;
         let bytes = |word: &str| memory(word, 0, i64::MAX).map_err(|_| WRONG_VALUE);
         let seconds = integer(group[3], 0, i64::MAX).map_err(|_| WRONG_VALUE)?;

@@ -78,7 +78,7 @@ impl LogContents {
         let entries: Vec<Entry> = self.entries.values().cloned().collect();
         let vote = self.vote.map(Record::Vote);
         let purged = self.purged.map(Record::Purged);
-        let entries = Some(Record::Entries(entries)).filter(|_| !self.entries.is_empty());
+        let entries = (!self.entries.is_empty()).then_some(Record::Entries(entries));
         self.format.map(Record::Format).into_iter().chain(vote).chain(purged).chain(entries).collect()
     }
 }

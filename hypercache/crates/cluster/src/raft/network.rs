@@ -8,7 +8,7 @@ use bytes::Bytes;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -132,7 +132,7 @@ pub(super) struct RaftPeer {
 impl RaftPeer {
     /// Fails while the vote guard is active, because a leader may rely on this node not being a candidate.
     fn may_ask_for_votes(&self, rpc: &VoteRequest<Types>) -> Result<(), RPCError<Types>> {
-        if rpc.leadership_transfer || !self.network.transport.vote_guard.is_active() {
+        if rpc.leadership_transfer_from.is_some() || !self.network.transport.vote_guard.is_active() {
             return Ok(());
         }
         let reason = CallError::Refused(VOTE_REFUSED.into());
@@ -148,7 +148,7 @@ impl RaftPeer {
         Candidacy {
             vote: (&rpc.vote).into(),
             last: place(rpc.last_log_id.as_ref()),
-            is_transfer: rpc.leadership_transfer,
+            is_transfer: rpc.leadership_transfer_from.is_some(),
             outline: self.network.log.outline(self.network.machine.outline()),
         }
     }
@@ -183,21 +183,21 @@ impl RaftNetworkV2<Types> for RaftPeer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let message = Message::Append {
             vote: (&rpc.vote).into(),
             after: place(rpc.prev_log_id.as_ref()),
             entries: rpc.entries.iter().map(Entry::from).collect(),
             committed: place(rpc.leader_commit.as_ref()),
         };
-        match self.ask(message, &option).await? {
-            Reply::Appended => Ok(AppendEntriesResponse::Success),
-            Reply::AppendedUpTo(last) => Ok(AppendEntriesResponse::PartialSuccess(log_id(last))),
-            Reply::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Reply::HigherVote(vote) => {
-                Ok(AppendEntriesResponse::HigherVote(Self::follower_vote(vote, &rpc.vote)))
+        match (self.ask(message, &option).await?, rpc.prev_log_id) {
+            (Reply::Appended, previous) => Ok(Ok(rpc.entries.last().map(|entry| entry.log_id).or(previous))),
+            (Reply::AppendedUpTo(last), _) => Ok(Ok(log_id(last))),
+            (Reply::Conflict, Some(log_id)) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+            (Reply::HigherVote(vote), _) => {
+                Ok(Err(AppendError::HigherVote(Self::follower_vote(vote, &rpc.vote))))
             }
-            other => Err(unexpected_reply(&other)),
+            (other, _) => Err(unexpected_reply(&other)),
         }
     }
 
@@ -304,10 +304,10 @@ pub(super) async fn read(running: &Running, body: &[u8], note_transfer: impl Fn(
         }
         _ => {}
     }
-    encode(&answer(raft, envelope.message).await?)
+    encode(&answer(raft, log, envelope.message).await?)
 }
 
-async fn answer(raft: &Raft, message: Message) -> Result<Reply, String> {
+async fn answer(raft: &Raft, log: &RaftLog, message: Message) -> Result<Reply, String> {
     Ok(match message {
         Message::Append { vote, after, entries, committed } => {
             let entries = entries.into_iter().map(Entry::entry).collect::<Result<_, _>>()?;
@@ -318,17 +318,17 @@ async fn answer(raft: &Raft, message: Message) -> Result<Reply, String> {
                 leader_commit: log_id(committed),
             };
             match raft.append_entries(request).await.map_err(|error| error.to_string())? {
-                AppendEntriesResponse::Success => Reply::Appended,
-                AppendEntriesResponse::PartialSuccess(last) => Reply::AppendedUpTo(place(last.as_ref())),
-                AppendEntriesResponse::Conflict => Reply::Conflict,
-                AppendEntriesResponse::HigherVote(vote) => Reply::HigherVote((&vote).into()),
+                // A follower accepts all entries of a request or none.
+                Ok(_) => Reply::Appended,
+                Err(AppendError::Conflict { .. }) => Reply::Conflict,
+                Err(AppendError::HigherVote(vote)) => Reply::HigherVote((&vote).into()),
             }
         }
         Message::Vote(candidacy) => {
-            granted(&raft.vote(request(candidacy)).await.map_err(|error| error.to_string())?)
+            granted(&raft.vote(request(candidacy, log)).await.map_err(|error| error.to_string())?)
         }
         Message::PreVote(candidacy) => {
-            granted(&raft.pre_vote(request(candidacy)).await.map_err(|error| error.to_string())?)
+            granted(&raft.pre_vote(request(candidacy, log)).await.map_err(|error| error.to_string())?)
         }
         Message::Install { vote, state } => {
             let meta = meta_of(&state).map_err(|error| error.to_string())?;
@@ -350,9 +350,11 @@ async fn answer(raft: &Raft, message: Message) -> Result<Reply, String> {
     })
 }
 
-fn request(candidacy: Candidacy) -> VoteRequest<Types> {
+/// openraft honours a transfer only if it names the leader that the voter follows. The message names no leader, so this
+/// node's own vote stands in.
+fn request(candidacy: Candidacy, log: &RaftLog) -> VoteRequest<Types> {
     let mut request = VoteRequest::new(candidacy.vote.into(), log_id(candidacy.last));
-    request.leadership_transfer = candidacy.is_transfer;
+    request.leadership_transfer_from = log.vote().filter(|_| candidacy.is_transfer).map(Into::into);
     request
 }
 

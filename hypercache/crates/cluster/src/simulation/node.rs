@@ -255,7 +255,7 @@ impl Node {
 
     /// Creates and drops stores repeatedly.
     async fn change_stores(self: Arc<Self>) {
-        for round in 0.. {
+        for round in 0..u32::MAX {
             sleep(Duration::from_millis(rand::random_range(100..3000))).await;
             let name = format!("{}-{}-{round}", name(self.config.number), self.config.clock);
             let change = Change::MakeStore(Rules::of(&config::Store::named(name.clone())));

@@ -17,7 +17,7 @@ pub(super) fn prefetch_keys(held: &[Lock<'_>], places: &[Place]) {
         while locks.next_if(|lock| (lock.store(), lock.shard()) < (place.store, place.shard)).is_some() {}
         locks.peek().map(|lock| lock.data.ahead(place.hash))
     });
-    let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> = keys.collect();
+    let mut keys: SmallVec<Ahead<'_>, TOGETHER> = keys.collect();
     ahead::prefetch_keys(&mut keys);
 }
 

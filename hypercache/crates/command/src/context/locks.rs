@@ -59,7 +59,7 @@ pub struct Place {
 }
 
 /// The locations of several keys. Most commands have few.
-pub type Places = SmallVec<[Place; 4]>;
+pub type Places = SmallVec<Place, 4>;
 
 impl Place {
     /// The location of `key`, or `None` if the store does not exist.
@@ -112,7 +112,7 @@ impl<'a> Locks<'a> {
         registry: &'a Registry,
         keys: impl Iterator<Item = (usize, &'k [u8])>,
     ) -> Result<Self, ReplyError> {
-        let keys: SmallVec<[_; 4]> = keys.collect();
+        let keys: SmallVec<_, 4> = keys.collect();
         let places = || keys.iter().filter_map(|(store, key)| Place::of(registry, *store, key)).collect();
         unchanged(registry, || Self::of_places(registry, places()))
     }
@@ -164,7 +164,7 @@ impl<'a> Locks<'a> {
     pub fn of_places(registry: &'a Registry, mut wanted: Places) -> Result<Self, ReplyError> {
         let epoch = registry.epoch();
         wanted.sort_unstable();
-        let mut shards: SmallVec<[(usize, usize); 16]> =
+        let mut shards: SmallVec<(usize, usize), 16> =
             wanted.iter().map(|place| (place.store, place.shard)).collect();
         shards.dedup();
         let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;

@@ -34,7 +34,7 @@ impl Streams for MixedCluster {
     }
 
     fn leads(&self, _: Partition) -> bool {
-        self.questions_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+        self.questions_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     fn has_local_replica(&self, _: Partition) -> bool {

@@ -30,7 +30,7 @@ struct Work<'a> {
     store: usize,
     wal_policy: Option<WalPolicy>,
     /// The entries for the replication streams.
-    passing: SmallVec<[Entry; 1]>,
+    passing: SmallVec<Entry, 1>,
     streams: Option<&'a dyn Streams>,
     /// The commands for Redis replicas.
     feed: Option<Box<(&'a Feed, Batch)>>,

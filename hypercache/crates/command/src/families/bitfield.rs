@@ -141,7 +141,7 @@ impl Field {
     }
 }
 
-type Operations = SmallVec<[(Field, Operation); 4]>;
+type Operations = SmallVec<(Field, Operation), 4>;
 
 fn parse(args: Args<'_>, read_only: bool) -> Result<Operations, ReplyError> {
     let (mut operations, mut overflow) = (Operations::new(), Overflow::Wrap);

@@ -279,7 +279,7 @@ fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved
     })
 }
 
-type DerivedKey = SmallVec<[u8; 64]>;
+type DerivedKey = SmallVec<u8, 64>;
 
 /// The key and the hash field that a pattern with a `*` names for an element.
 fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(DerivedKey, Option<&'p [u8]>)> {
@@ -290,11 +290,10 @@ fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(DerivedKey, Option<
         Some(at) => (&after[..at], Some(&after[at + 2..])),
         None => (after, None),
     };
-    let mut key = DerivedKey::from_elem(0, before.len() + element.len() + after.len());
-    let (start, rest) = key.split_at_mut(before.len());
-    start.copy_from_slice(before);
-    rest[..element.len()].copy_from_slice(element);
-    rest[element.len()..].copy_from_slice(after);
+    let mut key = DerivedKey::with_capacity(before.len() + element.len() + after.len());
+    for part in [before, element, after] {
+        key.extend_from_slice_copy(part);
+    }
     Some((key, field))
 }
 

@@ -28,7 +28,7 @@ pub(super) fn strict(argument: &[u8]) -> Result<Id, ReplyError> {
 }
 
 /// The IDs of one command.
-pub(super) type Ids = SmallVec<[Id; 8]>;
+pub(super) type Ids = SmallVec<Id, 8>;
 
 /// Reads each argument with `strict`.
 pub(super) fn all(arguments: Args<'_>) -> Result<Ids, ReplyError> {

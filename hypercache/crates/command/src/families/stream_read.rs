@@ -112,10 +112,10 @@ fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 /// blocked command must return the entries after that ID, and not resolve `$` again when it wakes.
 fn since(args: Args<'_>, ids: Args<'_>, after: &[Id]) -> Option<OwnedArgs> {
     ids.iter().find(|id| *id == b"$")?;
-    let before = args.first(args.len() - ids.len()).iter().map(SmallVec::from_slice);
+    let before = args.first(args.len() - ids.len()).iter().map(SmallVec::from);
     let resolved = ids.iter().zip(after).map(|(id, after)| match id {
         b"$" => after.text(),
-        id => SmallVec::from_slice(id),
+        id => SmallVec::from(id),
     });
     Some(OwnedArgs::new(before.chain(resolved)))
 }
@@ -270,7 +270,7 @@ fn reserve_delivery(
     request: &Request<'_>,
     wanted: &[Start],
     reply: &mut ReplyWriter,
-) -> Result<SmallVec<[Reservation<'static>; 2]>, ReplyError> {
+) -> Result<SmallVec<Reservation<'static>, 2>, ReplyError> {
     let (mut reply_bytes, mut reservations) = (0, SmallVec::new());
     for (key, wanted) in request.keys.iter().zip(wanted) {
         let Some(stream) = cx.seen_collection::<Stream>(key) else { continue };

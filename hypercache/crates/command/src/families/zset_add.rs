@@ -142,7 +142,7 @@ fn zincrby(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 }
 
 /// Parses pairs of score and member. Most commands have only one.
-fn parse_pairs(pairs: Args<'_>) -> Result<SmallVec<[Pair<'_>; 1]>, ReplyError> {
+fn parse_pairs(pairs: Args<'_>) -> Result<SmallVec<Pair<'_>, 1>, ReplyError> {
     let scores = pairs.iter().step_by(2).map(|score| zset_bounds::score(score).ok_or(error::NOT_A_FLOAT));
     let members = pairs.iter().skip(1).step_by(2);
     scores

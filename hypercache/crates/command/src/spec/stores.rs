@@ -4,7 +4,7 @@ use hypercache_protocol::resp::Args;
 use smallvec::SmallVec;
 
 /// Positions among a request's arguments.
-pub type Positions = SmallVec<[usize; 2]>;
+pub type Positions = SmallVec<usize, 2>;
 
 /// Finds the arguments that name a store. A position may be beyond the last argument.
 type Finder = fn(Args<'_>) -> Positions;
@@ -43,7 +43,7 @@ impl StoreAccess {
 
 /// Finds the argument at `AT`.
 pub fn argument<const AT: usize>(_: Args<'_>) -> Positions {
-    Positions::from_slice(&[AT])
+    Positions::from([AT])
 }
 
 /// Finds the value of each `STORE` option, among pairs of option and value that begin at `FROM`.

@@ -111,7 +111,7 @@ impl Timed {
 
     #[inline(never)]
     pub fn of(all: impl Iterator<Item = Due>) -> Self {
-        let mut all: SmallVec<[Due; 96]> = all.collect();
+        let mut all: SmallVec<Due, 96> = all.collect();
         let listed = all.len().min(LISTED_MAX);
         if listed < all.len() {
             all.select_nth_unstable(listed);

@@ -78,7 +78,7 @@ impl Directory {
         let run = self.run(hash, depth);
         self.segments[run].fill(segment);
         let before = self.depth;
-        while self.depth > 0 && self.segments.chunks_exact(2).all(|pair| pair[0] == pair[1]) {
+        while self.depth > 0 && self.segments.as_chunks::<2>().0.iter().all(|pair| pair[0] == pair[1]) {
             self.segments = self.segments.iter().step_by(2).copied().collect();
             self.depth -= 1;
         }

@@ -31,7 +31,7 @@ pub fn covers_prefix(pattern: &[u8], prefix: &[u8]) -> bool {
 /// The pattern that matches exactly the texts that begin with `prefix`.
 pub fn of_prefix(prefix: &[u8]) -> Vec<u8> {
     let escaped = |byte: &u8| b"*?[\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
-    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+    prefix.iter().flat_map(escaped).chain(*b"*").collect()
 }
 
 fn matches_folded(pattern: &[u8], text: &[u8], fold: impl Fn(u8) -> u8 + Copy) -> bool {

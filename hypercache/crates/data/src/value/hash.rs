@@ -154,9 +154,8 @@ impl Hash {
         let Some((number, rest)) = self.fields().find(name.raw()) else { return false };
         let place = Place::new(number, rest);
         if place.deadline != deadline {
-            let value = SmallVec::<[u8; 128]>::from_slice(
-                &Pair::take(Element::Bytes(field), &mut { rest }).value.bytes(),
-            );
+            let value =
+                SmallVec::<u8, 128>::from(&*Pair::take(Element::Bytes(field), &mut { rest }).value.bytes());
             with_parts(&name, Element::Bytes(&value), deadline, |parts| {
                 self.put(Some(place), parts, deadline)
             });

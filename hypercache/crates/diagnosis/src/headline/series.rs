@@ -30,7 +30,7 @@ pub(crate) fn series(finding: &Finding, viewer: &Viewer) -> Vec<Document> {
 }
 
 fn cause(finding: &Finding) -> Option<Series> {
-    let actor = Some(&finding.actor).filter(|_| finding.operator().is_none())?;
+    let actor = finding.operator().is_none().then_some(&finding.actor)?;
     let pattern = |name| {
         let subject = Subject::new(Class::Pattern, Some(&actor.store), &actor.pattern);
         (!actor.pattern.is_empty()).then_some((name, Some(subject)))

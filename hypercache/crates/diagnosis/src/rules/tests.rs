@@ -166,11 +166,11 @@ fn clients_are_judged_by_cpu_time_and_connection_use() {
 fn keys_are_judged_by_share_rate_and_type() {
     for (kinds, rate, total) in [(&["hot-key"][..], 900.0, 2e3), (&[], 900.0, 2e4), (&[], 90.0, 100.0)] {
         expect(kinds, |it| {
-            (it.stores[0].hot_keys.keys, it.stores[0].hot_keys.total) = (vec![([b'k'].into(), rate)], total)
+            (it.stores[0].hot_keys.keys, it.stores[0].hot_keys.total) = (vec![((*b"k").into(), rate)], total)
         });
     }
     for (kinds, kind) in [(&["big-value"][..], "string"), (&[], "hash")] {
-        expect(kinds, |it| it.stores[0].big_keys.push(([b'k'].into(), kind.into(), 2 << 20)));
+        expect(kinds, |it| it.stores[0].big_keys.push(((*b"k").into(), kind.into(), 2 << 20)));
     }
 }
 
@@ -189,7 +189,7 @@ fn one_outlier_is_not_a_slow_disk_or_replica() {
 #[test]
 fn the_worst_comes_first_and_a_missing_node_is_never_healthy() {
     let mut evidence = healthy();
-    evidence.stores[0].big_keys.push(([b'k'].into(), "string".into(), 2 << 20));
+    evidence.stores[0].big_keys.push(((*b"k").into(), "string".into(), 2 << 20));
     evidence.stores[0].rejects_writes = true;
     let missing = vec![Missing { node: "n2".into(), reason: "did not respond".to_owned().into() }];
     let found = findings(&Survey { replies: vec![("n1".into(), evidence)], missing });

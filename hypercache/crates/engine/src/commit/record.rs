@@ -93,13 +93,13 @@ impl Engine {
         };
         let positions = table().resolve(args).spec.keys.positions(args);
         let keys = positions.filter_map(|at| Some((section(&args[at])?, &args[at])));
-        let keys: SmallVec<[(Section, &[u8]); 4]> = keys.collect();
+        let keys: SmallVec<(Section, &[u8]), 4> = keys.collect();
         let Some((first, _)) = keys.first() else {
             return self.pass_flush_on(locks, (streams, store), with, args);
         };
         if keys.iter().all(|(section, _)| section.partition == first.partition) {
             if streams.has_replicas(first.partition) {
-                let shards: SmallVec<[u32; 4]> = keys.iter().map(|(section, _)| section.shard).collect();
+                let shards: SmallVec<u32, 4> = keys.iter().map(|(section, _)| section.shard).collect();
                 locks.writes.pass_on(streams, (first.partition, &shards), is_volatile(), encode(with, args));
             }
             return;

@@ -150,7 +150,7 @@ fn install(state: &NodeState, index: usize, number: u64, in_cluster: &Rules) -> 
         rules.persistence.mode = PersistenceMode::Disabled;
     }
     // `SWAPDB` moves the numbers of numbered databases, so those come from the manifest.
-    let number = Some(number).filter(|_| !config::database::is_numbered(index, &rules.name));
+    let number = (!config::database::is_numbered(index, &rules.name)).then_some(number);
     let Some(store) = registry.get(index) else {
         let name = |index, name: &str| state.telemetry.meters().name_store(index, Some(name));
         return registry.create_at(Some(index), number, rules, name).map(drop).map_err(|it| it.to_string());

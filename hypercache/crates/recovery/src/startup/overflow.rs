@@ -187,7 +187,7 @@ impl Overflow {
             return self.has_overflowed();
         }
         let (command, Some(store)) = (table().resolve(args), self.registry.get(index)) else { return false };
-        let mut keys: SmallVec<[_; 4]> =
+        let mut keys: SmallVec<_, 4> =
             command.spec.keys.positions(args).map(|at| (store, &args[at])).collect();
         if let Some(Ok(Some((other, at)))) = command.spec.other_store.map(|plan| plan(args, &self.registry)) {
             keys.extend(self.registry.get(other).map(|other| (other, &args[at])));

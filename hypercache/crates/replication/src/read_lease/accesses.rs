@@ -61,7 +61,7 @@ pub(super) async fn run(replication: Weak<Replication>, reports: Arc<Reports>) {
     let refill = |credit: i64| Some(CREDIT_MAX.min(credit + CREDIT_PER_INTERVAL));
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let before = reports.credit.fetch_update(AcqRel, Relaxed, refill).unwrap_or_default();
+        let before = reports.credit.try_update(AcqRel, Relaxed, refill).unwrap_or_default();
         let Some(replication) = replication.upgrade() else { return };
         replication.report_reads().await;
         drop(replication);
@@ -128,7 +128,7 @@ impl Replication {
         }
         for reads in reads.chunk_by(|one, next| one.0 == next.0).flat_map(|reads| reads.chunks(TOGETHER)) {
             let Some(keyspace) = self.registry().shared(reads[0].0).map(Store::keyspace) else { continue };
-            let keys: SmallVec<[&[u8]; TOGETHER]> = reads.iter().map(|(_, key, _)| *key).collect();
+            let keys: SmallVec<&[u8], TOGETHER> = reads.iter().map(|(_, key, _)| *key).collect();
             keyspace.prefetch_keys(&keys);
             for (_, key, read) in reads {
                 let key = keyspace.hashed(key);

@@ -27,11 +27,11 @@ pub enum Stored {
     Nothing,
     Terms {
         /// The words in order, or the tags.
-        ids: SmallVec<[u32; 4]>,
+        ids: SmallVec<u32, 4>,
         /// The value for `SORTBY`, unless it equals the first term.
         sorted: Option<Box<[u8]>>,
     },
-    Numbers(SmallVec<[f64; 1]>),
+    Numbers(SmallVec<f64, 1>),
 }
 
 impl Stored {

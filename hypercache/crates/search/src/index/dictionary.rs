@@ -34,7 +34,7 @@ pub struct Dictionary {
 #[derive(Debug)]
 struct Term {
     text: Arc<[u8]>,
-    fields: SmallVec<[(usize, Postings); 1]>,
+    fields: SmallVec<(usize, Postings), 1>,
 }
 
 impl Term {

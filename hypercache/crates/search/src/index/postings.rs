@@ -14,7 +14,7 @@ const CONTAINER_BYTES: usize = 48;
 
 #[derive(Debug)]
 pub enum Postings {
-    Few(SmallVec<[u32; 4]>),
+    Few(SmallVec<u32, 4>),
     Many(Box<Many>),
 }
 
@@ -139,6 +139,6 @@ impl Postings {
     }
 }
 
-pub fn list_bytes<A: smallvec::Array>(list: &SmallVec<A>) -> usize {
-    if list.spilled() { size_class(list.capacity() * size_of::<A::Item>()) } else { 0 }
+pub fn list_bytes<T, const INLINE: usize>(list: &SmallVec<T, INLINE>) -> usize {
+    if list.spilled() { size_class(list.capacity() * size_of::<T>()) } else { 0 }
 }

@@ -40,7 +40,7 @@ pub struct Hit {
     pub order: Vec<u8>,
     pub(crate) score: f64,
     /// The distance that each vector query found.
-    pub(crate) distances: SmallVec<[Option<f32>; 1]>,
+    pub(crate) distances: SmallVec<Option<f32>, 1>,
 }
 
 impl Index {
@@ -161,7 +161,7 @@ impl Search<'_> {
     fn hit(&self, id: u32, score: f64) -> Option<Hit> {
         let Matcher { index, query, .. } = &self.matcher;
         let entry = index.entries.get(id)?;
-        let distances: SmallVec<_> =
+        let distances: SmallVec<_, 1> =
             (0..query.vectors.len()).map(|at| self.matcher.distance(at, id)).collect();
         let mut order = Vec::with_capacity(entry.key.len() + 24);
         self.write_order(id, entry, score, &mut order);

@@ -223,8 +223,8 @@ impl Storage {
     }
 
     /// Sets a document's nodes, which are sorted and distinct. Returns the nodes that have lost their last owner.
-    pub(super) fn assign(&mut self, document: u32, nodes: &[u32]) -> SmallVec<[u32; 4]> {
-        let mut old = SmallVec::<[u32; 4]>::from_slice(self.nodes_of(document));
+    pub(super) fn assign(&mut self, document: u32, nodes: &[u32]) -> SmallVec<u32, 4> {
+        let mut old = SmallVec::<u32, 4>::from(self.nodes_of(document));
         if *old == *nodes {
             return SmallVec::new();
         }

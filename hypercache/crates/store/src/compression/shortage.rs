@@ -205,7 +205,7 @@ impl Registry {
         demand: &mut Demand<'_, '_, '_>,
     ) -> (Relief, u64) {
         let with_last = |store: &'a Store| (store, demand.last.unwrap_or_else(|| store.last_step_of_write()));
-        let stores: smallvec::SmallVec<[_; 16]> = stores.map(with_last).collect();
+        let stores: smallvec::SmallVec<_, 16> = stores.map(with_last).collect();
         let mut progress = Progress {
             pressure: self.pressure(),
             freed: 0,

@@ -34,7 +34,7 @@ impl Interests {
     pub fn select(&self, selection: Selection) {
         let change = |word: u64| Some(word & !SELECTED | selection.bits());
         // The closure always returns `Some`, so this cannot fail.
-        let _before = self.0.fetch_update(SeqCst, SeqCst, change);
+        let _before = self.0.try_update(SeqCst, SeqCst, change);
     }
 
     /// Call this before the client watches its first key.

@@ -8,8 +8,7 @@ pub const OPTIONS: &CStr = options(std::env::consts::ARCH, option_env!("JEMALLOC
 /// One arena per CPU instead of four, because each has its own metadata and partly filled slabs. A thread caches at most
 /// 64 blocks of each size instead of 200, and eight of each size above 1 KB. A block of 16 KB or more gets no extra
 /// page for a random offset.
-const COMMON: &CStr =
-    c"narenas_ratio:1,cache_oblivious:false,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8";
+const COMMON: &CStr = c"narenas_ratio:1,cache_oblivious:false,tcache_ncached_max:1-1024:64|1025-32768:8";
 
 /// `COMMON`, and slab sizes.
 ///
@@ -17,7 +16,7 @@ const COMMON: &CStr =
 /// 3%. Free slabs of that size are also not coalesced as they are freed, but all together at the first purge, which
 /// takes milliseconds after a flush.
 const LARGER_SLABS: &CStr =
-    c"narenas_ratio:1,cache_oblivious:false,tcache_nslots_small_max:64,tcache_ncached_max:1025-32768:8,\
+    c"narenas_ratio:1,cache_oblivious:false,tcache_ncached_max:1-1024:64|1025-32768:8,\
     slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|\
     512-512:4|768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|\
     12288-12288:6";
@@ -34,9 +33,10 @@ const fn options(architecture: &str, page_bits: Option<&str>) -> &'static CStr {
 
 #[cfg(test)]
 mod tests {
-    use tikv_jemalloc_ctl::{Access, AsName};
+    use std::ffi::CString;
 
     use super::*;
+    use crate::allocator::control;
 
     #[expect(unsafe_code, reason = "the allocator looks for its options by this name")]
     #[unsafe(export_name = "_rjem_malloc_conf")]
@@ -51,11 +51,21 @@ mod tests {
         assert!(LARGER_SLABS.to_bytes().starts_with(COMMON.to_bytes()));
     }
 
+    /// jemalloc ignores some options of its earlier versions without a warning.
+    #[test]
+    fn a_thread_caches_few_blocks_of_each_size() {
+        for (size, expected) in [(8_usize, 64), (1024, 64), (1280, 8), (32_768, 8)] {
+            let blocks = control::replace(c"thread.tcache.ncached_max.read_sizeclass", size);
+            assert_eq!(blocks.unwrap(), expected, "{size}");
+        }
+    }
+
     /// By default, a slab is the fewest pages that its size class divides.
     #[test]
     fn no_slab_is_enlarged_beyond_24_kb_with_the_page_size_of_this_build() {
-        let read = |name: &str| Access::<usize>::read(format!("arenas.{name}\0").name()).unwrap();
-        let (page, bins) = (read("page"), Access::<u32>::read("arenas.nbins\0".name()).unwrap());
+        let read =
+            |name: &str| control::read::<usize>(&CString::new(format!("arenas.{name}")).unwrap()).unwrap();
+        let (page, bins) = (read("page"), control::read::<u32>(c"arenas.nbins").unwrap());
         for bin in 0..bins {
             let (size, slab) = (read(&format!("bin.{bin}.size")), read(&format!("bin.{bin}.slab_size")));
             let default =

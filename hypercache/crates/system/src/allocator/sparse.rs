@@ -3,13 +3,7 @@
 //! jemalloc serves small allocations from slabs, each of one size class, and releases a slab only when it is empty.
 //! After many deletions, the remaining allocations can pin several times their own size.
 
-#![expect(unsafe_code, reason = "jemalloc reports slab utilization only through its C interface")]
-
-use std::ffi::{CStr, c_void};
-use std::ptr::from_mut;
-
-use tikv_jemalloc_sys::{mallctlbymib, mallctlnametomib};
-
+use crate::allocator::control::Control;
 use crate::allocator::is_jemalloc;
 
 /// A slab is sparse if at least one in this many of its regions is free.
@@ -21,10 +15,10 @@ const FREE_DIVISOR: usize = 4;
 /// freed.
 #[derive(Debug)]
 pub struct Sparse {
-    utilization: Control<3>,
-    lookup: Control<2>,
-    thread_arena: Control<2>,
-    tcache: Control<3>,
+    utilization: Control,
+    lookup: Control,
+    thread_arena: Control,
+    tcache: Control,
     /// The arena that the thread allocates from.
     arena: u32,
     /// The thread's previous arena, and whether the thread had a tcache.
@@ -47,7 +41,7 @@ impl Sparse {
         if !is_jemalloc() {
             return None;
         }
-        let tcache = Control::<3>::new(c"thread.tcache.enabled")?;
+        let tcache = Control::new(c"thread.tcache.enabled")?;
         let thread_arena = Control::new(c"thread.arena")?;
         let utilization = Control::new(c"experimental.utilization.batch_query")?;
         let lookup = Control::new(c"arenas.lookup")?;
@@ -88,33 +82,5 @@ impl Drop for Sparse {
     fn drop(&mut self) {
         self.thread_arena.exchange::<(), u32>(None, Some(&mut self.before.0));
         self.tcache.exchange::<(), bool>(None, Some(&mut self.before.1));
-    }
-}
-
-/// A `mallctl` MIB with `N` components.
-#[derive(Debug)]
-struct Control<const N: usize>([usize; N]);
-
-impl<const N: usize> Control<N> {
-    fn new(name: &CStr) -> Option<Self> {
-        let (mut parts, mut len) = ([0; N], N);
-        // SAFETY: the name is NUL-terminated, and `parts` has `len` elements.
-        let error = unsafe { mallctlnametomib(name.as_ptr(), parts.as_mut_ptr(), &raw mut len) };
-        (error == 0 && len == N).then_some(Self(parts))
-    }
-
-    /// Reads the value into `old` and sets it to `new`, if given. Returns `None` if jemalloc rejects the call, for
-    /// example because a type has the wrong size.
-    fn exchange<Old, New>(&self, old: Option<&mut Old>, new: Option<&mut New>) -> Option<()> {
-        let mut old_len = if old.is_some() { size_of::<Old>() } else { 0 };
-        let new_len = if new.is_some() { size_of::<New>() } else { 0 };
-        let old = old.map_or(std::ptr::null_mut(), |old| from_mut(old).cast::<c_void>());
-        let new = new.map_or(std::ptr::null_mut(), |new| from_mut(new).cast::<c_void>());
-        let old_len_at = if old.is_null() { std::ptr::null_mut() } else { &raw mut old_len };
-        // SAFETY: the MIB comes from `mallctlnametomib`, and jemalloc accesses only the given lengths. It writes
-        // integers, for which every bit pattern is valid. It looks up the addresses that it is given without
-        // dereferencing them.
-        let error = unsafe { mallctlbymib(self.0.as_ptr(), N, old, old_len_at, new, new_len) };
-        (error == 0).then_some(())
     }
 }

@@ -10,9 +10,8 @@ use std::time::UNIX_EPOCH;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use rustix::process::{Resource, getrlimit};
-use tikv_jemalloc_ctl::{background_thread, epoch, stats};
 
-use crate::allocator::is_jemalloc;
+use crate::allocator::{self, is_jemalloc};
 use crate::os::{CpuTime, ProcessStats, count_descriptors};
 
 /// The unit of `ru_maxrss`.
@@ -24,7 +23,7 @@ static START_SECONDS: LazyLock<Option<f64>> =
 /// Records the start time, and stops jemalloc's background threads if this build has them.
 pub fn prepare_process(_disable_huge_pages: bool) {
     LazyLock::force(&START_SECONDS);
-    background_thread::write(false).ok();
+    allocator::stop_background_threads();
 }
 
 /// jemalloc's resident bytes, which exclude code and stacks. With another allocator, the peak resident size.
@@ -32,7 +31,7 @@ pub fn resident_bytes() -> Option<u64> {
     if !is_jemalloc() {
         return peak_resident_bytes();
     }
-    epoch::advance().and_then(|_| stats::resident::read()).ok().map(|bytes| bytes as u64)
+    allocator::resident_bytes()
 }
 
 /// The size that counts towards a memory limit.

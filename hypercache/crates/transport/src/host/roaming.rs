@@ -159,7 +159,7 @@ impl RoamingTasks {
 
     fn poll(self: &Arc<Self>, runs: u8, wake: impl FnOnce()) {
         let claimed =
-            self.state.fetch_update(AcqRel, Acquire, |state| (state <= WOKEN).then_some(state | runs));
+            self.state.try_update(AcqRel, Acquire, |state| (state <= WOKEN).then_some(state | runs));
         wake();
         if claimed.is_err() {
             // The thread that is polling checks `WOKEN` before it stops.

@@ -8,7 +8,7 @@ use hypercache_protocol::size_class::size_class;
 use smallvec::SmallVec;
 
 /// Client IDs in ascending order.
-pub type Readers = SmallVec<[u64; 2]>;
+pub type Readers = SmallVec<u64, 2>;
 
 /// The number of entries per allocated chunk. Entries grow by one chunk at a time. Only the hash index, with five bytes
 /// per slot, grows by doubling.

@@ -12,7 +12,7 @@ use crate::{Context, Outcome, ReplyError};
 struct Request<'a> {
     layout: Layout<'a>,
     format: Format,
-    paths: SmallVec<[Path<'a>; 1]>,
+    paths: SmallVec<Path<'a>, 1>,
 }
 
 impl<'a> Request<'a> {
@@ -61,7 +61,7 @@ pub fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     };
     budget.allow_for(document);
     let is_legacy = format == Format::Text && paths.iter().all(Path::is_legacy);
-    let mut results = SmallVec::<[Node; 1]>::new();
+    let mut results = SmallVec::<Node, 1>::new();
     for path in &paths {
         results.push(gather(&path.select(document, &mut budget)?, is_legacy).ok_or(errors::NO_PATH)?);
     }

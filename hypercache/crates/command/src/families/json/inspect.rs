@@ -24,7 +24,7 @@ fn results<'c, T>(
     path: &Path<'_>,
     failures: Failures,
     view: fn(&'c Node) -> Option<T>,
-) -> Result<SmallVec<[Option<T>; 1]>, ReplyError> {
+) -> Result<SmallVec<Option<T>, 1>, ReplyError> {
     let Some(matches) = document::read_matches(cx, key, path)? else {
         return if path.is_legacy() { Ok([None].into()) } else { Err(failures.no_key) };
     };

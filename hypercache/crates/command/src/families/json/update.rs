@@ -43,12 +43,12 @@ impl Update<'_, '_> {
         cx: &mut Context<'_>,
         reply: &mut ReplyWriter,
         mut decide: impl FnMut(&Node) -> Decision<T>,
-        write: impl FnOnce(&mut ReplyWriter, SmallVec<[Option<T>; 1]>),
+        write: impl FnOnce(&mut ReplyWriter, SmallVec<Option<T>, 1>),
     ) -> Outcome {
         let memory = cx.memory();
         let document = document::for_write(cx, self.key)?.ok_or(errors::NO_KEY)?;
-        let mut results = SmallVec::<[_; 1]>::new();
-        let mut edits = SmallVec::<[_; 1]>::new();
+        let mut results = SmallVec::<_, 1>::new();
+        let mut edits = SmallVec::<_, 1>::new();
         for found in document::select(memory, document, self.path)? {
             let (result, edit) = decide(found.node)?.unzip();
             results.push(result);

@@ -20,7 +20,7 @@ pub struct Candidate {
 /// Eviction candidates, best last. They may be stale by the time they are used.
 #[derive(Debug, Default)]
 pub struct Pool {
-    ascending: SmallVec<[Candidate; CANDIDATES_MAX]>,
+    ascending: SmallVec<Candidate, CANDIDATES_MAX>,
 }
 
 impl Pool {

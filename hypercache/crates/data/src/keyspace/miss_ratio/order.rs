@@ -131,7 +131,7 @@ impl Order {
         let mut at = place / BLOCK + 1;
         while at < self.sums.len() {
             self.sums[at] = self.sums[at].wrapping_add(bytes);
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 }

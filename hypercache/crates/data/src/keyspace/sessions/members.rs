@@ -11,7 +11,7 @@ const LISTED_MAX: usize = 32;
 /// A multiset of key hashes. Colliding keys each have an element.
 #[derive(Debug)]
 pub(super) enum Members {
-    Few(SmallVec<[u64; 2]>),
+    Few(SmallVec<u64, 2>),
     Many(Box<HashTable<u64>>),
 }
 

@@ -13,7 +13,7 @@ fn quartet(bytes: &[u8]) -> u32 {
 }
 
 pub fn all(bytes: &[u8]) -> impl Iterator<Item = u8> {
-    bytes.chunks_exact(3).flat_map(|three| {
+    bytes.as_chunks::<3>().0.iter().flat_map(|three| {
         let four = quartet(three);
         [0, 1, 2, 3].map(|at| (four >> (BITS * at)) as u8 & 0x3f)
     })

@@ -26,10 +26,10 @@ const BYTES_MAX: usize = 64 << 10;
 const PARSE_STEPS: usize = 8;
 
 /// The slots that lead from the root to a node.
-pub type Location = SmallVec<[u32; 4]>;
+pub type Location = SmallVec<u32, 4>;
 /// The nodes that a path selects, in the order of RFC 9535.
-pub type Matches<'d> = SmallVec<[Match<'d>; 1]>;
-type Steps<'a> = SmallVec<[Step<'a>; 4]>;
+pub type Matches<'d> = SmallVec<Match<'d>, 1>;
+type Steps<'a> = SmallVec<Step<'a>, 4>;
 
 /// A selected node.
 #[derive(Debug, Clone)]

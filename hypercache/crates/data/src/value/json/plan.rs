@@ -81,7 +81,7 @@ fn merge_growth(target: &Node, patch: &Node) -> usize {
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// In document order, so the edits below a node follow that node's edit.
-    edits: SmallVec<[(Location, Edit); 1]>,
+    edits: SmallVec<(Location, Edit), 1>,
     added: Size,
 }
 
@@ -92,7 +92,7 @@ impl Plan {
         document: &'d Json,
         edits: impl IntoIterator<Item = (Match<'d>, Edit)>,
     ) -> Result<Self, Error> {
-        let mut edits: SmallVec<[_; 1]> = edits.into_iter().collect();
+        let mut edits: SmallVec<_, 1> = edits.into_iter().collect();
         edits.sort_by(|(left, _), (right, _)| left.location.cmp(&right.location));
         edits.dedup_by(|(next, _), (kept, edit)| match edit {
             Edit::Replace(_) | Edit::Remove => next.location.starts_with(&kept.location),
@@ -155,7 +155,7 @@ impl Editor {
             [(location, edit), below @ ..] if location.len() == depth => (Some(edit), below),
             _ => (None, edits),
         };
-        let mut removed = SmallVec::<[usize; 2]>::new();
+        let mut removed = SmallVec::<usize, 2>::new();
         for group in below.chunk_by(|(left, _), (right, _)| left[depth] == right[depth]) {
             let (location, edit) = &group[0];
             let slot = location[depth] as usize;

@@ -105,9 +105,10 @@ impl Integers {
             low.saturating_sub_unsigned(room / 2)
         };
         let base_width = width_le(base.cast_unsigned());
-        let mut bytes = smallvec::SmallVec::<[u8; 64]>::from_slice(&base.to_le_bytes()[..base_width]);
-        (0..=len)
-            .for_each(|index| bytes.extend_from_slice(&nth(index).abs_diff(base).to_le_bytes()[..width]));
+        let mut bytes = smallvec::SmallVec::<u8, 64>::from(&base.to_le_bytes()[..base_width]);
+        (0..=len).for_each(|index| {
+            bytes.extend_from_slice_copy(&nth(index).abs_diff(base).to_le_bytes()[..width])
+        });
         *self = Self {
             offsets: Counted::of(&[&bytes], len + 1),
             base_width: base_width as u8,

@@ -57,11 +57,11 @@ impl Id {
     }
 
     /// Its text: `ms-seq`.
-    pub fn text(self) -> SmallVec<[u8; 64]> {
+    pub fn text(self) -> SmallVec<u8, 64> {
         let mut text = SmallVec::new();
-        text.extend_from_slice(itoa::Buffer::new().format(self.ms).as_bytes());
+        text.extend_from_slice_copy(itoa::Buffer::new().format(self.ms).as_bytes());
         text.push(b'-');
-        text.extend_from_slice(itoa::Buffer::new().format(self.seq).as_bytes());
+        text.extend_from_slice_copy(itoa::Buffer::new().format(self.seq).as_bytes());
         text
     }
 }

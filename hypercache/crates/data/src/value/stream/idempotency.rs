@@ -273,8 +273,8 @@ pub fn request_of<'f>(fields: impl Iterator<Item = (&'f [u8], &'f [u8])>) -> [u8
 
 fn hash_of(parts: [&[u8]; 3]) -> u128 {
     if parts.iter().map(|part| part.len()).sum::<usize>() <= SHORT_FIELD_BYTES {
-        let mut joined = SmallVec::<[u8; SHORT_FIELD_BYTES]>::new();
-        parts.iter().for_each(|part| joined.extend_from_slice(part));
+        let mut joined = SmallVec::<u8, SHORT_FIELD_BYTES>::new();
+        parts.iter().for_each(|part| joined.extend_from_slice_copy(part));
         return xxh3_128(&joined);
     }
     let mut hasher = Xxh3Default::new();

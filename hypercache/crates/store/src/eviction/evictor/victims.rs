@@ -27,7 +27,7 @@ enum Step {
 }
 
 /// The stores with evictable keys, and their sizes.
-type Shares<'a> = SmallVec<[(&'a Store, u64); 4]>;
+type Shares<'a> = SmallVec<(&'a Store, u64), 4>;
 
 /// Restricts eviction to some shards. `None` means all that this node leads.
 pub(super) type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;

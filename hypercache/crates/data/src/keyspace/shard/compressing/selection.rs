@@ -102,7 +102,7 @@ impl Queues {
         for (walk, epoch) in
             self.walks.iter_mut().zip(orders.epochs).filter(|(walk, epoch)| walk.epoch != *epoch)
         {
-            *walk = Walk { epoch, next: Some(0).filter(|_| orders.goal != Goal::Keep && epoch != 0) };
+            *walk = Walk { epoch, next: (orders.goal != Goal::Keep && epoch != 0).then_some(0) };
         }
         self.written_max = 2 * keys + STALE_HASHES_MAX;
         if self.bytes_min == 0 {
@@ -272,7 +272,7 @@ impl Shard {
                 state.dictionary(summary.dictionary).zip(current).is_none_or(|(a, b)| !Arc::ptr_eq(a, b))
             }
         };
-        let (mut hashes, mut bytes) = (SmallVec::<[u64; 8]>::new(), 0);
+        let (mut hashes, mut bytes) = (SmallVec::<u64, 8>::new(), 0);
         let next = self.table.walk(from, |hash, entry| {
             if has_work(entry) {
                 hashes.push(hash);

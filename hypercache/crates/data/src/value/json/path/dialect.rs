@@ -173,7 +173,7 @@ impl Translator<'_> {
                 byte if byte == quote => break,
                 b'\\' => match bytes.next() {
                     Some(b'\'') => json.push(b'\''),
-                    escaped => json.extend([b'\\'].into_iter().chain(escaped)),
+                    escaped => json.extend(std::iter::once(b'\\').chain(escaped)),
                 },
                 byte @ (..b' ' | b'"') => json.extend(format!("\\u{byte:04x}").bytes()),
                 byte => json.push(byte),

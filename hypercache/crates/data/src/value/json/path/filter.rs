@@ -8,12 +8,12 @@ use std::cmp::Ordering;
 use jsonpath_rust::parser::model::{
     Comparable, Comparison, Filter, FilterAtom, FnArg, Literal, Test, TestFunction,
 };
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::value::json::path::select::Evaluator;
 use crate::value::json::{Budget, Error, Node};
 
-type Values<'v> = SmallVec<[Cow<'v, Node>; 1]>;
+type Values<'v> = SmallVec<Cow<'v, Node>, 1>;
 
 /// The error for syntax that `dialect` never produces.
 fn unsupported() -> Error {
@@ -108,7 +108,7 @@ impl<'e, 'd: 'e> Evaluator<'e, 'd, '_> {
 
     fn literal(&self, literal: &Literal) -> Result<Values<'e>, Error> {
         let Literal::Int(index) = literal else { return Err(unsupported()) };
-        Ok(smallvec![Cow::Borrowed(self.literals.get(*index as usize).ok_or_else(unsupported)?)])
+        Ok(SmallVec::from([Cow::Borrowed(self.literals.get(*index as usize).ok_or_else(unsupported)?)]))
     }
 
     fn values(&mut self, test: &Test, current: &'d Node) -> Result<Values<'e>, Error> {
