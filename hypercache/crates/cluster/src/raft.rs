@@ -153,16 +153,20 @@ impl Running {
         }
     }
 
-    /// Replaces openraft's timer with deadlines until Raft ends. That timer fires five times per heartbeat, so it is
-    /// enabled only while this node may stand for election. This function triggers a leader's heartbeats.
+    /// Triggers a leader's heartbeats, and enables elections only while this node may stand for one. Returns when Raft ends.
     async fn drive_timers(&self, heartbeat: Duration, heartbeats: &Notify) {
-        // This channel closes when Raft ends. Unlike the full metrics, it does not change on every tick.
+        // This channel closes when Raft ends. Unlike the full metrics, it does not change with every heartbeat.
         let mut server = self.raft.server_metrics();
         loop {
             let state = server.borrow_watched().state;
             let (now, end) = (Instant::now(), self.transport.vote_guard.end());
             let is_guarded = now < end && matches!(state, ServerState::Follower | ServerState::Learner);
-            self.raft.runtime_config().tick(!is_guarded && state != ServerState::Leader);
+            let (switches, may_stand) =
+                (self.raft.runtime_config(), !is_guarded && state != ServerState::Leader);
+            // Setting the switch wakes the Raft task.
+            if switches.is_elect_enabled() != may_stand {
+                switches.elect(may_stand);
+            }
             if state == ServerState::Leader && self.raft.trigger().heartbeat().await.is_ok() {
                 heartbeats.notify_waiters();
             }
@@ -525,6 +529,8 @@ async fn open(
         install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY),
         max_in_snapshot_log_to_keep: ENTRIES_RETAINED,
+        // `drive_timers` sends the heartbeats.
+        enable_tick: false,
         enable_pre_vote: Some(true),
         // A leader replicates entries before its own disk has them. If it resumed its term after losing such an entry,
         // it would give the same log ID to another entry.
