@@ -189,10 +189,11 @@ mod tests {
 
     #[test]
     fn no_label_holds_a_whole_key_unless_keys_are_plain() {
+        // The name has letters that no hexadecimal hash contains.
         let [plain, prefix] = [KeyRedaction::Plain, KeyRedaction::Prefix].map(Redaction::new);
-        for pattern in ["login:failures:ada.king", "login:ada.king:*", "ada", ":*:ada", "login:ada@host:*"] {
+        for pattern in ["login:failures:zoe.king", "login:zoe.king:*", "zoe", ":*:zoe", "login:zoe@host:*"] {
             let label = prefix.pattern(pattern, true).unwrap();
-            assert!(!label.contains("ada") && label != prefix.pattern(&format!("{pattern}x"), true).unwrap());
+            assert!(!label.contains("zoe") && label != prefix.pattern(&format!("{pattern}x"), true).unwrap());
             assert_eq!(plain.pattern(pattern, true).unwrap(), pattern);
         }
         for pattern in ["user:*:profile", "Order-*", ":*:django.contrib.sessions.*"] {
