@@ -56,7 +56,7 @@ pub use hypercache_text_file as text;
 pub use load::{Loaded, OtherDataDirs, Overrides, Source};
 pub use memory_limit::{LimitSource, MemoryLimit, ProcessLimit};
 pub use no_evict::NoEvictPrefixes;
-pub use notice::{ConfigErrors, Notice, Place};
+pub use notice::{ConfigErrors, Notice, Place, escape};
 pub use parameters::parameter_names;
 pub use persistence::{Compression, Fsync, PersistenceMode, RecoverTo, Recovery};
 pub use placement_group::{PartitionId, PartitionSample, PartitionSize, PlacementGroup, REPLICATION_FACTORS};

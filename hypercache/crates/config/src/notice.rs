@@ -155,10 +155,23 @@ fn distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
+/// Escapes as `str::escape_debug` does, except for combining marks that follow another character.
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for (at, character) in text.char_indices() {
+        if at > 0 && unicode_normalization::char::is_combining_mark(character) {
+            escaped.push(character);
+        } else {
+            escaped.extend(character.escape_debug());
+        }
+    }
+    escaped
+}
+
 /// A value for a message. Control and invisible characters are escaped, but combining marks are not, unlike with
 /// `{:?}`.
 pub(crate) fn in_quotes(text: &str) -> String {
-    let parts: Vec<_> = text.split('\'').map(|part| part.escape_debug().to_string()).collect();
+    let parts: Vec<_> = text.split('\'').map(escape).collect();
     format!("\"{}\"", parts.join("'"))
 }
 
@@ -172,6 +185,12 @@ mod tests {
         assert_eq!(hint("Resp_Addr", ["resp_addr"]), "did you mean resp_addr?");
         assert_eq!(hint("colour", ["id", "data_dir"]), "expected one of: id, data_dir");
         assert_eq!(hint("", ["id"]), "expected one of: id");
+    }
+
+    /// Nodes of all releases must agree on these lengths, which count towards the limits of the shared tables.
+    #[test]
+    fn only_a_leading_combining_mark_is_escaped() {
+        assert_eq!(escape("\u{308}u\u{308}\u{200b}'\"\n"), "\\u{308}u\u{308}\\u{200b}\\'\\\"\\n");
     }
 
     #[test]

@@ -130,8 +130,7 @@ fn locate(file: &Arc<str>, text: &str, raw: Spanned<Raw>) -> Node {
 
 /// Decimal digits are a number. Any other spelling is text, such as a secret of 32 hexadecimal digits after `0x`.
 fn wide_integer(text: &str, span: serde_saphyr::Span) -> Value {
-    let characters = text.trim_start_matches('\u{feff}').chars();
-    let written: String = characters.skip(span.offset() as usize).take(span.len() as usize).collect();
+    let written: String = text.chars().skip(span.offset() as usize).take(span.len() as usize).collect();
     written.parse().map_or(Value::Text(written), Value::Float)
 }
 

@@ -201,7 +201,8 @@ impl Table {
     fn bytes(&self) -> usize {
         let names = self.entries.keys().chain(self.sources.values().flat_map(Digests::keys));
         let definitions = self.entries.values().map(|entry| entry.definition.len());
-        names.map(|name| name.escape_debug().count().max(name.len()) + NAME_OVERHEAD).chain(definitions).sum()
+        let name_bytes = |name: &String| hypercache_config::escape(name).chars().count().max(name.len());
+        names.map(|name| name_bytes(name) + NAME_OVERHEAD).chain(definitions).sum()
     }
 
     /// The table with one more part. Other uploads are discarded if the limit is reached.
