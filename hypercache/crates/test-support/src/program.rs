@@ -13,10 +13,15 @@ pub fn path_variable(name: &str) -> Option<PathBuf> {
 
 /// The server under test: `$BINARY`, or else the one that Cargo built.
 pub fn program() -> PathBuf {
-    // A test binary that runs without Cargo is in the `deps` directory beside the server.
+    // A test binary that runs without Cargo is somewhere below the directory of the server.
+    let above_this_program = || {
+        let this = env::current_exe().unwrap();
+        this.ancestors().skip(1).map(|directory| directory.join("hypercache")).find(|path| path.is_file())
+    };
     let path = path_variable("BINARY")
         .or_else(|| path_variable("CARGO_BIN_EXE_hypercache"))
-        .unwrap_or_else(|| env::current_exe().unwrap().parent().unwrap().with_file_name("hypercache"));
+        .or_else(above_this_program)
+        .expect("the server was not found: build it, or set BINARY");
     assert!(path.is_file(), "{} does not exist: build it, or set BINARY", path.display());
     path
 }
