@@ -26,7 +26,8 @@ def test_an_rq_worker_process_serves_several_queues(client, url):
         wait_until(lambda: all(job.is_finished for job in enqueued))
         assert [job.return_value() for job in enqueued] == [name * 2 for name in QUEUES]
         worker.terminate()
-        assert worker.wait(60) == 0
+        # RQ waits for its subscriber thread, which redis-py can leave asleep for 60 s after the unsubscription.
+        assert worker.wait(120) == 0
     finally:
         worker.kill()
         worker.wait()
