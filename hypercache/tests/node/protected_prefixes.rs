@@ -7,6 +7,8 @@ use hypercache_test_support::{
     Client, Cluster, ClusterBuilder, FREE_PORTS, Outcome, STABLE_LEADERS, TestNode, hypercache, node_command,
     temp_dir, text, wait_for, wait_until, wire,
 };
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::counting::Metrics;
@@ -27,10 +29,18 @@ fn run(client: &mut Client, commands: &str) {
     }
 }
 
+/// Random text, because a replica that is above its limit compresses values whatever the setting.
+fn value(number: u32) -> String {
+    let mut bytes = vec![0; VALUE_BYTES];
+    SmallRng::seed_from_u64(number.into()).fill_bytes(&mut bytes);
+    bytes.iter_mut().for_each(|byte| *byte = b'!' + *byte % 94);
+    String::from_utf8(bytes).unwrap()
+}
+
 /// Returns the replies that are not `OK`.
 fn try_write(client: &mut Client, prefix: &str, numbers: Range<u32>) -> Vec<String> {
-    let value = "x".repeat(VALUE_BYTES);
-    let set = |number| text(&client.command_when_served(&["SET", &format!("{prefix}{number}"), &value]));
+    let set =
+        |number| text(&client.command_when_served(&["SET", &format!("{prefix}{number}"), &value(number)]));
     numbers.map(set).filter(|reply| reply != "OK").collect()
 }
 
