@@ -60,6 +60,7 @@ fn change_cold_keys(run: &Run<'_>, node: usize, change: Change, is_script: bool)
         let replies = run.load.unless_paused(|| send(&mut run.connect(node), &edits, is_script));
         let (replies, span) = (replies.ok_or("the load is paused")?, Span { start, end: run.now() });
         if let Err(error) = &replies {
+            run.note(&format!("the change of the cold keys got: {error}"));
             checks::client_error(run, node, "the change of the cold keys", span, error);
             ensure(code(error) == "OOM" || !REFUSALS.contains(&code(error)), || error.clone())?;
         }
@@ -109,11 +110,20 @@ fn send(connection: &mut Connection, edits: &[Edit], is_script: bool) -> Result<
     }
     let mut replies = connection.replies(&pipeline)?;
     match replies.pop() {
-        Some(Frame::Array(replies)) if replies.len() == edits.len() => Ok(replies),
+        Some(Frame::Array(replies)) if replies.len() == edits.len() => {
+            refusal_of_all(&replies).map_or(Ok(replies), Err)
+        }
         last => {
             Err(replies.iter().chain(&last).find_map(error_in).unwrap_or(format!("the reply is {last:?}")))
         }
     }
+}
+
+/// As in Redis, a script runs although too few replicas are in sync, and each of its writes is refused. Returns that
+/// refusal, unless one of the writes has succeeded.
+fn refusal_of_all(replies: &[Frame]) -> Option<String> {
+    let errors: Vec<_> = replies.iter().map(error_in).collect::<Option<_>>()?;
+    errors.into_iter().find(|error| code(error) == "NOREPLICAS")
 }
 
 /// The fill has left a little room. Keys with the duration as their TTL take it, and give it back.
@@ -165,4 +175,17 @@ pub fn swap_uncompressed(run: &Run<'_>, node: usize, duration: Duration) {
             thread::sleep(duration);
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_replicas_is_a_refusal_only_if_no_write_has_succeeded() {
+        let [short, full] = ["NOREPLICAS too few", "OOM full"].map(|text| Frame::Error(text.into()));
+        assert_eq!(refusal_of_all(&[full.clone(), short.clone()]).as_deref(), Some("NOREPLICAS too few"));
+        assert_eq!(refusal_of_all(&[short, Frame::Integer(1)]), None);
+        assert_eq!(refusal_of_all(&[full]), None);
+    }
 }
