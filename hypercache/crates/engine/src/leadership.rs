@@ -81,6 +81,10 @@ impl Engine {
             streams.check_clock();
         }
         let writes = call.command.spec.flags.has(Flags::WRITE);
+        // This includes a write that names no key, such as `FLUSHDB`.
+        if writes && locks.lacks_replicas() {
+            return Err(error::NO_REPLICAS);
+        }
         if locks.is_empty() && !writes && pinned.is_none() && is_any_stuck(streams) {
             return Err(error::NOT_LED);
         }
@@ -92,11 +96,11 @@ impl Engine {
                 Some(lead) => lead.partitions.decide(&self.registry, partition),
                 None => streams.leads(partition),
             };
-            let is_short = || pinned.map_or_else(|| streams.is_short(partition), |it| it.lacks_replicas);
             match () {
                 () if !is_led => Err(error::NOT_LED),
-                () if writes && is_short() => Err(error::NO_REPLICAS),
-                () if !writes && pinned.is_none() && is_stuck(streams, section) => Err(error::NOT_LED),
+                () if pinned.is_some() => Ok(()),
+                () if writes && streams.is_short(partition) => Err(error::NO_REPLICAS),
+                () if !writes && is_stuck(streams, section) => Err(error::NOT_LED),
                 () => Ok(()),
             }
         };

@@ -52,6 +52,12 @@ impl Locks<'_> {
     pub fn pinned(&self) -> Option<Pinned> {
         self.lead.as_ref()?.pinned
     }
+
+    /// Whether the transaction or script that holds the locks must not write, because too few replicas were in sync.
+    #[inline]
+    pub fn lacks_replicas(&self) -> bool {
+        self.pinned().is_some_and(|pinned| pinned.lacks_replicas)
+    }
 }
 
 /// `Locks::led`, for a caller that is changing the locked shards.

@@ -5,8 +5,8 @@ use hypercache_client::timing::Stopwatch;
 use hypercache_client::transaction::Transaction;
 use hypercache_client::watch::WatchList;
 use hypercache_command::context::{Effects, Locks};
-use hypercache_command::spec::{Run, SessionCommand};
-use hypercache_command::{Call, Execution, Flow, ReplyError};
+use hypercache_command::spec::{Flags, Run, SessionCommand};
+use hypercache_command::{Call, Execution, Flow, ReplyError, error};
 use hypercache_engine::transaction;
 use hypercache_protocol::budget::Reservation;
 use hypercache_protocol::resp::ReplyWriter;
@@ -44,6 +44,12 @@ impl Dispatch {
         if let Err(refusal) = self.engine.pin_transaction(session.store, named, &mut locks) {
             drop(locks);
             return not_run(refusal, session, transaction, watched, reply);
+        }
+        // As in Redis, the other commands do not run either. A `PUBLISH` would announce a write that was refused.
+        if locks.lacks_replicas()
+            && transaction.queued.iter().any(|it| it.command.spec.flags.has(Flags::WRITE))
+        {
+            return Err(error::NO_REPLICAS.aborting_transaction());
         }
         registry.pause_at(Point::Locked);
         if let Some(changed) = watched.as_ref().and_then(|it| it.changed(&mut locks, session.now())) {

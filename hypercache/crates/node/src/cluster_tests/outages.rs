@@ -119,6 +119,51 @@ async fn a_read_of_a_write_that_cannot_be_confirmed_fails_instead_of_waiting() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_too_few_replicas_a_transaction_or_script_changes_nothing() {
+    const REFUSAL: &str = "NOREPLICAS Not enough good replicas to write.";
+    let aborted = format!("-EXECABORT Transaction discarded because of: {REFUSAL}");
+    let refused = format!("-{REFUSAL}");
+    let cases = [
+        ("MULTI; SET key 2; GET key; EXEC", &aborted[..]),
+        ("MULTI; PUBLISH news 2; SET key 2; EXEC", &aborted),
+        ("WATCH key; MULTI; DEL key; EXEC", &aborted),
+        ("MULTI; GET key; EXEC", "*1 $1 1"),
+        ("EVAL return(redis.pcall('APPEND',KEYS[1],2)) 1 key", &refused),
+        ("EVAL return(redis.call('GET',KEYS[1])) 1 key", "$1 1"),
+    ];
+    let unsharded_cases = [
+        ("MULTI; FLUSHDB; SET key 2; EXEC", &aborted[..]),
+        ("MULTI; FLUSHALL; EXEC", &aborted),
+        ("EVAL return(redis.pcall('FLUSHDB')) 0", &refused),
+        ("MULTI; EVAL return(redis.pcall('FLUSHDB')) 0; EXEC", &format!("*1 {refused}")),
+    ];
+    let groups =
+        [(Group::unsharded().await, &unsharded_cases[..]), (Group::sharded(3, |_| {}).await, &[][..])];
+    for (group, more_cases) in groups {
+        let mut subscriber = group.connect(0).await;
+        subscriber.check(&[("SET key 1", "+OK"), ("SUBSCRIBE news", "*3 $9 subscribe $4 news :1")]).await;
+        let (map, partition) = (group.map(), group.partition_of("key"));
+        let (leader, generation) = map.get(partition).map(|it| (it.leader.unwrap(), it.generation)).unwrap();
+        let cut = group.network.hold_requests(Route::new(leader.0, None, Kind::Replicate));
+        group.apply(Change::InSync { partition, generation, in_sync: vec![leader], seen: map.version });
+        group.until_refusing_writes(leader.0).await;
+        for node in 0..3 {
+            let mut client = group.connect(node).await;
+            for (commands, wanted) in cases.iter().chain(more_cases) {
+                let replies = client.pipeline(commands).await;
+                assert_eq!(replies.last().unwrap(), wanted, "{commands} through node {node}");
+                client.check(&[("GET key", "$1 1")]).await;
+            }
+        }
+        drop(cut);
+        group.until_settled().await;
+        let replies = group.connect(leader.0).await.pipeline("MULTI; PUBLISH news 3; SET key 3; EXEC").await;
+        assert!(replies.last().unwrap().ends_with(" +OK"), "{replies:?}");
+        assert_eq!(subscriber.read().await, "*3 $7 message $4 news $1 3");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partly_forwarded_pipeline_does_not_acknowledge_a_write_that_was_not_replicated() {
     for is_killed in [false, true] {
         let group = Group::sharded(3, |_| {}).await;
