@@ -40,7 +40,8 @@ FINDINGS = {
     # With the evictions that follow, its large replies raise the network traffic for long enough to be a shift.
     "slow-and-large": ["expensive-client", "traffic-surge", "harmful-shift"],
     "evictions": ["needs-memory", "poor-hit-ratio"],
-    "remedy": ["expensive-client"],
+    # The comparison of periods can report the client's CPU time for a few seconds after the rule has lowered it.
+    "remedy": ["expensive-client", "harmful-shift"],
 }
 # The client that the tour limits with the offered rule.
 LIMITED_CLIENT = "tour-report"
@@ -126,11 +127,13 @@ def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], roun
 
 
 def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, door: Door, rounds: int) -> Iterable[Result]:
-    """In each round, the finding must end while its rule is in force. The dashboard must show the rule."""
+    """In each round, the client's findings must end while its rule is in force. The dashboard must show the rule."""
     history = door.ask(f"/api/diagnose?since={period.start}", timeout=30) or {"findings": []}
     limited = [finding for finding in history["findings"] if finding["culprit"] == LIMITED_CLIENT]
-    outcomes = [remedy["outcome"] for finding in limited for remedy in finding["remedies"]]
-    yield outcomes == ["ended"] * rounds, f"outcomes of the remedy in the history: {outcomes}"
+    outcomes = [(finding["kind"], remedy["outcome"]) for finding in limited for remedy in finding["remedies"]]
+    required, optional = ((kind, "ended") for kind in FINDINGS["remedy"])
+    has_ended = [outcome for outcome in outcomes if outcome != optional] == [required] * rounds
+    yield has_ended, f"outcomes of the remedy in the history: {outcomes}"
     for title in ("Commands under client rules", "Delay by client rules", "Time until a client rule ends"):
         samples = recorded(prometheus, period, query(panel("performance", title)), "rule")
         rules = {rule for sample in samples for rule in sample.problems}
