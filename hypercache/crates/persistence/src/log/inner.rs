@@ -353,6 +353,10 @@ impl Inner {
             return Err(self.mark_broken(&mut writer, LogOperation::Sync, &error));
         }
         let took = began.elapsed();
+        if round.directory {
+            // A rotation holds the sync lock, so the current segment is still that of this round.
+            self.writer.lock().is_current_durable = true;
+        }
         let records = self.mark_synced(round.upto, bytes);
         self.counters.synced(records, took);
         if let Some(observer) = &self.observer {

@@ -201,6 +201,29 @@ fn covered_segments_are_removed() {
     assert_eq!((missing.damage[0].missing.clone(), missing.records), (5..31, vec![31]));
 }
 
+/// A snapshot can end while the WAL's thread is at any step of a rotation. A fault stops the rotation at that step.
+#[test]
+fn a_removal_during_a_rotation_leaves_a_durable_segment() {
+    for nth in 1.. {
+        let disk = FaultyDisk::default();
+        let log = open(&disk, 1).unwrap();
+        append(&log);
+        log.sync().unwrap();
+        disk.fail(nth, Fault::Once(ErrorKind::Other));
+        let is_rotated = log.rotate().is_ok();
+        disk.heal();
+        assert_eq!(log.remove_through(1).unwrap(), u64::from(is_rotated), "stopped at call {nth}");
+        let disk = Arc::new(disk.crash(Tear::All));
+        let mut reader = Reader::open(disk, Path::new(DIRECTORY), Some(ID), 2).unwrap();
+        while reader.next_item().unwrap().is_some() {}
+        let shortfall = reader.shortfall(log.end());
+        assert!(shortfall.is_none(), "stopped at call {nth}: {shortfall:?}");
+        if is_rotated {
+            return assert!(nth > 4, "{nth}");
+        }
+    }
+}
+
 #[test]
 fn opening_does_not_overwrite_existing_records() {
     let disk = FaultyDisk::default();

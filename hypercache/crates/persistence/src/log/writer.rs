@@ -37,6 +37,8 @@ pub(super) struct Writer {
     /// The segments before the current one, oldest first.
     pub(super) closed: VecDeque<Segment>,
     pub(super) current: Segment,
+    /// Whether the name and the header of the current segment are on disk.
+    pub(super) is_current_durable: bool,
     file: Arc<dyn DiskFile>,
     /// The last record that was written to a file.
     pub(super) written: Sequence,
@@ -91,6 +93,7 @@ impl Writer {
             queue: VecDeque::new(),
             closed,
             current,
+            is_current_durable: true,
             file,
             written: header.first.saturating_sub(1),
             header_record: header.record,
@@ -186,6 +189,7 @@ impl Writer {
         }
         self.file_changed = true;
         self.directory_changed = true;
+        self.is_current_durable = false;
         self.marked = synced;
         Ok(())
     }
@@ -219,9 +223,10 @@ impl Writer {
         Round { files, directory: mem::take(&mut self.directory_changed), upto: self.written }
     }
 
-    /// The oldest closed segment, if it has no record after `through`.
+    /// The oldest closed segment, if it has no record after `through` and the next segment is durable. Recovery refuses
+    /// a WAL that has no segment with a header.
     pub(super) fn covered(&self, through: Sequence) -> Option<Segment> {
-        let next = self.closed.get(1).map_or(self.current.first, |segment| segment.first);
-        self.closed.front().filter(|_| next <= through.saturating_add(1)).cloned()
+        let next = self.closed.get(1).or(self.is_current_durable.then_some(&self.current))?;
+        self.closed.front().filter(|_| next.first <= through.saturating_add(1)).cloned()
     }
 }
