@@ -181,7 +181,7 @@ impl Engine {
     /// Like `pin`, for a transaction, which may have locked more shards than its keys need.
     ///
     /// # Errors
-    /// The node does not lead a queued or watched key.
+    /// The node does not lead a queued or watched key, or a queued write has too few in-sync replicas.
     pub fn pin_transaction(
         &self,
         store: usize,
@@ -189,15 +189,21 @@ impl Engine {
         locks: &mut Locks<'_>,
     ) -> Result<(), ReplyError> {
         let Some(streams) = self.registry.streams().filter(|_| !locks.is_empty()) else { return Ok(()) };
-        if !locks.are_whole() {
-            return self.pin(store, locks);
+        if locks.are_whole() {
+            let named = transaction::named_places(&self.registry, store, queued, watched);
+            if named.is_empty() && self.registry.get(store).is_some_and(Store::is_frozen) {
+                return Err(error::NOT_LED);
+            }
+            let shards = named.iter().map(|place| (place.store, place.shard));
+            self.pin_shards(streams, shards, locks.lead.get_or_insert_default())?;
+        } else {
+            self.pin(store, locks)?;
         }
-        let named = transaction::named_places(&self.registry, store, queued, watched);
-        if named.is_empty() && self.registry.get(store).is_some_and(Store::is_frozen) {
-            return Err(error::NOT_LED);
+        // As in Redis, the other commands do not run either. A `PUBLISH` would announce a write that was refused.
+        if locks.lacks_replicas() && queued.iter().any(|it| it.command.spec.flags.has(Flags::WRITE)) {
+            return Err(error::NO_REPLICAS);
         }
-        let shards = named.iter().map(|place| (place.store, place.shard));
-        self.pin_shards(streams, shards, locks.lead.get_or_insert_default())
+        Ok(())
     }
 
     /// Pins these locked shards, each given by store index and shard index. If there are none, a later call can still

@@ -5,8 +5,8 @@ use hypercache_client::timing::Stopwatch;
 use hypercache_client::transaction::Transaction;
 use hypercache_client::watch::WatchList;
 use hypercache_command::context::{Effects, Locks};
-use hypercache_command::spec::{Flags, Run, SessionCommand};
-use hypercache_command::{Call, Execution, Flow, ReplyError, error};
+use hypercache_command::spec::{Run, SessionCommand};
+use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_engine::transaction;
 use hypercache_protocol::budget::Reservation;
 use hypercache_protocol::resp::ReplyWriter;
@@ -44,12 +44,6 @@ impl Dispatch {
         if let Err(refusal) = self.engine.pin_transaction(session.store, named, &mut locks) {
             drop(locks);
             return not_run(refusal, session, transaction, watched, reply);
-        }
-        // As in Redis, the other commands do not run either. A `PUBLISH` would announce a write that was refused.
-        if locks.lacks_replicas()
-            && transaction.queued.iter().any(|it| it.command.spec.flags.has(Flags::WRITE))
-        {
-            return Err(error::NO_REPLICAS.aborting_transaction());
         }
         registry.pause_at(Point::Locked);
         if let Some(changed) = watched.as_ref().and_then(|it| it.changed(&mut locks, session.now())) {
@@ -164,8 +158,8 @@ const NO_MONITOR: ReplyError = ReplyError::err("MONITOR isn't allowed for DENY B
 const EXEC_ABORTED: ReplyError =
     ReplyError::new("EXECABORT", "Transaction discarded because of previous errors.");
 
-/// Handles an `EXEC` whose keys are changing leader. Another node can run the transaction unchanged, unless the client
-/// watches keys here.
+/// Handles an `EXEC` that the engine has refused. If its keys are changing leader, another node can run the transaction
+/// unchanged, unless the client watches keys here. Any other refusal discards the transaction.
 fn not_run(
     refusal: ReplyError,
     session: &mut Session,
@@ -173,6 +167,9 @@ fn not_run(
     watched: Option<WatchList>,
     reply: &mut ReplyWriter,
 ) -> Result<Execution, ReplyError> {
+    if refusal.not_run().is_none() {
+        return Err(refusal.aborting_transaction());
+    }
     if watched.is_some_and(|watched| !watched.is_empty()) {
         reply.null_array();
         return Ok(Execution::default());
