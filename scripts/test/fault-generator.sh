@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs seeded schedules of overlapping faults on real nodes.
 set -euo pipefail
-release=4ed14a4
+release=ed2112c
 
 usage() {
   cat <<'HELP'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade from the last release to the current build.
 set -euo pipefail
-release=4ed14a4
+release=ed2112c
 
 usage() {
   cat <<HELP
