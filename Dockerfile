@@ -10,10 +10,11 @@ COPY . .
 
 # The workspace with empty sources. It changes only when a manifest or the Lua build does.
 FROM sources AS skeleton
-RUN find hypercache/src hypercache/examples hypercache/crates/*/src hypercache/fixtures/src loadgen/src -mindepth 1 -delete \
- && rm -rf .git deploy hypercache/crates/*/tests \
+RUN libraries="hypercache/src hypercache/crates/*/src hypercache/fixtures/src hypercache/test-support/src" \
+ && find $libraries hypercache/examples loadgen/src -mindepth 1 -delete \
+ && rm -rf .git deploy \
  && sed -i '/^\[profile\.dev\]/,$d' Cargo.toml \
- && for source in hypercache/src hypercache/crates/*/src hypercache/fixtures/src; do touch "$source/lib.rs"; done \
+ && for source in $libraries; do touch "$source/lib.rs"; done \
  && echo 'fn main() {}' | tee hypercache/src/main.rs > loadgen/src/main.rs
 
 # The commit that --version reports: BUILD_COMMIT, or else the checkout's. The build depends only on the

@@ -15,7 +15,7 @@ file in /etc/hypercache, bash completions and the configuration reference.
 The script makes a dist build unless $BINARY names a binary. The package installs on the Debian
 release that built it and on later ones. Requires dpkg-deb.
 
-  sudo apt install ./hypercache_0.5.0_amd64.deb
+  sudo apt install ./hypercache_0.6.0_amd64.deb
 HELP
 }
 

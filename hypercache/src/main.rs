@@ -20,7 +20,6 @@ use hypercache::security::acl;
 use hypercache::telemetry::events::config::ConfigWarned;
 use hypercache::telemetry::{Event, Telemetry, is_for_people};
 use hypercache::{allocator, cli, first_import, import_export, os, redis_settings, repair};
-use hypercache_workspace_hack as _;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// jemalloc limits fragmentation under churn, and provides memory statistics.

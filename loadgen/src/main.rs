@@ -53,7 +53,6 @@ use std::sync::{Arc, LazyLock};
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
-use hypercache_workspace_hack as _;
 use tokio::sync::watch;
 
 use crate::args::{Args, Command};

@@ -26,10 +26,9 @@ fn table<'a>(manifest: &'a str, name: &str) -> Vec<(&'a str, &'a str)> {
 #[test]
 fn the_page_has_every_crate() {
     let entries = fs::read_dir(root().join("crates")).unwrap();
-    let mut crates: BTreeSet<_> = entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    let crates: BTreeSet<_> = entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
     let undescribed = crates.iter().filter(|name| !PAGE.contains(&format!("\n| `{name}` | ")));
     report(undescribed.map(|name| format!("{name} is not in the table")));
-    crates.retain(|name| name != "test-support" && name != "workspace-hack");
     assert_eq!(crates, diagram().into_iter().map(|(name, _)| name.to_owned()).collect());
 }
 

@@ -11,7 +11,6 @@ const READERS_OF_TEXT: &[&str] = &[
     "crates/script/src/heap.rs",
     // A Redis client receives only the text of an error.
     "crates/cli",
-    "crates/test-support",
 ];
 
 fn lines(source: &Source) -> impl Iterator<Item = &str> {

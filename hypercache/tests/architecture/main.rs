@@ -64,7 +64,7 @@ fn only_telemetry_logs_counts_and_traces() {
 
 #[test]
 fn file_names_say_what_the_file_does() {
-    let all = sources::below(&["src", "crates", "../loadgen/src"]);
+    let all = sources::below(&["src", "crates", "test-support", "../loadgen/src"]);
     let vague = all.iter().filter(|source| {
         source.path.file_stem().is_some_and(|name| VAGUE_FILE_NAMES.iter().any(|vague| name == *vague))
     });
@@ -73,7 +73,7 @@ fn file_names_say_what_the_file_does() {
 
 #[test]
 fn the_fault_generator_writes_every_data_type() {
-    let source = include_str!("../../crates/test-support/src/bin/fault-generator/data_types.rs");
+    let source = include_str!("../../test-support/src/bin/fault-generator/data_types.rs");
     for name in hypercache::value::view::TYPE_NAMES {
         assert!(source.contains(&format!("{name:?}")), "add a sample with the key {name:?} to data_types.rs");
     }

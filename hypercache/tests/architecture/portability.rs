@@ -16,8 +16,6 @@ const PORTABLE_RUSTIX: &str = "fs::Access fs::access fs::FlockOperation fs::floc
 
 const EXEMPT: &[&str] = &[
     "crates/system",
-    // Not part of the server.
-    "crates/test-support",
     // Parses files below `os::kernel_files_root`.
     "crates/config/src/memory_limit.rs",
     // Has its own fallback, because `system` would link jemalloc into loadgen.

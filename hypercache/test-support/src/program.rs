@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// The path in an environment variable. Cargo changes the working directory, so it is relative to the repository.
 pub fn path_variable(name: &str) -> Option<PathBuf> {
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).unwrap();
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
     env::var_os(name).filter(|path| !path.is_empty()).map(|path| repository.join(path))
 }
 
