@@ -22,13 +22,11 @@ from local_server import Server
 PATTERN = "leak:*"
 LIVE_KEYS = 10_000
 POLL_SECONDS = 0.1
-TARGET = 1.2
 
 
-def bulk_delete(server: Server, chosen: argparse.Namespace) -> None:
+def bulk_delete(server: Server) -> None:
     with server.connect() as client:
-        rate = ["RATE", str(chosen.job_rate)] if chosen.job_rate else []
-        job = client.ask("BULK", "DELETE", "MATCH", PATTERN, *rate).decode()
+        job = client.ask("BULK", "DELETE", "MATCH", PATTERN).decode()
         while True:
             reply = client.ask("BULK", "STATUS", job)
             status = dict(zip(reply[::2], reply[1::2], strict=True))
@@ -39,31 +37,28 @@ def bulk_delete(server: Server, chosen: argparse.Namespace) -> None:
             time.sleep(POLL_SECONDS)
 
 
-def scan_and_unlink(server: Server, chosen: argparse.Namespace) -> None:
+def scan_and_unlink(server: Server) -> None:
     with server.connect() as client:
         cursor = b"0"
         while True:
-            cursor, keys = client.ask("SCAN", cursor.decode(), "MATCH", PATTERN, "COUNT", str(chosen.scan_count))
+            cursor, keys = client.ask("SCAN", cursor.decode(), "MATCH", PATTERN, "COUNT", "1000")
             if keys:
                 client.ask("UNLINK", *(key.decode() for key in keys))
             if cursor == b"0":
                 return
 
 
-DELETIONS: dict[str, Callable[[Server, argparse.Namespace], None]] = {
-    "HyperCache": bulk_delete,
-    "Valkey": scan_and_unlink,
-}
+DELETIONS = {"HyperCache": bulk_delete, "Valkey": scan_and_unlink}
 
 
 def leak(server: Server, chosen: argparse.Namespace) -> None:
     steady_load.fill(server, chosen.keys, b"leak:%d")
 
 
-def delete(name: str, server: Server, chosen: argparse.Namespace) -> float:
+def delete(name: str, server: Server) -> float:
     """Deletes the leaked keys, and returns the seconds that this took."""
     began = time.monotonic()
-    DELETIONS[name](server, chosen)
+    DELETIONS[name](server)
     seconds = time.monotonic() - began
     with server.connect() as client:
         if (left := int(client.ask("DBSIZE"))) != LIVE_KEYS:
@@ -78,7 +73,7 @@ def measure(name: str, server: Server, chosen: argparse.Namespace, window: float
     took: list[float] = []
 
     def meanwhile(_is_loaded: Callable[[], bool]) -> None:
-        took.append(delete(name, server, chosen) if deletes else 0.0)
+        took.append(delete(name, server) if deletes else 0.0)
 
     client = race.pinned(chosen)[1]
     latencies = steady_load.latencies(chosen.loadgen, server, LIVE_KEYS, chosen.rate, window, meanwhile, client)
@@ -94,7 +89,6 @@ def report(chosen: argparse.Namespace, samples: dict[str, dict[str, list[dict[st
         seconds = statistics.median(run["seconds"] for run in runs["with"])
         medians = " | ".join(f"{statistics.median(values):,.0f}" for values in (quiet, busy))
         print(f"| {name} | {seconds:.1f} | {medians} | {race.spread(ratios)} |")
-    print(f"\nThe target for HyperCache is a ratio of at most {TARGET}.")
 
 
 def main() -> None:
@@ -102,8 +96,6 @@ def main() -> None:
     options.add_argument("--rounds", type=int, default=11)
     options.add_argument("--keys", type=int, default=1_000_000, help="keys to delete")
     options.add_argument("--rate", type=int, default=10_000, help="requests per second of the other clients")
-    options.add_argument("--job-rate", type=int, help="RATE of the job, instead of its default")
-    options.add_argument("--scan-count", type=int, default=1000, help="COUNT of Valkey's loop")
     options.add_argument("--rest", type=float, default=2, help="seconds between writing the keys and the load")
     chosen = options.parse_args()
     samples: dict[str, dict[str, list[dict[str, float]]]] = {name: {"without": [], "with": []} for name in DELETIONS}
@@ -117,7 +109,7 @@ def main() -> None:
                     steady_load.fill(server, LIVE_KEYS)
                     leak(server, chosen)
                     # A deletion takes longer under load, so the window has no quiet part that would dilute the p99.
-                    windows[name] = round(max(delete(name, server, chosen), 0.1), 1)
+                    windows[name] = round(max(delete(name, server), 0.1), 1)
             for number in range(chosen.rounds):
                 for name in race.in_turn(servers, number):
                     with race.alone(servers[name], servers):

@@ -21,7 +21,6 @@ from typing import Any
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import compression_corpora as corpora
-import compression_restart
 import race
 import steady_load
 from local_server import Server
@@ -33,6 +32,8 @@ TRACE_BATCH = 32
 # The caches hold a few megabytes, and one huge page would empty them.
 TRACE_VALUE_BYTES_MAX = 64 * 1024
 TRACES = ("twitter", "cloudphysics")
+# The memory limit, as a share of a trace's data.
+CACHE_SHARE = 0.1
 POLICIES = ("allkeys-lru", "allkeys-lfu")
 SIZES = (16, 17, 25, 32, 44, 64, 65, 100, 128, 200, 256, 448, 460, 500, 1000, 1018, 1024, 2048, 4090, 4096, 16384)
 SIZE_KEYS_MAX = 400_000
@@ -209,7 +210,7 @@ def memory_part(chosen: argparse.Namespace) -> Results:
 def sizes_part(chosen: argparse.Namespace) -> Results:
     generator = random.Random(1)
     datasets = []
-    for size in chosen.sizes:
+    for size in SIZES:
         keys = round(min(corpora.SET_BYTES // size, SIZE_KEYS_MAX) * chosen.fraction)
         datasets.append(Dataset(f"{size:,}", [generator.randbytes(size) for _ in range(keys)]))
     results = memory_growth(datasets, (VALKEY, "no"), chosen)
@@ -330,7 +331,7 @@ def replay_file(file: pathlib.Path, pool: Sequence[bytes], chosen: argparse.Name
     if len(numbers) > len(pool):
         raise RuntimeError(f"{file} has {len(numbers):,} keys, but there are only {len(pool):,} distinct values")
     values = dict(zip(dict.fromkeys(trace), pool, strict=False))
-    budget = round(chosen.cache_share * sum(len(key) + len(value) for key, value in values.items()))
+    budget = round(CACHE_SHARE * sum(len(key) + len(value) for key, value in values.items()))
     warm = len(trace) // 5
     unavoidable = (len(values) - len(set(trace[:warm]))) / (len(trace) - warm)
     for policy in chosen.policies:
@@ -346,11 +347,9 @@ def replay_file(file: pathlib.Path, pool: Sequence[bytes], chosen: argparse.Name
 
 
 def misses_part(chosen: argparse.Namespace) -> Results:
-    files = [pathlib.Path(name) for name in chosen.traces or ()]
-    if not files:
-        script = pathlib.Path(__file__).resolve().parents[1] / "test/public-traces.sh"
-        subprocess.run([script, "--keep", chosen.corpora, "--download-only"], check=True)
-        files = [pathlib.Path(chosen.corpora, f"{name}.txt") for name in TRACES]
+    script = pathlib.Path(__file__).resolve().parents[1] / "test/public-traces.sh"
+    subprocess.run([script, "--keep", chosen.corpora, "--download-only"], check=True)
+    files = [pathlib.Path(chosen.corpora, f"{name}.txt") for name in TRACES]
     pool = [value for value in corpora.read("mixed", chosen.corpora) if len(value) <= TRACE_VALUE_BYTES_MAX]
     results = [row for file in files for row in replay_file(file, pool, chosen)]
     print_table(
@@ -368,31 +367,7 @@ def misses_part(chosen: argparse.Namespace) -> Results:
     return results
 
 
-def restart_part(chosen: argparse.Namespace) -> Results:
-    dataset = Dataset("mixed", read_set("mixed", chosen))
-    modes = {
-        mode: list(compression_restart.measure(mode, dataset.batches(), chosen)) for mode in compression_restart.MODES
-    }
-    print_table(
-        f"Restart of a full compressed store: {race.SPREAD}",
-        ["Persistence", "CPU time / baseline", "CPU seconds", "Peak resident MB", "The baseline's peak"],
-        (
-            [mode, race.spread([it["node"]["seconds"] / it["baseline"]["seconds"] for it in rounds])]
-            + [race.spread([it["node"]["seconds"] for it in rounds])]
-            + [race.spread([it[name]["peak"] for it in rounds]) for name in ("node", "baseline")]
-            for mode, rounds in modes.items()
-        ),
-    )
-    return [{"mode": mode, **samples} for mode, rounds in modes.items() for samples in rounds]
-
-
-PARTS = {
-    "memory": memory_part,
-    "speed": speed_part,
-    "misses": misses_part,
-    "sizes": sizes_part,
-    "restart": restart_part,
-}
+PARTS = {"memory": memory_part, "speed": speed_part, "misses": misses_part, "sizes": sizes_part}
 
 
 def main() -> None:
@@ -406,14 +381,8 @@ def main() -> None:
     options.add_argument("--window", type=float, default=2, help="seconds of a Zipf load that are measured")
     options.add_argument("--sets", nargs="+", choices=MEMORY_SETS, default=MEMORY_SETS, help="for the memory part")
     options.add_argument("--speed-sets", nargs="+", choices=corpora.NAMES, default=["mixed", "random"])
-    options.add_argument("--traces", nargs="+", metavar="FILE", help="other traces; each line starts with a key")
     options.add_argument("--policies", nargs="+", default=POLICIES)
-    options.add_argument("--cache-share", type=float, default=0.1, help="memory limit, as a share of a trace's data")
-    options.add_argument("--sizes", nargs="+", type=int, default=SIZES, help="value sizes of the part named sizes")
-    options.add_argument("--baseline", metavar="PROGRAM", help="the build that the restart part compares with")
     chosen = options.parse_args()
-    if "restart" in chosen.parts and not chosen.baseline:
-        options.error("the restart part requires --baseline")
     for name in corpora.NAMES:
         corpora.prepare(name, chosen.corpora)
     print(race.machine(), flush=True)

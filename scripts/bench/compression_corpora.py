@@ -1,11 +1,9 @@
-#!/usr/bin/env python3
 """Prepares the value sets of the compression benchmark from public data. Requires pip, apt-get and dpkg-deb.
 
 Each set is a file, NAME.bin, in which every value follows its length (4 bytes, little-endian). The values of a set
 are distinct and shuffled, and a set ends at 64 MB. docs/dev/benchmarks.md describes the sets and credits their sources.
 """
 
-import argparse
 import csv
 import gzip
 import itertools
@@ -134,18 +132,3 @@ def read(name: str, directory: str) -> list[bytes]:
         while length := file.read(4):
             values.append(file.read(int.from_bytes(length, "little")))
     return values
-
-
-def main() -> None:
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument("directory", nargs="?", default=DIRECTORY, help="default: %(default)s")
-    directory = options.parse_args().directory
-    print("| Set | Values | MB | Median bytes | Mean bytes | Largest |\n" + "| --- " * 6 + "|")
-    for name in NAMES:
-        sizes = sorted(map(len, read(name, directory)))
-        figures = (len(sizes), sum(sizes) / 1e6, sizes[len(sizes) // 2], sum(sizes) / len(sizes), sizes[-1])
-        print(f"| {name} | {' | '.join(f'{figure:,.0f}' for figure in figures)} |", flush=True)
-
-
-if __name__ == "__main__":
-    main()

@@ -30,15 +30,15 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import race
 from local_cluster import Cluster, Loopback
 from local_server import Server, processor_seconds, status_bytes
-from replicated_bench import valkey_servers
+from replicated_bench import STORE, valkey_servers
 from resp_client import Connection
+from span_export import span_receiver
 
-VALKEY, NODE, EARLIER = "Valkey", "HyperCache", "earlier build"
+VALKEY, NODE = "Valkey", "HyperCache"
 ONE, LEADER, OTHER = "One node", "Leader", "Another node"
 MAX_MEMORY = "320MB"
 # The settings of docker-compose.yml.
 PERSISTENCE = {"mode": "aof+snapshot", "snapshot_interval": "1m", "compression": "zstd"}
-STORE = {"replication_factor": 3, "sharded": False}
 CONTAINER_MEMORY = "512MB"
 # Like the nodes, Valkey compacts and compresses its files. `Server` turns that off.
 VALKEY_DEFAULTS = ("auto-aof-rewrite-percentage", "100", "rdbcompression", "yes")
@@ -47,31 +47,26 @@ MIXES = {
     "uniform": ("--mix=get=1", "--key-dist=uniform"),
 }
 MEASURES = {"throughput": ",.0f", "cpu": ".2f", "p99": ".2f"}
-# The highest ratio of anonymous resident memory that meets the target.
-MEMORY_TARGET = 1.0
 
 
 @dataclasses.dataclass(frozen=True)
 class Row:
-    """A load, and a target for each of MEASURES: the lowest ratio of throughput, the highest of the others."""
-
     at: str
     mix: str
     pipeline: int
-    targets: tuple[float, float, float]
 
     def __str__(self) -> str:
         return f"{self.at}, {self.mix}, pipeline {self.pipeline}"
 
 
-ROWS = {
-    "one-mixed-16": Row(ONE, "mixed", 16, (1.2, 0.85, 1.0)),
-    "one-uniform-16": Row(ONE, "uniform", 16, (1.1, 0.9, 1.0)),
-    "leader-uniform-16": Row(LEADER, "uniform", 16, (1.1, 1.1, 1.0)),
-    "leader-mixed-1": Row(LEADER, "mixed", 1, (0.9, 1.2, 1.4)),
-    "other-mixed-1": Row(OTHER, "mixed", 1, (0.8, 1.4, 1.7)),
-    "other-mixed-16": Row(OTHER, "mixed", 16, (0.95, 1.8, 1.0)),
-}
+ROWS = (
+    Row(ONE, "mixed", 16),
+    Row(ONE, "uniform", 16),
+    Row(LEADER, "uniform", 16),
+    Row(LEADER, "mixed", 1),
+    Row(OTHER, "mixed", 1),
+    Row(OTHER, "mixed", 16),
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -120,26 +115,12 @@ def write_values(file: pathlib.Path, count: int) -> None:
             output.write(len(value).to_bytes(4, "little") + value)
 
 
-def builds(chosen: argparse.Namespace) -> dict[str, str]:
-    return {NODE: chosen.node} | ({EARLIER: chosen.earlier} if chosen.earlier else {})
-
-
-@contextlib.contextmanager
-def span_receiver(chosen: argparse.Namespace) -> Iterator[str]:
-    """Runs the receiver on the client's CPU, and yields its endpoint."""
-    with subprocess.Popen([*race.pinned(chosen)[1], chosen.span_sink], stdout=subprocess.PIPE, text=True) as sink:
-        try:
-            yield next(iter(sink.stdout or ())).strip()
-        finally:
-            sink.kill()
-
-
 @contextlib.contextmanager
 def standalone(chosen: argparse.Namespace, directory: pathlib.Path) -> Iterator[dict[str, Side]]:
     pinned, client = race.pinned(chosen)
     valkey = [*pinned, *shlex.split(chosen.valkey), "--maxmemory", MAX_MEMORY]
     servers = {VALKEY: Server(VALKEY, valkey, directory / VALKEY)}
-    servers |= {name: Server("hypercache", [*pinned, node], directory / name) for name, node in builds(chosen).items()}
+    servers[NODE] = Server("hypercache", [*pinned, chosen.node], directory / NODE)
     with race.ready(servers):
         yield {name: Side({ONE: server.address}, [server.pid], client) for name, server in servers.items()}
 
@@ -147,27 +128,19 @@ def standalone(chosen: argparse.Namespace, directory: pathlib.Path) -> Iterator[
 @contextlib.contextmanager
 def replicated(chosen: argparse.Namespace, directory: pathlib.Path) -> Iterator[dict[str, Side]]:
     with contextlib.ExitStack() as stack:
-        servers = stack.enter_context(
-            valkey_servers(f"{chosen.valkey} --maxmemory {MAX_MEMORY}", directory / VALKEY, 3)
-        )
+        servers = stack.enter_context(valkey_servers(f"{chosen.valkey} --maxmemory {MAX_MEMORY}", directory / VALKEY))
         for server in servers:
             with server.connect() as connection:
                 connection.ask("CONFIG", "SET", *VALKEY_DEFAULTS)
-        sides = {
-            VALKEY: Side(dict.fromkeys((LEADER, OTHER), servers[0].address), [server.pid for server in servers], [])
+        cluster = stack.enter_context(Cluster(chosen.node, directory / NODE, Loopback(3), PERSISTENCE, STORE))
+        cluster.wait_until_whole()
+        leader = cluster.wait_until_placed()
+        other = next(node for node in cluster.nodes if node is not leader)
+        yield {
+            VALKEY: Side(dict.fromkeys((LEADER, OTHER), servers[0].address), [server.pid for server in servers], []),
+            NODE: Side({LEADER: leader.resp, OTHER: other.resp}, [node.process.pid for node in cluster.nodes], []),
         }
-        leaders = []
-        for name, program in builds(chosen).items():
-            cluster = stack.enter_context(Cluster(program, directory / name, Loopback(3), PERSISTENCE, STORE))
-            cluster.wait_until_whole()
-            leader = cluster.wait_until_placed()
-            other = next(node for node in cluster.nodes if node is not leader)
-            sides[name] = Side(
-                {LEADER: leader.resp, OTHER: other.resp}, [node.process.pid for node in cluster.nodes], []
-            )
-            leaders.append((cluster, leader))
-        yield sides
-        if any(cluster.unsharded_leader() is not leader for cluster, leader in leaders):
+        if cluster.unsharded_leader() is not leader:
             raise RuntimeError("the leader changed during the run, so the figures are not valid")
 
 
@@ -246,38 +219,27 @@ def run(
     return samples, {("One node" if rows[0].at == ONE else "Three nodes", "memory"): memory}
 
 
-def cell(values: dict[str, list[float]], name: str, style: str, target: float, at_least: bool = False) -> str:
-    """The ratio to Valkey, both medians, and whether the target is met."""
-    ratios = [own / base for own, base in zip(values[name], values[VALKEY], strict=True)]
-    ratio = statistics.median(ratios)
-    medians = " / ".join(format(statistics.median(values[side]), style) for side in (name, VALKEY))
-    is_met = ratio >= target if at_least else ratio <= target
-    return f"{race.spread(ratios)}; {medians}; {target}: {'met' if is_met else 'missed'}"
+def cell(values: dict[str, list[float]], style: str) -> str:
+    """The ratio to Valkey, and both medians."""
+    ratios = [own / base for own, base in zip(values[NODE], values[VALKEY], strict=True)]
+    medians = " / ".join(format(statistics.median(values[side]), style) for side in (NODE, VALKEY))
+    return f"{race.spread(ratios)}; {medians}"
 
 
-def tables(name: str, rows: list[Row], samples: Samples, memory: Samples) -> str:
-    lines = [f"| {name} | Throughput, ops/s | CPU time, µs | p99 latency, ms |", "| --- " * 4 + "|"]
-    for row in rows:
-        measures = zip(MEASURES.items(), row.targets, strict=True)
-        cells = [
-            cell(samples[str(row), key], name, style, target, key == "throughput") for (key, style), target in measures
-        ]
+def tables(samples: Samples, memory: Samples) -> str:
+    lines = ["| Load | Throughput, ops/s | CPU time, µs | p99 latency, ms |", "| --- " * 4 + "|"]
+    for row in ROWS:
+        cells = [cell(samples[str(row), key], style) for key, style in MEASURES.items()]
         lines.append(f"| {row} | {' | '.join(cells)} |")
-    lines += ["", f"| {name} | Anonymous resident memory, MB |", "| --- " * 2 + "|"]
-    lines += [f"| {shape} | {cell(values, name, ',.0f', MEMORY_TARGET)} |" for (shape, _), values in memory.items()]
+    lines += ["", "| Servers | Anonymous resident memory, MB |", "| --- " * 2 + "|"]
+    lines += [f"| {shape} | {cell(values, ',.0f')} |" for (shape, _), values in memory.items()]
     return "\n".join(lines)
 
 
 def parse_options() -> argparse.Namespace:
     options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
+    options.add_argument("--span-sink", required=True, metavar="PROGRAM", help="the span_sink example")
     options.set_defaults(pin="0/1")
-    options.add_argument(
-        "--span-sink", default=os.environ.get("SPAN_SINK"), metavar="PROGRAM", help="the span_sink example"
-    )
-    options.add_argument("--earlier", metavar="PROGRAM", help="another build of the node to compare")
-    options.add_argument(
-        "--rows", nargs="+", choices=ROWS, default=list(ROWS), metavar="ROW", help="default: %(default)s"
-    )
     options.add_argument("--rounds", type=int, default=race.MANY_ROUNDS)
     options.add_argument(
         "--window", type=float, default=1, metavar="SECONDS", help="duration of a run, without its warm-up"
@@ -286,34 +248,28 @@ def parse_options() -> argparse.Namespace:
     chosen: argparse.Namespace = options.parse_args()
     if min(chosen.rounds, chosen.keys) < 1 or chosen.window < 0.01:
         options.error("--rounds and --keys must be at least 1, and --window at least 0.01")
-    if not chosen.span_sink:
-        options.error("set the path of the span_sink example with --span-sink")
     return chosen
 
 
 def main() -> None:
     chosen = parse_options()
-    rows = [row for name, row in ROWS.items() if name in chosen.rows]
     samples: Samples = {}
     memory: Samples = {}
-    with tempfile.TemporaryDirectory(prefix="hypercache-bench.") as scratch, span_receiver(chosen) as endpoint:
-        os.environ.update(
-            HYPERCACHE_MAX_MEMORY=MAX_MEMORY,
-            HYPERCACHE_MEMORY_LIMIT=CONTAINER_MEMORY,
-            OTEL_EXPORTER_OTLP_ENDPOINT=endpoint,
-        )
+    os.environ.update(HYPERCACHE_MAX_MEMORY=MAX_MEMORY, HYPERCACHE_MEMORY_LIMIT=CONTAINER_MEMORY)
+    with (
+        tempfile.TemporaryDirectory(prefix="hypercache-bench.") as scratch,
+        span_receiver([*race.pinned(chosen)[1], chosen.span_sink]),
+    ):
         directory = pathlib.Path(scratch)
         write_values(directory / "values", chosen.keys)
         for start, places in ((standalone, [ONE]), (replicated, [LEADER, OTHER])):
-            if selected := [row for row in rows if row.at in places]:
-                with start(chosen, directory / start.__name__) as sides:
-                    of_rows, of_memory = run(chosen, sides, selected, directory)
-                samples |= of_rows
-                memory |= of_memory
+            with start(chosen, directory / start.__name__) as sides:
+                of_rows, of_memory = run(chosen, sides, [row for row in ROWS if row.at in places], directory)
+            samples |= of_rows
+            memory |= of_memory
     print(f"{race.machine()}; {chosen.rounds} rounds")
-    print(f"Each cell: the ratio to Valkey, as {race.SPREAD}; both medians; the target")
-    for name in builds(chosen):
-        print(f"\n{tables(name, rows, samples, memory)}")
+    print(f"Each cell: the ratio to Valkey, as {race.SPREAD}; both medians")
+    print(f"\n{tables(samples, memory)}")
     race.write(
         chosen,
         [{"load": load, "measure": key, "samples": values} for (load, key), values in (samples | memory).items()],

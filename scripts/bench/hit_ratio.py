@@ -9,12 +9,18 @@ server gets the same memory for data: maxmemory is the budget plus the server's 
 import argparse
 import bisect
 import itertools
+import os
 import pathlib
 import random
+import shutil
+import subprocess
 import sys
+import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
+import race
+from local_server import Server
 from resp_client import Connection
 
 VALUE_BYTES = 100
@@ -43,19 +49,7 @@ def traces(keys, loop, length):
     yield f"loop over {loop} keys", [number % loop for number in range(length)]
 
 
-def read_trace(path: pathlib.Path) -> tuple[list[int], dict[int, int]]:
-    """Returns a file's requests as key numbers, and each key's first value size."""
-    numbers: dict[str, int] = {}
-    sizes: dict[int, int] = {}
-    trace = []
-    for line in path.read_text().splitlines():
-        key, size = line.split()
-        trace.append(numbers.setdefault(key, len(numbers)))
-        sizes.setdefault(trace[-1], int(size))
-    return trace, sizes
-
-
-def replay(connection, trace, sizes):
+def replay(connection, trace):
     """The share of hits after the first fifth, which fills the cache."""
     hits = asked = 0
     warm = len(trace) // 5
@@ -65,7 +59,7 @@ def replay(connection, trace, sizes):
         connection.send(*([b"GET", b"key:%011d" % key] for key in keys))
         missed = [key for key in keys if connection.reply() is None]
         if missed:
-            connection.send(*([b"SET", b"key:%011d" % key, chance.randbytes(sizes.get(key, VALUE_BYTES))] for key in missed))
+            connection.send(*([b"SET", b"key:%011d" % key, chance.randbytes(VALUE_BYTES)] for key in missed))
             for _ in missed:
                 connection.reply()
         if start >= warm:
@@ -74,7 +68,7 @@ def replay(connection, trace, sizes):
     return hits / asked
 
 
-def measure(address, budget, policy, trace, sizes):
+def measure(address, budget, policy, trace):
     connection = Connection(address)
     connection.ask("CONFIG", "SET", "maxmemory", "0")
     connection.ask("FLUSHALL", "SYNC")
@@ -82,39 +76,53 @@ def measure(address, budget, policy, trace, sizes):
     empty = int(connection.info("memory")["used_memory_dataset" if ours else "used_memory"])
     connection.ask("CONFIG", "SET", "maxmemory-policy", policy)
     connection.ask("CONFIG", "SET", "maxmemory", str(empty + budget))
-    ratio = replay(connection, trace, sizes)
+    ratio = replay(connection, trace)
     return ratio, int(connection.ask("DBSIZE"))
 
 
 def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument("--ours", required=True, metavar="HOST:PORT")
-    options.add_argument("--peer", action="append", default=[], metavar="NAME=HOST:PORT", help="server that the node must match or beat")
-    options.add_argument("--shown", action="append", default=[], metavar="NAME=HOST:PORT", help="server shown for reference only")
+    options.add_argument("--node", required=True, metavar="PROGRAM")
     options.add_argument("--budget", type=int, default=4 << 20, help="memory for data, in bytes (default: %(default)s)")
     options.add_argument("--keys", type=int, default=100_000, help="keys in the Zipf traces (default: %(default)s)")
     options.add_argument("--requests", type=int, default=600_000, help="requests per trace (default: %(default)s)")
-    options.add_argument("--trace", type=pathlib.Path, metavar="FILE", help="replay only this file, with a key and a value size on each line")
-    options.add_argument("--tolerance", type=float, default=0.0, help="how far the node's hit ratio may fall below a peer's")
+    options.add_argument("--tolerance", type=float, default=0.0, help="how far the node's hit ratio may fall below that of Redis")
     chosen = options.parse_args()
-    peers = [peer.split("=", 1) for peer in chosen.peer + chosen.shown]
+    with tempfile.TemporaryDirectory(prefix="hypercache-hit-ratio.") as directory:
+        node = Server("hypercache", [chosen.node], f"{directory}/node")
+        peers = {name: Server(name, [program], f"{directory}/{name}") for name, program in installed_peers().items()}
+        with race.ready({"HyperCache": node, **peers}):
+            return compare(chosen, node.address, [(name, peer.address) for name, peer in peers.items()])
+
+
+def installed_peers() -> dict[str, str]:
+    """The programs of Redis and Valkey, by name and version."""
+    programs = {}
+    for name in ("Redis", "Valkey"):
+        program = os.environ.get(f"{name.upper()}_SERVER") or f"{name.lower()}-server"
+        if shutil.which(program):
+            version = subprocess.check_output([program, "--version"], text=True).split("v=")[1].split()[0]
+            programs[f"{name} {version}"] = program
+        else:
+            print(f"skipped: hit ratios of {name}: {program} is not installed", file=sys.stderr)
+    return programs
+
+
+def compare(chosen: argparse.Namespace, node: str, peers: list[tuple[str, str]]) -> int:
+    """Prints the table. Returns 1 if the node has a lower hit ratio than Redis, and otherwise 0."""
     # A peer's entry of this size takes about 200 bytes.
     loop = chosen.budget // 200 * 5 // 4
-    workloads, sizes = traces(chosen.keys, loop, chosen.requests), {}
-    if chosen.trace:
-        trace, sizes = read_trace(chosen.trace)
-        workloads = [(chosen.trace.stem, trace[: chosen.requests])]
     worse = []
     print("| trace | policy | HyperCache |" + "".join(f" {name} | HyperCache / {name} |" for name, _ in peers))
     print("| --- | --- | --- |" + " --- | --- |" * len(peers))
-    for name, trace in workloads:
+    for name, trace in traces(chosen.keys, loop, chosen.requests):
         for policy in POLICIES:
-            ours, kept = measure(chosen.ours, chosen.budget, policy, trace, sizes)
+            ours, kept = measure(node, chosen.budget, policy, trace)
             cells = [f"{ours:.4f} ({kept} keys)"]
             for peer, address in peers:
-                theirs, kept = measure(address, chosen.budget, policy, trace, sizes)
+                theirs, kept = measure(address, chosen.budget, policy, trace)
                 cells += [f"{theirs:.4f} ({kept} keys)", f"{ours / max(theirs, 1e-9):.3f}"]
-                if f"{peer}={address}" in chosen.peer and ours < theirs - chosen.tolerance:
+                if peer.startswith("Redis") and ours < theirs - chosen.tolerance:
                     worse.append(f"{name}, {policy}: {ours:.4f}, {peer} has {theirs:.4f}")
             print(f"| {name} | {policy} | " + " | ".join(cells) + " |", flush=True)
     for line in worse:

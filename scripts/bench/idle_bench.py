@@ -25,6 +25,7 @@ from replicated_bench import (
     KEY_FORMAT,
     KEYS,
     PERSISTENCE,
+    STORE,
     Endpoint,
     cluster_endpoints,
     idle_percentages,
@@ -33,7 +34,6 @@ from replicated_bench import (
 from replication_counts import wake_ups_by_thread
 from steady_load import fill
 
-FACTOR = 3
 # Long enough for a node to undo its adaptation to the previous load.
 PAUSE_SECONDS = 1.5
 
@@ -73,8 +73,7 @@ def standalone(chosen: argparse.Namespace, directory: pathlib.Path) -> dict[str,
 
 def clustered(chosen: argparse.Namespace, directory: pathlib.Path) -> dict[str, list[float]]:
     with contextlib.ExitStack() as stack:
-        store = {"replication_factor": FACTOR, "sharded": False}
-        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(FACTOR), PERSISTENCE, store))
+        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, STORE))
         cluster.wait_until_whole()
         time.sleep(chosen.rest)
         pids = [node.process.pid for node in cluster.nodes]
@@ -82,8 +81,8 @@ def clustered(chosen: argparse.Namespace, directory: pathlib.Path) -> dict[str, 
         percent = statistics.mean(idle_percentages(cluster, chosen.idle))
         wake_ups = (sum(wake_ups_by_thread(pids).values()) - before) / chosen.idle
         idle = {"Three idle nodes, % of a core": [percent], "Three idle nodes, wake-ups per second": [wake_ups]}
-        valkey = stack.enter_context(valkey_group(chosen.valkey, directory, FACTOR))[0]
-        return first_second(valkey, cluster_endpoints(cluster, FACTOR), chosen.rounds) | idle
+        valkey = stack.enter_context(valkey_group(chosen.valkey, directory))[0]
+        return first_second(valkey, cluster_endpoints(cluster), chosen.rounds) | idle
 
 
 def main() -> None:

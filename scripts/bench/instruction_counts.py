@@ -18,12 +18,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import race
 from local_server import Server
 
-QUIET = {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}}
-# What is switched off, and what it is compared with.
-VARIANTS = {
-    "no miss-ratio curves": {"cache": {"miss_ratio_curves": False}},
-    "no log lines and spans": {"telemetry": QUIET},
-}
 # Makes the sampled share of commands that of a warm node at full speed. The budgets for log lines and spans are per second, so they
 # are divided by Valgrind's slowdown; otherwise the counts would follow the machine's speed. A new node counts every command by key
 # pattern, and reaches its lowest sampling rate after 50 million; with this budget it does so while the keys are loaded.
@@ -65,13 +59,12 @@ CALLED = re.compile(r"^cfn=\((\d+)\)(?: (.*))?\ncalls=(\d+)|^fn=\((\d+)\)(?: (.*
 class Counted:
     """A node under callgrind, with one thread for connections."""
 
-    def __init__(self, node, folder, sections):
+    def __init__(self, node, folder):
         command = [
             "valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={folder}/counts",
             "--main-stacksize=33554432", "--quiet", node, "--io-threads=1",
         ]
-        sections = {name: {**section, **sections.get(name, {})} for name, section in FULL_SPEED.items()}
-        self.folder, self.server = folder, Server("hypercache", command, folder / "node", sections=sections)
+        self.folder, self.server = folder, Server("hypercache", command, folder / "node", sections=FULL_SPEED)
 
     def __enter__(self):
         self.server.wait_until_ready()
@@ -113,15 +106,15 @@ class Counted:
         return [int(found[1]) if found else 0, *called]
 
 
-def count(chosen, sections, commands):
-    """By command; the node has keys of all types, in each variant the same."""
-    with tempfile.TemporaryDirectory(prefix="hypercache-counts.") as folder, Counted(chosen.node, pathlib.Path(folder), sections) as node:
+def count(chosen):
+    """By command; the node has keys of all types."""
+    with tempfile.TemporaryDirectory(prefix="hypercache-counts.") as folder, Counted(chosen.node, pathlib.Path(folder)) as node:
         for fill in FILL:
             node.load(chosen, fill, chosen.keys)
         counts = {}
-        for command in commands:
+        for command in MOST:
             counts[command] = node.count(chosen, COMMANDS[command])
-            print(f"{command} {sections or ''}: {counts[command][0]:.0f}", file=sys.stderr, flush=True)
+            print(f"{command}: {counts[command][0]:.0f}", file=sys.stderr, flush=True)
         return counts
 
 
@@ -130,9 +123,9 @@ def main():
     options.add_argument("--keys", type=int, default=100_000)
     options.add_argument("--requests", type=int, default=100_000)
     options.add_argument("--pipeline", type=int, default=16)
-    options.add_argument("--check", action="store_true", help="fail if a command exceeds its instruction budget; omit the cost breakdown")
+    options.add_argument("--check", action="store_true", help="fail if a command exceeds its instruction budget")
     chosen = options.parse_args()
-    rounds = [count(chosen, {}, MOST) for _ in range(ROUNDS)]
+    rounds = [count(chosen) for _ in range(ROUNDS)]
     counts = {command: [sum(column) / ROUNDS for column in zip(*(found[command] for found in rounds))] for command in MOST}
     race.write(chosen, {command: dict(zip(("instructions", "allocations", "system calls"), found)) for command, found in counts.items()})
     print(f"Per request, with {chosen.keys} keys at pipeline depth {chosen.pipeline}:\n")
@@ -142,10 +135,6 @@ def main():
     if chosen.check:
         over = [command for command, most in MOST.items() if counts[command][0] > most]
         return f"instruction budget exceeded: {', '.join(over)}" if over else None
-    print("\n| instructions | GET | SET |\n| --- | --- | --- |")
-    for name, sections in VARIANTS.items():
-        less = count(chosen, sections, ("GET", "SET"))
-        print(f"| {name} | {' | '.join(f'{found[0]:,.0f} ({found[0] / counts[command][0]:.3f})' for command, found in less.items())} |")
     return None
 
 

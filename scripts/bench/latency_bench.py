@@ -3,12 +3,11 @@
 
 The rates are far below saturation, so any waiting is caused by the server's other work. Values are
 medians over the rounds, in milliseconds. Latency is measured from each request's scheduled send
-time. --own-work excludes pauses caused by the machine.
+time. --own-work excludes pauses caused by the machine from the events' figures.
 """
 
 import itertools
 import math
-import os
 import pathlib
 import re
 import statistics
@@ -133,16 +132,6 @@ class Events:
         """A node tells of every command, in files of a megabyte; Valkey has nothing of the kind."""
         return lambda running: None
 
-    def long_log_files_are_rotated(self):
-        """The same, but the older files have the 64 MB that they have by default, and are a minute old."""
-        for path in self.server.folder.glob("logs/*.ndjson.*"):
-            with path.open("wb", buffering=0) as file:
-                for _ in range(16 * 1024):
-                    file.write(b"\n" * 4096)
-                os.fsync(file)
-            os.utime(path, (time.time() - 60,) * 2)
-        return lambda running: None
-
     def metrics_are_asked_for(self):
         """Ten times a second; Valkey has none, so its `INFO` is."""
 
@@ -163,7 +152,6 @@ EVERY_COMMAND_LOGGED = {"sections": {"telemetry": {"log": {"stdout": False, "com
 STARTS = {
     "the_log_is_compacted": {"mode": "aof_only"},
     "log_files_are_rotated": EVERY_COMMAND_LOGGED,
-    "long_log_files_are_rotated": EVERY_COMMAND_LOGGED,
 }
 
 
@@ -174,14 +162,6 @@ def under_load(chosen, server, rate, seconds, meanwhile=None):
     return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
 
 
-def without_the_machine(chosen, server, rate, idlers):
-    """Milliseconds by quantile, of the requests that the machine has left alone."""
-    before = stolen_ms()
-    took, left_out = own_stalls.at_rate(server, KEYS, rate, 2, processors(chosen), idlers)
-    found = {quantile: took[round(share * (len(took) - 1))] for quantile, share in zip(QUANTILES, (0.5, 0.99, 0.999, 1))}
-    return found | {"left out, %": 100 * left_out, "stolen": stolen_ms() - before}
-
-
 def processors(chosen):
     return [int(number) for number in chosen.pin.split("/")]
 
@@ -189,13 +169,13 @@ def processors(chosen):
 def at_rates(chosen, commands, rates, folder, note):
     """The servers take turns by the second, so that both have the same machine as nearly as can be."""
     servers = {name: Server(name.lower(), command, folder / name, mode="snapshot_only") for name, command in commands.items()}
-    with race.ready(servers), race.awake() as idlers:
+    with race.ready(servers), race.awake():
         for server in servers.values():
             fill(server, KEYS)
         for number, (case, rate) in itertools.product(range(chosen.rate_rounds), rates.items()):
             for name in race.in_turn(servers, number):
                 with race.alone(servers[name], servers):
-                    note(case, name, without_the_machine(chosen, servers[name], rate, idlers) if chosen.own_work else under_load(chosen, servers[name], rate, 1))
+                    note(case, name, under_load(chosen, servers[name], rate, 1))
 
 
 def during(chosen, name, command, event):
@@ -248,12 +228,12 @@ def main():
     options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--rounds", type=int, default=3, help="rounds per background event")
     options.add_argument("--rates", type=int, nargs="*", default=[1_000, 10_000, 30_000], help="fixed rates, in requests per second")
-    options.add_argument("--rate-rounds", type=int, default=31, help="rounds per rate; each lasts 1 s, or 2 s with --own-work")
+    options.add_argument("--rate-rounds", type=int, default=31, help="rounds per rate; each lasts 1 s")
     options.add_argument("--rate", type=int, default=5_000, help="requests per second during background events")
     options.add_argument("--only", nargs="*", choices=EVENTS, default=EVENTS, help="background events to measure")
     options.add_argument("--window", type=int, default=6, help="measurement time per event, in seconds")
     options.add_argument("--many", type=int, default=MANY, help="number of keys or fields that an event affects")
-    options.add_argument("--own-work", action="store_true", help="count only stalls caused by the server; events then run without a fixed request rate; requires --pin, perf and root")
+    options.add_argument("--own-work", action="store_true", help="during events, count only stalls caused by the server; they then run without a fixed request rate; requires --pin, perf and root")
     chosen = options.parse_args()
     if chosen.own_work and not re.fullmatch(r"\d+/\d+", chosen.pin or ""):
         options.error("--own-work needs --pin with one CPU each, such as 0/1")
@@ -273,7 +253,7 @@ def main():
             note(case, name, during(chosen, name, commands[name], event))
     print(f"{race.machine()}; {chosen.rate_rounds} rounds per rate, {chosen.rounds} rounds of {chosen.window} s per event; milliseconds: {race.SPREAD}")
     print("time from start to first reply with no data, ms:", ", ".join(f"{name} {took:.0f}" for name, took in started.items()))
-    table(samples, rates, "requests", QUANTILES | ({"left out, %": "excluded, %"} if chosen.own_work else {}))
+    table(samples, rates, "requests", QUANTILES)
     table(samples, events, *(("event", OWN_WORK) if chosen.own_work else (f"event, at {chosen.rate:,} ops/s", QUANTILES)))
     race.write(chosen, [{"case": case, "server": name, "milliseconds": found} for (case, name), found in samples.items()])
 

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Runs loadgen, redis-benchmark and optionally memtier_benchmark against the same node, to show whether they agree and whether the client or the node saturates.
+"""Runs loadgen and redis-benchmark against the same node, to show whether they agree and whether the client or the node saturates.
 
 Each client runs at its maximum rate with one thread and the same number of connections. Values are
 medians over the rounds. Requires redis-benchmark, and taskset for --pin.
 """
 
-import json
 import pathlib
 import resource
 import subprocess
@@ -42,29 +41,15 @@ def loadgen(program, server, pipeline, requests, before):
     return total["rate_reached"], total["latency_us"]["p50"] / 1000, total["latency_us"]["p99"] / 1000
 
 
-def memtier(program, server, pipeline, requests, before):
-    report = server.folder / "memtier.json"
-    keys = ["--key-prefix=key:", "--key-minimum=1", f"--key-maximum={KEYS - 1}", "--key-pattern=R:R", "--ratio=0:1"]
-    load = ["--threads=1", f"--clients={CONNECTIONS}", f"--requests={requests // CONNECTIONS}", f"--pipeline={pipeline}"]
-    told = ["--hide-histogram", f"--json-out-file={report}"]
-    command = [*before, program, f"--port={server.port}", *keys, *load, *told]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    found = json.loads(report.read_text())["ALL STATS"]["Gets"]
-    return found["Ops/sec"], *(found["Percentile Latencies"][quantile] for quantile in ("p50.00", "p99.00"))
-
-
-CLIENTS = {"redis-benchmark": redis_benchmark, "loadgen": loadgen, "memtier_benchmark": memtier}
+CLIENTS = {"redis-benchmark": redis_benchmark, "loadgen": loadgen}
 
 
 def main():
     options = race.options(__doc__, loadgen=True, pins=True)
-    options.add_argument("--memtier", metavar="PROGRAM", help="memtier_benchmark binary to compare")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=1_000_000, help="requests per run; one eighth of this without pipelining")
     chosen = options.parse_args()
     cores = race.pinned(chosen)
-    programs = {"redis-benchmark": "redis-benchmark", "loadgen": chosen.loadgen, "memtier_benchmark": chosen.memtier}
-    clients = [name for name, program in programs.items() if program]
     print(f"{race.machine()}; {chosen.rounds} rounds, GET of {KEYS:,} keys from {CONNECTIONS} connections\n")
     print(f"| pipeline depth | | {' | '.join(map(race.label, MEASURES))} |\n{'| --- ' * (2 + len(MEASURES))}|")
     results = []
@@ -72,14 +57,14 @@ def main():
         with Server("hypercache", [*cores[0], chosen.node], pathlib.Path(folder) / "node") as server:
             server.wait_until_ready()
             # Each spells keys in its own way.
-            for spelling in (None, b"key:%012d", b"key:%d"):
+            for spelling in (None, b"key:%012d"):
                 fill(server, KEYS, spelling)
             for pipeline in (1, 16):
-                samples, requests = {name: [] for name in clients}, chosen.requests // (8 if pipeline == 1 else 1)
+                samples, requests = {name: [] for name in CLIENTS}, chosen.requests // (8 if pipeline == 1 else 1)
                 for number in range(chosen.rounds):
-                    for name in race.in_turn(clients, number):
+                    for name in race.in_turn(CLIENTS, number):
                         before = used(), server.processor_seconds()
-                        found = CLIENTS[name](programs[name], server, pipeline, requests, cores[1])
+                        found = CLIENTS[name](chosen.loadgen, server, pipeline, requests, cores[1])
                         times = (1e6 * (now - then) / requests for now, then in zip((used(), server.processor_seconds()), before))
                         samples[name].append((*found, *times))
                 for name, rows in samples.items():

@@ -145,7 +145,7 @@ def report(results: list[Result], names: list[str]) -> None:
 
 
 def installed_programs(chosen: argparse.Namespace) -> Programs:
-    programs = {NODE: [chosen.node] if os.path.exists(chosen.node) else shlex.split(chosen.node)}
+    programs = {NODE: [chosen.node]}
     for name, command in (("Valkey", shlex.split(chosen.valkey)), ("Redis", shlex.split(chosen.redis))):
         if not shutil.which(command[0]):
             print(f"skipped: {name.lower()}: {command[0]} is not installed")
@@ -165,24 +165,17 @@ def parse_options(known: Iterable[str]) -> argparse.Namespace:
     redis = os.environ.get("REDIS8_SERVER") or shutil.which("redis-server-8.8") or "redis-server"
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--node", help="the hypercache binary")
+    parser.add_argument("--node", required=True, help="the hypercache binary")
     parser.add_argument("--valkey", default=os.environ.get("VALKEY_SERVER") or "valkey-server")
     parser.add_argument("--redis", default=os.environ.get("REDIS_SERVER") or redis)
     parser.add_argument("--libraries", default=str(target / "compat"), help="the application drill's libraries")
-    parser.add_argument("--only", nargs="+", action="extend", default=[], metavar="SHAPE", help="also with commas")
-    parser.add_argument("shapes", nargs="*", metavar="SHAPE", help="the same as --only")
-    parser.add_argument("--keys", type=int, action="append", metavar="COUNT", help="default: set by each shape")
+    parser.add_argument("shapes", nargs="*", metavar="SHAPE", help="default: all")
     parser.add_argument("--rest", type=float, default=25, help="minimum seconds before each reading (default: 25)")
     parser.add_argument("--json", metavar="FILE", help="write all readings, and an example of each shape")
     parser.add_argument("--list", action="store_true", help="list the shapes")
     chosen = parser.parse_intermixed_args()
-    chosen.shapes = [name for names in chosen.shapes + chosen.only for name in names.split(",")]
     if unknown := set(chosen.shapes).difference(known):
         parser.error(f"unknown shape {min(unknown)} (see --list)")
-    if min(chosen.keys or [1]) < 1:
-        parser.error("--keys needs a positive count")
-    if not chosen.node and not chosen.list:
-        parser.error("--node is required")
     return chosen
 
 
@@ -194,7 +187,7 @@ def main() -> None:
     if chosen.list:
         print("\n".join(f"{name:18}{shape.description}" for name, shape in known.items()))
         return
-    shapes = [known[name] for name in chosen.shapes] or list(FIXED_SIZE if chosen.keys else known.values())
+    shapes = [known[name] for name in chosen.shapes] or list(known.values())
     print(race.machine())
     programs, libraries = installed_programs(chosen), pathlib.Path(chosen.libraries).resolve()
     if any(shape in recorded for shape in shapes):
@@ -206,11 +199,8 @@ def main() -> None:
             shapes = [shape for shape in shapes if shape not in recorded]
     if not shapes:
         sys.exit("error: no shape can be measured")
-    if chosen.keys:
-        shapes = [dataclasses.replace(shape, count=count) for count in chosen.keys for shape in shapes]
     loading = threading.Lock()
-    # With --keys, a single shape can take gigabytes.
-    with ThreadPoolExecutor(1 if chosen.keys else len(shapes)) as pool:
+    with ThreadPoolExecutor(len(shapes)) as pool:
         results = list(pool.map(lambda shape: measure_shape(shape, programs, chosen.rest, loading), shapes))
     report(results, list(programs))
     race.write(chosen, [dataclasses.asdict(result) for result in results])

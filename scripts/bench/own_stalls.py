@@ -1,32 +1,23 @@
-"""Finds for how long a server keeps requests waiting by its own doing: the longest time, or all times at a fixed rate.
+"""Finds for how long a server keeps requests waiting by its own doing: the longest time.
 
 On a shared machine the longest latency tells of the machine: its host and its kernel's own threads take a processor for milliseconds. So while a probe asks again
 and again, `perf` looks at the server's processor ten thousand times a second. Of each wait those looks count that find the server at work, or find nobody at work,
 as the server sleeps with a request before it. Those that find others do not, and there are none while the host has the processor.
-At a fixed rate those requests are left out that have met either, or have stood in a queue behind one that has.
 """
 
 import bisect
 import collections
 import concurrent.futures
 import contextlib
-import gc
 import itertools
-import math
 import multiprocessing
 import os
-import pathlib
-import random
 import signal
 import socket
 import struct
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from resp_client import encoded
 from steady_load import key_prefix
 
 # Of socket(7): the system tells when a reply has arrived, however late the probe gets to see it.
@@ -35,10 +26,6 @@ TIMESPEC = struct.Struct("ll")
 # Seconds between two requests, and between two looks.
 PAUSE = 0.0001
 LOOK = 0.0001
-# Looks that are further apart, in seconds, tell that the host has had the processor.
-GAP = 2.5 * LOOK
-# A server that stands still finds so many requests waiting before the probe waits, too.
-CONNECTIONS = 200
 
 Look = collections.namedtuple("Look", "time process doing")
 
@@ -73,29 +60,6 @@ def probe(port, keys, processor, done):
     return waits
 
 
-def steady_probe(port, keys, processor, rate, seconds):
-    """The same for reads and writes at random moments, so many a second, which do not wait for each other's replies. What it has missed while it was held up
-    itself is not made up for, and a request that it was held up in is left out."""
-    os.sched_setaffinity(0, {processor})
-    chance = random.Random(1)
-    key = lambda: f"{key_prefix(keys)}{chance.randrange(keys)}".encode()
-    requests = [(encoded(chance.choice(([b"GET", key()], [b"SET", key(), b"x" * 64]))), chance.expovariate(rate)) for _ in range(rate * seconds)]
-    gc.disable()
-    with contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(connected(port)) for _ in range(CONNECTIONS)]
-        sent, back, due = [], [], time.time()
-        for connection, (request, pause) in zip(itertools.cycle(connections), requests):
-            if len(sent) >= CONNECTIONS:
-                back.append(arrival(connection, b"+OK", b"$64"))
-            due += pause
-            while (now := time.time()) < due:
-                pass
-            connection.send(request)
-            sent.append((now, time.time()))
-            due = max(due, now - GAP)
-    return [(began, came) for (began, ended), came in zip(sent, back) if ended - began < GAP]
-
-
 @contextlib.contextmanager
 def watched(processor, beside, file):
     """Gives a list that has the looks at `processor` afterwards. `perf` itself runs on the processor `beside`."""
@@ -117,29 +81,6 @@ def watched(processor, beside, file):
 def processes():
     """Those that there are now; who comes later is a server's child."""
     return {int(name) for name in os.listdir("/proc") if name.isdigit()}
-
-
-def undisturbed(waits, looks, others):
-    """Those of the waits, in the order in which they began, that have met neither the host nor `others` on the processor, nor a queue that these have left."""
-    taken = [(before.time, look.time + LOOK) for before, look in itertools.pairwise(looks) if look.process in others or look.time - before.time > GAP]
-    # Before the first look and after the last nothing is known.
-    begins, ends = zip((0, looks[0].time), *taken, (looks[-1].time, math.inf))
-    queued_until = 0
-    for sent, back in waits:
-        if sent < max(queued_until, ends[bisect.bisect(begins, back) - 1]):
-            queued_until = max(queued_until, back)
-        else:
-            yield sent, back
-
-
-def at_rate(server, keys, rate, seconds, processors, idlers):
-    """Milliseconds that requests took, in order, after a second that is not measured; and the share of requests that was left out. `idlers`: processes that
-    only have a processor which nobody wants."""
-    others = processes() - {server.pid, *idlers}
-    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
-        waits = pool.submit(steady_probe, server.port, keys, processors[1], rate, 1 + seconds).result()[rate:]
-    took = sorted(1000 * (back - sent) for sent, back in undisturbed(waits, looks, others))
-    return took, 1 - len(took) / len(waits)
 
 
 def longest(server, keys, seconds, meanwhile, processors):

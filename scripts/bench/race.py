@@ -33,13 +33,9 @@ MEASURES = {"throughput": "requests a second", "p99": "99th percentile of latenc
 TERMS = {
     r" a second": " per second",
     r" a request": " per request",
-    r"(\d+) at once": r"pipeline depth \1",
     r"99th percentile( of latency)?": "p99 latency",
     r"processor time": "CPU time",
     r"^the node's$": "node CPU time, µs per request",
-    r"without writes after a kill": "write outage after a kill",
-    r"acknowledged and lost": "acknowledged writes lost",
-    r"(\d) cop(y|ies)": r"replication factor \1",
 }
 
 
@@ -51,15 +47,12 @@ def label(name):
 
 @dataclasses.dataclass(frozen=True)
 class Load:
-    """Requests of one kind, `pipeline` at once from each connection. `__rand_int__` stands for a number below `keys`; `command` may also be an option
-    of redis-benchmark that names one. `connections`: where it is not to have as many as others; `part`: of the requests of others."""
+    """Requests of one kind, `pipeline` at once from each connection. `__rand_int__` stands for a number below `keys`."""
 
     name: str
     command: tuple
     pipeline: int = 16
     keys: int = 100_000
-    connections: int = 0
-    part: float = 1
 
 
 class Race:
@@ -84,7 +77,7 @@ class Race:
 
     def measure(self, server, load):
         # Without pipelining a request takes some ten times as long.
-        requests = max(4, int(load.part * (self.requests if load.pipeline > 1 else self.requests // 8)))
+        requests = max(4, self.requests if load.pipeline > 1 else self.requests // 8)
         with alone(server, self.servers):
             answered = self.warm_up(server, load, requests)
             before = server.processor_seconds()
@@ -99,8 +92,7 @@ class Race:
 
     def send(self, server, load, requests):
         """Requests a second, and the 99th percentile of their latency in milliseconds."""
-        connections = load.connections or self.connections
-        options = ["-p", server.port, "-n", max(requests, 1), "-P", load.pipeline, "-c", connections, "-r", load.keys]
+        options = ["-p", server.port, "-n", max(requests, 1), "-P", load.pipeline, "-c", self.connections, "-r", load.keys]
         row = benchmark(*options, *load.command, before=self.client)
         return float(row[1]), float(row[6])
 
@@ -156,7 +148,7 @@ class GeneratedRace(Race):
         return lambda: server.commands_processed() - before
 
     def send(self, server, load, requests):
-        shape = [f"--pipeline={load.pipeline}", f"--connections={load.connections or self.connections}", f"--requests={max(requests, 1)}"]
+        shape = [f"--pipeline={load.pipeline}", f"--connections={self.connections}", f"--requests={max(requests, 1)}"]
         command = [*on_keys(self.loadgen, server, load.keys, self.threads), f"--warmup={round(1000 * self.warmup)}ms"]
         subprocess.run([*self.client, *command, "--rate=max", "--key-dist=uniform", *shape, *load.command], check=True)
         total = reported(server)
@@ -196,11 +188,6 @@ def options(description, loadgen=False, valkey=False, pins=False):
 def pinned(chosen):
     """What to put before the commands of servers, and of clients. A node has as many threads as it has processors."""
     return [["taskset", "-c", cores] for cores in chosen.pin.split("/")] if chosen.pin else [[], []]
-
-
-def with_threads(node, count):
-    """How a node is started that has so many threads for connections at work, even with fewer processors."""
-    return ["env", "HYPERCACHE_ADAPTIVE_IO_THREADS=false", *shlex.split(node), f"--io-threads={count}"]
 
 
 def node_and_valkey(chosen):
@@ -245,12 +232,12 @@ def alone(server, servers):
 
 @contextlib.contextmanager
 def awake():
-    """No processor sleeps meanwhile: each has a loop that gives way to everybody. The host of a virtual machine may take milliseconds to wake one. Gives the loops' ids."""
+    """No processor sleeps meanwhile: each has a loop that gives way to everybody. The host of a virtual machine may take milliseconds to wake one."""
     # Even in the idle class it gets a turn now and then, which would last until the next tick.
     loop = [sys.executable, "-c", f"import os\nwhile os.getppid() == {os.getpid()}: os.sched_yield()"]
     loops = [subprocess.Popen(["taskset", "-c", str(processor), "chrt", "--idle", "0", *loop]) for processor in os.sched_getaffinity(0)]
     try:
-        yield [one.pid for one in loops]
+        yield
     finally:
         for one in loops:
             one.kill()

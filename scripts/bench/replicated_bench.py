@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Compares an unsharded store on three nodes with a Valkey primary that has as many replicas.
 
-At replication factor 3, "another node" is an in-sync replica. At factor 2, it has no replica.
+The replication factor is 3, so "another node" is an in-sync replica.
 The nodes write a WAL and the Valkey servers an AOF, all synced once per second. valkey-benchmark
 sends GET and SET, and loadgen sends 90 % GET with 10 % SET on Zipf keys. "Valkey with WAIT" waits for
-all replicas after each batch, as the nodes do: WAIT 2 at factor 3, and WAIT 1 at factor 2.
+both replicas after each batch, as the nodes do.
 
 The two sides of a case run one after the other, and a ratio compares runs of the same round. CPU
 time is the sum over all processes of a side. "Local reads" is the share that a replica served.
@@ -14,6 +14,7 @@ import argparse
 import contextlib
 import csv
 import dataclasses
+import itertools
 import json
 import pathlib
 import shlex
@@ -44,8 +45,7 @@ ZIPF_KEYS = (f"--keys={KEYS}", "--key-pattern=zipf:#", "--key-dist=zipf:0.99", f
 CONNECTIONS = 50
 # Like Server's Valkey, the nodes compress nothing and rewrite no file during a run.
 PERSISTENCE = {"mode": "aof_only", "fsync": "periodic", "rewrite_percentage": 0, "snapshot_interval": "30d"}
-# In percent of one core.
-IDLE_TARGET = 2.0
+STORE = {"replication_factor": 3, "sharded": False}
 
 LEADER, OTHER_NODE, VALKEY, VALKEY_WAIT = "the leader", "another node", "Valkey", "Valkey with WAIT"
 
@@ -81,44 +81,16 @@ class Load:
     connections: int = CONNECTIONS
 
 
-@dataclasses.dataclass(frozen=True)
-class Case:
-    """A load at two endpoints, and the throughput that `subject` should reach relative to `base`."""
-
-    load: Load
-    subject: str
-    base: str
-    target: float | None
-
-
-def against(base: str, load: Load, at_leader: float | None = None, elsewhere: float | None = None) -> tuple[Case, Case]:
-    return Case(load, LEADER, base, at_leader), Case(load, OTHER_NODE, base, elsewhere)
-
-
-# By replication factor.
-CASES = {
-    2: (
-        Case(Load("GET", 1), LEADER, VALKEY, 1.0),
-        Case(Load("GET", 16), LEADER, VALKEY, 1.0),
-        Case(Load("SET", 1), LEADER, VALKEY_WAIT, 1.2),
-        Case(Load("SET", 16), LEADER, VALKEY_WAIT, 1.2),
-        Case(Load("SET", 16), LEADER, VALKEY, 0.8),
-        Case(Load("GET", 16), OTHER_NODE, LEADER, 0.7),
-        Case(Load("SET", 16), OTHER_NODE, LEADER, 0.7),
-    ),
-    3: (
-        *against(VALKEY, Load("SET", 1, connections=1)),
-        *against(VALKEY_WAIT, Load("SET", 1, connections=1), 1.2, 0.8),
-        *against(VALKEY, Load("SET", 1), 0.85, 0.7),
-        *against(VALKEY_WAIT, Load("SET", 1)),
-        *against(VALKEY, Load("SET", 16), 1.1, 0.85),
-        *against(VALKEY_WAIT, Load("SET", 16)),
-        *against(VALKEY, Load("GET", 1, connections=1), 0.95, 0.95),
-        *against(VALKEY, Load("GET", 1), 1.0, 1.0),
-        *against(VALKEY, Load("GET", 16), 1.2, 1.2),
-        *against(VALKEY, Load(ZIPF, 1)),
-        *against(VALKEY, Load(ZIPF, 16), 1.0, 0.75),
-    ),
+# The endpoints that the nodes are compared with, by load.
+BASES = {
+    Load("SET", 1, connections=1): (VALKEY, VALKEY_WAIT),
+    Load("SET", 1): (VALKEY, VALKEY_WAIT),
+    Load("SET", 16): (VALKEY, VALKEY_WAIT),
+    Load("GET", 1, connections=1): (VALKEY,),
+    Load("GET", 1): (VALKEY,),
+    Load("GET", 16): (VALKEY,),
+    Load(ZIPF, 1): (VALKEY,),
+    Load(ZIPF, 16): (VALKEY,),
 }
 
 # One value per round, by load, endpoint and measure.
@@ -126,9 +98,9 @@ Samples = dict[tuple[Load, str, str], list[float]]
 
 
 @contextlib.contextmanager
-def valkey_servers(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Server]]:
-    """Starts a primary and its replicas, and waits until those are online. The primary comes first."""
-    replicas = [f"slave{number}" for number in range(factor - 1)]
+def valkey_servers(command: str, directory: pathlib.Path) -> Iterator[list[Server]]:
+    """Starts a primary and two replicas, and waits until those are online. The primary comes first."""
+    replicas = ("slave0", "slave1")
     program = [*shlex.split(command), "--repl-diskless-sync-delay", "0"]
     servers = {role: Server(VALKEY, program, directory / role, mode="aof_only") for role in ("primary", *replicas)}
     with race.ready(servers):
@@ -146,8 +118,8 @@ def valkey_servers(command: str, directory: pathlib.Path, factor: int) -> Iterat
 
 
 @contextlib.contextmanager
-def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Endpoint]]:
-    with valkey_servers(command, directory, factor) as servers:
+def valkey_group(command: str, directory: pathlib.Path) -> Iterator[list[Endpoint]]:
+    with valkey_servers(command, directory) as servers:
 
         def cpu_seconds() -> float:
             return sum(server.processor_seconds() for server in servers)
@@ -155,13 +127,10 @@ def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator
         yield [Endpoint(name, servers[0].address, cpu_seconds, name == VALKEY_WAIT) for name in (VALKEY, VALKEY_WAIT)]
 
 
-def cluster_endpoints(cluster: Cluster, factor: int) -> list[Endpoint]:
-    """The store's leader, and another node: one without a replica of the store, if there is one."""
-    state = cluster.nodes[0].door.ask("/api/cluster")
-    (partition,) = (found for found in state["partitions"] if found["replication_factor"] == factor)
-    (leader,) = (node for node in cluster.nodes if node.name == partition["leader"])
-    others = (node for node in cluster.nodes if node is not leader)
-    other = min(others, key=lambda node: node.name in partition["in_sync"])
+def cluster_endpoints(cluster: Cluster) -> list[Endpoint]:
+    """The store's leader, and another node."""
+    leader = cluster.unsharded_leader()
+    other = next(node for node in cluster.nodes if node is not leader)
     return [
         Endpoint(LEADER, leader.resp, cluster.processor_seconds),
         Endpoint(OTHER_NODE, other.resp, cluster.processor_seconds, metrics_url=f"{other.door}/metrics"),
@@ -185,7 +154,7 @@ def send(chosen: argparse.Namespace, endpoint: Endpoint, load: Load, requests: i
         return generate(chosen.loadgen, endpoint, load, requests)
     command, pipeline = load.command, load.pipeline
     batch = pipeline + endpoint.waits
-    wait = ("WAIT", str(chosen.factor - 1), "0")
+    wait = ("WAIT", "2", "0")
     words = [str(pipeline), *COMMANDS[command], ";", *wait] if endpoint.waits else COMMANDS[command]
     host, port = endpoint.address.rsplit(":", 1)
     # For a sequence of commands, -P counts sequences, and -n counts commands.
@@ -212,13 +181,10 @@ def measure(chosen: argparse.Namespace, endpoint: Endpoint, load: Load) -> dict[
 
 
 def run(chosen: argparse.Namespace, endpoints: dict[str, Endpoint]) -> Samples:
-    loads: dict[Load, dict[str, None]] = {}
-    for case in CASES[chosen.factor]:
-        loads.setdefault(case.load, {}).update(dict.fromkeys((case.subject, case.base)))
     samples: Samples = {}
     for number in range(chosen.rounds):
-        for load, names in loads.items():
-            for name in race.in_turn(names, number):
+        for load, bases in BASES.items():
+            for name in race.in_turn((LEADER, OTHER_NODE, *bases), number):
                 figures = measure(chosen, endpoints[name], load)
                 for key, value in figures.items():
                     samples.setdefault((load, name, key), []).append(value)
@@ -238,30 +204,24 @@ def idle_percentages(cluster: Cluster, seconds: int) -> list[float]:
     return percentages
 
 
-def table(samples: Samples, factor: int) -> str:
-    columns = ["Command", "Pipeline depth", "Connections", "At", "Relative to", "Throughput", "Target", "ops/s"]
+def table(samples: Samples) -> str:
+    columns = ["Command", "Pipeline depth", "Connections", "At", "Relative to", "Throughput", "ops/s"]
     columns += ["CPU time", "CPU µs", "Local reads"]
     rows = [columns, ["---"] * len(columns)]
-    for case in CASES[factor]:
-        cells = {}
-        for key, style in (("throughput", ",.0f"), ("cpu", ".2f")):
-            sides = [samples[case.load, name, key] for name in (case.subject, case.base)]
-            ratios = [subject / base for subject, base in zip(*sides, strict=True)]
-            medians = " / ".join(format(statistics.median(side), style) for side in sides)
-            cells[key] = (statistics.median(ratios), race.spread(ratios), medians)
-        ratio, throughput, rates = cells["throughput"]
-        target = f"{case.target}: {'met' if ratio >= case.target else 'missed'}" if case.target else "–"
-        load = [*map(str, dataclasses.astuple(case.load)), case.subject, case.base]
-        shares = samples.get((case.load, case.subject, "local"))
-        local = f"{100 * statistics.median(shares):.1f} %" if shares else "–"
-        rows.append([*load, throughput, target, rates, *cells["cpu"][1:], local])
+    for load, bases in BASES.items():
+        for base, subject in itertools.product(bases, (LEADER, OTHER_NODE)):
+            row = [*map(str, dataclasses.astuple(load)), subject, base]
+            for key, style in (("throughput", ",.0f"), ("cpu", ".2f")):
+                sides = [samples[load, name, key] for name in (subject, base)]
+                row.append(race.spread([own / other for own, other in zip(*sides, strict=True)]))
+                row.append(" / ".join(format(statistics.median(side), style) for side in sides))
+            shares = samples.get((load, subject, "local"))
+            rows.append([*row, f"{100 * statistics.median(shares):.1f} %" if shares else "–"])
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
 def parse_options() -> argparse.Namespace:
-    options = race.options(__doc__, valkey=True)
-    options.add_argument("--factor", type=int, choices=sorted(CASES), default=3, help="the replication factor")
-    options.add_argument("--loadgen", metavar="PROGRAM", help="optimised build of loadgen (default: next to the node)")
+    options = race.options(__doc__, loadgen=True, valkey=True)
     options.add_argument("--benchmark", metavar="PROGRAM", help="valkey-benchmark 9 (default: next to valkey-server)")
     options.add_argument("--rounds", type=int, default=7)
     options.add_argument("--requests", type=int, default=400_000, help="per run; one eighth of this without pipelining")
@@ -275,9 +235,6 @@ def parse_options() -> argparse.Namespace:
     chosen.benchmark = chosen.benchmark or str(pathlib.Path(str(server)).resolve().with_name("valkey-benchmark"))
     if not shutil.which(chosen.benchmark):
         options.error(f"{chosen.benchmark} is not installed; set its path with --benchmark")
-    chosen.loadgen = chosen.loadgen or str(pathlib.Path(chosen.node).with_name("loadgen"))
-    if chosen.factor == 3 and not shutil.which(chosen.loadgen):
-        options.error(f"{chosen.loadgen} does not exist; set its path with --loadgen")
     return chosen
 
 
@@ -285,25 +242,21 @@ def main() -> None:
     chosen = parse_options()
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-bench.")))
-        store = {"replication_factor": chosen.factor, "sharded": False}
-        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, store))
-        valkey = stack.enter_context(valkey_group(chosen.valkey, directory, chosen.factor))
+        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, STORE))
+        valkey = stack.enter_context(valkey_group(chosen.valkey, directory))
         cluster.wait_until_whole()
-        nodes = cluster_endpoints(cluster, chosen.factor)
+        nodes = cluster_endpoints(cluster)
         for endpoint in (valkey[0], nodes[0]):
             fill(endpoint, KEYS, KEY_FORMAT)
-            if any(case.load.command == ZIPF for case in CASES[chosen.factor]):
-                generate(chosen.loadgen, endpoint, Load(ZIPF, 16), 1000, preload=True)
+            generate(chosen.loadgen, endpoint, Load(ZIPF, 16), 1000, preload=True)
         samples = run(chosen, {endpoint.name: endpoint for endpoint in (*valkey, *nodes)})
-        if cluster_endpoints(cluster, chosen.factor) != nodes:
+        if cluster_endpoints(cluster) != nodes:
             raise RuntimeError("the leader changed during the run, so the figures are not valid")
         # The last writes are synced, and their memory is released, before the nodes count as idle.
         time.sleep(2)
         idle = idle_percentages(cluster, chosen.idle)
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios: {race.SPREAD}\n\n{table(samples, chosen.factor)}")
-    verdict = "met" if statistics.mean(idle) <= IDLE_TARGET else "missed"
+    print(f"{race.machine()}; {chosen.rounds} rounds; ratios: {race.SPREAD}\n\n{table(samples)}")
     print(f"\nThree idle nodes: mean {statistics.mean(idle):.2f} % of a core, per second {race.spread(idle)}")
-    print(f"Target {IDLE_TARGET} %: {verdict}")
     rows = [
         {**dataclasses.asdict(load), "endpoint": name, "measure": key, "samples": values}
         for (load, name, key), values in samples.items()

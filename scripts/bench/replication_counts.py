@@ -19,9 +19,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import race
 from local_cluster import Cluster, Loopback
-from replicated_bench import COMMANDS, KEYS, LEADER, OTHER_NODE, PERSISTENCE, cluster_endpoints
+from replicated_bench import COMMANDS, KEYS, LEADER, OTHER_NODE, PERSISTENCE, STORE, cluster_endpoints
 
-FACTOR = 3
 SYSTEM_CALL_EVENT = "raw_syscalls:sys_enter"
 
 
@@ -69,7 +68,7 @@ def count(pids: list[int], address: str, connections: int, requests: int) -> Cou
 
 
 def measure(chosen: argparse.Namespace, cluster: Cluster) -> dict[tuple[str, int], Counts]:
-    endpoints = cluster_endpoints(cluster, FACTOR)
+    endpoints = cluster_endpoints(cluster)
     addresses = {endpoint.name: endpoint.address for endpoint in endpoints}
     pids = [node.process.pid for node in cluster.nodes]
     medians = {}
@@ -77,7 +76,7 @@ def measure(chosen: argparse.Namespace, cluster: Cluster) -> dict[tuple[str, int
         requests = chosen.requests if connections > 1 else chosen.requests // 5
         runs = [dataclasses.astuple(count(pids, addresses[name], connections, requests)) for _ in range(chosen.rounds)]
         medians[name, connections] = Counts(*map(statistics.median, zip(*runs, strict=True)))
-    if cluster_endpoints(cluster, FACTOR) != endpoints:
+    if cluster_endpoints(cluster) != endpoints:
         raise RuntimeError("the leader changed during the run, so the counts are not valid")
     return medians
 
@@ -92,10 +91,9 @@ def main() -> None:
         options.error("--rounds must be at least 1, and --requests at least 1000")
     # The core count decides how many threads a node has, and how often one finds its next message without sleeping.
     os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:2])
-    store = {"replication_factor": FACTOR, "sharded": False}
     with (
         tempfile.TemporaryDirectory(prefix="hypercache-bench.") as directory,
-        Cluster(chosen.node, directory, Loopback(FACTOR), PERSISTENCE, store) as cluster,
+        Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, STORE) as cluster,
     ):
         cluster.wait_until_whole()
         measured = measure(chosen, cluster)

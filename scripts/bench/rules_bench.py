@@ -22,7 +22,6 @@ from local_server import Server
 CASES = {"HyperCache": ("none", "unlimited", "limited"), "Valkey": ("none", "unlimited")}
 PATTERN = "*9999"
 RULE = ("COMMANDS", "keys", "CPU", "1")
-TARGET = 2
 
 Runs = dict[str, list[dict[str, float]]]
 
@@ -61,7 +60,7 @@ def report(chosen: argparse.Namespace, samples: dict[str, Runs]) -> None:
             pairs = zip(runs, cases["none"], strict=True)
             ratios = [run["p99"] / quiet["p99"] for run, quiet in pairs if case != "none"]
             print(f"| {name} | {case} | {calls:,.1f} | {p99:,.0f} | {longest:,.0f} | {race.spread(ratios)} |")
-    print(f"\nThe limited loop has the rule {' '.join(RULE)}. Its target is a ratio of at most {TARGET}.")
+    print(f"\nThe limited loop has the rule {' '.join(RULE)}.")
 
 
 def main() -> None:

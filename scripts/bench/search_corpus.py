@@ -1,11 +1,9 @@
-#!/usr/bin/env python3
 """Prepares the embeddings of the search benchmark. The first run requires pip, apt-get, dpkg-deb and Hugging Face.
 
 The texts are the shortest distinct definitions in WordNet 3.0 (Princeton University), shuffled and split into
 disjoint sets. Each set is a file of little-endian float32 vectors from sentence-transformers/all-MiniLM-L6-v2.
 """
 
-import argparse
 import fcntl
 import itertools
 import pathlib
@@ -15,7 +13,7 @@ import sys
 import tempfile
 from typing import Any
 
-from compression_corpora import DIRECTORY, PIP, unpack_debian_packages
+from compression_corpora import PIP, unpack_debian_packages
 
 DIMENSION = 384
 VECTOR_BYTES = 4 * DIMENSION
@@ -91,16 +89,3 @@ def read(name: str, directory: str, count: int) -> Any:
                 output.write(embed(missing[start : start + CHECKPOINT]))
                 output.flush()
     return numpy.fromfile(file, "<f4", count * DIMENSION).reshape(count, DIMENSION)
-
-
-def main() -> None:
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument("directory", nargs="?", default=DIRECTORY, help="default: %(default)s")
-    directory = options.parse_args().directory
-    use_packages(directory)
-    for name, count in SETS.items():
-        print(f"{name}: {len(read(name, directory, count)):,} vectors", flush=True)
-
-
-if __name__ == "__main__":
-    main()

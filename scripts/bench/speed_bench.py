@@ -22,8 +22,7 @@ from steady_load import fill
 def commands_of(chosen):
     """By name, the kind of each server and how it is started."""
     pinned = race.pinned(chosen)[0]
-    nodes = {"HyperCache": chosen.node} | ({"earlier build": chosen.earlier} if chosen.earlier else {})
-    commands = {name: ("hypercache", [*pinned, *shlex.split(node)]) for name, node in nodes.items()}
+    commands = {"HyperCache": ("hypercache", [*pinned, *shlex.split(chosen.node)])}
     for name, peer in {"Valkey": chosen.valkey, **{f"Redis {version_of(redis)}": redis for redis in chosen.redis}}.items():
         commands[name] = (name, [*pinned, *shlex.split(peer)])
         for threads in [] if chosen.pin else chosen.io_threads:
@@ -47,7 +46,6 @@ def filled(chosen, servers):
 
 def main():
     options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
-    options.add_argument("--earlier", metavar="COMMAND", help="another build of the node to compare")
     options.add_argument("--redis", nargs="*", default=["redis-server"], metavar="COMMAND", help="Redis servers to compare, one per version; may be empty")
     options.add_argument("--io-threads", type=int, nargs="+", default=[2], help="additional I/O thread counts for Valkey and Redis; ignored with --pin")
     options.add_argument("--client-threads", type=int, default=1, help="number of loadgen threads")
