@@ -12,5 +12,6 @@
 | `health` | `wait_until_whole` and `wait_until_placed`, for a list of `Api` |
 | `wait` | `wait_until` and `eventually` |
 
-Operator scripts import `api`, `health` and `wait`, so those modules and this file use only the standard library.
+rolling-restart.sh runs `api`, `health` and `wait` in an operator's python3, so they need only the standard library
+of Python 3.9.
 """

@@ -1,5 +1,7 @@
 """HTTP requests to a node or another server."""
 
+from __future__ import annotations
+
 import base64
 import json
 import urllib.error

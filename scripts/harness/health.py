@@ -1,5 +1,7 @@
 """Waits for the cluster status that nodes report over HTTP."""
 
+from __future__ import annotations
+
 import time
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -63,8 +63,8 @@ class Process:
     def start(self) -> None:
         environment = os.environ | {name: str(value) for name, value in self.variables.items()}
         with self.output.open("ab") as output:
-            files: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
-            self.process = subprocess.Popen(self.command, **files | {"env": environment} | self.options)
+            options: Any = {"env": environment, "stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+            self.process = subprocess.Popen(self.command, **options | self.options)
 
     def is_running(self) -> bool:
         return hasattr(self, "process") and self.process.poll() is None

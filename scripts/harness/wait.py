@@ -1,12 +1,16 @@
 """Polls for a condition."""
 
+from __future__ import annotations
+
 import time
 from collections.abc import Callable
+from typing import TypeVar
 
+T = TypeVar("T")
 Errors = tuple[type[Exception], ...]
 
 
-def wait_until[T](
+def wait_until(
     condition: Callable[[], T | None],
     description: str | Callable[[], str],
     limit: float = 60,
@@ -35,6 +39,6 @@ def wait_until[T](
         time.sleep(interval)
 
 
-def eventually[T](attempt: Callable[[], T], description: str, limit: float = 60, ignoring: Errors = (OSError,)) -> T:
+def eventually(attempt: Callable[[], T], description: str, limit: float = 60, ignoring: Errors = (OSError,)) -> T:
     """Returns the result of the first attempt that raises no error, even if that result is false."""
     return wait_until(lambda: [attempt()], description, limit, ignoring=ignoring)[0]

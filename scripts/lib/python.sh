@@ -6,23 +6,31 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 case ${1:---help} in
   --help | -h)
     cat <<'HELP'
-Usage: python.sh FILE [ARGUMENT ...]
+Usage: python.sh [--with REQUIREMENTS] FILE [ARGUMENT ...]
 
 Runs a Python file with redis-py installed, and with scripts/ on the module search path. The file can import
 `harness`, and other scripts by their directory, such as `ci.search_node`. Python's -c and -m also work.
 
-The virtual environment is target/harness. Requires Python 3.14 or later (with venv), and flock.
+  --with REQUIREMENTS   also install the libraries of this requirements file
+
+The virtual environments are in target/python. Requires Python 3.14 or later (with venv), and flock.
 HELP
     exit 0
     ;;
 esac
 # shellcheck source=scripts/ci/install-libraries.sh
 source "$root/scripts/ci/install-libraries.sh"
-environment=$(cd "$root" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/harness")
-mkdir -p "$(dirname "$environment")"
+lists=("$root/scripts/harness/requirements.txt") name=default
+if [ "$1" = --with ]; then
+  lists+=("$2") name=$(realpath --relative-to "$root" "$2" | tr / -)
+  shift 2
+fi
+environment=$(cd "$root" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/python/${name%.txt}")
+mkdir -p "${environment%/*}"
 {
   flock 9
-  install_python "$root/scripts/harness/requirements.txt" "$environment" >&2 </dev/null
+  cat "${lists[@]}" >"$environment.txt"
+  install_python "$environment.txt" "$environment" >&2 </dev/null
 } 9>"$environment.lock"
 export PYTHONPATH=$root/scripts PYTHONDONTWRITEBYTECODE=1
 exec "$environment/bin/python" "$@"
