@@ -11,8 +11,6 @@ import re
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "ci"))
-
 import check_log_fields
 from check_dashboards import panels_of
 from search_node import SearchNode

@@ -17,10 +17,8 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
-
-from password_file import read_password
-from resp_client import Connection, Refused
+from lib.password_file import read_password
+from lib.resp_client import Connection, Refused
 
 BATCH = 200
 # By key (K), and about everything but misses and new keys, whose writes are told as well.

@@ -57,4 +57,4 @@ if [ ${#nodes[@]} -eq 0 ]; then
     fi
   fi
 fi
-exec python3 "$scripts/lib/rolling_restart.py" ${options[@]+"${options[@]}"} "${nodes[@]}"
+PYTHONPATH=$scripts exec python3 "$scripts/lib/rolling_restart.py" ${options[@]+"${options[@]}"} "${nodes[@]}"

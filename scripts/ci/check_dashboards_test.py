@@ -3,11 +3,9 @@
 import json
 import pathlib
 import re
-import runpy
+import subprocess
 import sys
 import unittest
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import check_dashboards
 
@@ -107,8 +105,8 @@ class DashboardFiles(unittest.TestCase):
                 self.assertEqual(seen.setdefault(json.dumps(asked), where), where)
 
     def test_they_are_what_their_descriptions_say(self):
-        sys.path.insert(0, str(ROOT / "grafana" / "boards"))
-        written = dict(runpy.run_path(str(ROOT / "grafana" / "boards" / "__main__.py"))["files"]())
+        script = "import json, runpy; print(json.dumps(dict(runpy.run_path('__main__.py')['files']())))"
+        written = json.loads(subprocess.check_output([sys.executable, "-B", "-c", script], cwd=ROOT / "grafana" / "boards"))
         self.assertEqual({path.name for path in FOLDER.glob("*.json")}, set(written))
         for name, text in written.items():
             self.assertTrue((FOLDER / name).read_text(encoding="utf-8") == text, f"{name} differs: run python3 grafana/boards")

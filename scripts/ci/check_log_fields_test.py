@@ -1,11 +1,8 @@
 """Tests of the check of the log's fields, and the check itself of all queries. Run: python3 scripts/ci/check_log_fields_test.py"""
 
 import pathlib
-import sys
 import tempfile
 import unittest
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import check_log_fields as check
 

@@ -8,6 +8,8 @@ source "$root/scripts/lib/await-node.sh"
 source "$root/scripts/lib/own-processes.sh"
 source "$root/scripts/ci/install-libraries.sh"
 home=$target/compat
+# The suites that have their own virtual environment also import scripts/harness.
+export PYTHONPATH=$root/scripts PYTHONDONTWRITEBYTECODE=1
 
 missing() { # command ...: the first that is not there
   local tool
@@ -51,19 +53,15 @@ start_node() { # name, variables ...
 # Where a node of the cluster listens, once it has told.
 bound() { # node, protocol
   python3 - "$folder/$1/logs/node.ndjson" "$2" <<'READ'
-import json, sys, time
+import json, sys
+from harness.wait import wait_until
 
-deadline = time.monotonic() + 30
-while time.monotonic() < deadline:
-    try:
-        events = [json.loads(line) for line in open(sys.argv[1]).read().splitlines()]
-    except (OSError, ValueError):
-        events = []
-    for event in events:
+def address():
+    for event in map(json.loads, open(sys.argv[1])):
         if event.get("event.action") == "listener-bound" and event["network.protocol"] == sys.argv[2]:
-            sys.exit(print(f"{event['server.address']}:{event['server.port']}"))
-    time.sleep(0.02)
-sys.exit(f"{sys.argv[1]} has no listener-bound event")
+            return f"{event['server.address']}:{event['server.port']}"
+
+print(wait_until(address, f"{sys.argv[1]} has a listener-bound event", 30, ignoring=(OSError, ValueError)))
 READ
 }
 
@@ -93,11 +91,12 @@ start_cluster() { # prefix of the nodes' names, configuration file
 
 # Waits until the last cluster that was started has all partitions in place, and prints the leader of the first partition.
 await_settled_cluster() {
-  PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
+  python3 - <<'READ'
 import os
-from cluster_state import Door, wait_until_placed
+from harness.api import Api
+from harness.health import wait_until_placed
 
-print(wait_until_placed([Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")], 60))
+print(wait_until_placed([Api(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")], 60))
 READ
 }
 

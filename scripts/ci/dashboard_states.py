@@ -10,12 +10,11 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import local_prometheus
 from dashboard_panels import BOARDS, expand, prometheus_panels
 from dashboard_text import Result, Text, faults, install, text_of
-from local_cluster import Cluster, Loopback
+from harness.cluster import Cluster
+from harness.network import Loopback
 from reconcile_client import RespClient, call
 
 HOME = "system-overview"

@@ -14,19 +14,19 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Iterable
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import local_prometheus
-from alert_drill import together
-from cluster_state import Door, wait_until_whole
 from dashboard_panels import BOARDS, display, panel, query
-from local_server import Server, free_port
+from harness.api import Api
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.ports import free_port
+from harness.server import RespServer, Server
 from otlp_receiver import receiver
 
+PERSISTENCE = {"mode": "aof+snapshot", "fsync": "periodic", "snapshot_interval": "1m"}
 COMPOSE = {"max_memory": "320MB", "memory_limit": "512MB", "replication_factor": 3, "cluster_sharded": "false"}
 # The scrape and evaluation interval of prometheus/prometheus.yml, and the interval of DIAGNOSE, in seconds.
 INTERVAL = 5
@@ -62,25 +62,36 @@ class Sample:
 Result = tuple[bool, str]
 
 
-def start_node(binary: str, directory: pathlib.Path, settings: dict[str, object]) -> Server:
-    command = ["env", *(f"HYPERCACHE_{key.upper()}={value}" for key, value in settings.items()), binary]
-    return Server("hypercache", command, directory, "aof+snapshot", rules={"snapshot_interval": "1m"})
+def start_nodes(
+    stack: contextlib.ExitStack, binary: str, directory: pathlib.Path, standalone: bool
+) -> dict[str, RespServer]:
+    settings = {**COMPOSE, "log_keys": "plain", "otlp_endpoint": stack.enter_context(receiver(None))}
+    variables = {f"HYPERCACHE_{key.upper()}": value for key, value in settings.items()}
+    if standalone:
+        sections = {"node": {"id": "node-1"}, "persistence": PERSISTENCE}
+        server = Server("hypercache", [binary], directory / "node-1", sections=sections, variables=variables)
+        return {"node-1": stack.enter_context(server)}
+    cluster = Cluster(binary, directory, Loopback(3), PERSISTENCE)
+    for node in cluster.nodes:
+        node.variables = variables
+    stack.enter_context(cluster).wait_until_whole()
+    return {node.name: node for node in cluster.nodes}
 
 
-def watch(loadgen: subprocess.Popen[bytes], metrics: str, doors: list[Door], started: int) -> list[Sample]:
+def watch(loadgen: subprocess.Popen[bytes], metrics: str, apis: list[Api], started: int) -> list[Sample]:
     """Asks the nodes in turn for DIAGNOSE, as the console does, until the load ends. Prints each new finding."""
     samples = [Sample(0, set(), set())]
-    for door in itertools.cycle(doors):
+    for api in itertools.cycle(apis):
         time.sleep(DIAGNOSE_INTERVAL)
-        report = door.ask("/api/diagnose", timeout=30)
+        report = api.ask("/api/diagnose", timeout=30)
         try:
-            with urllib.request.urlopen(f"http://{metrics}/metrics", timeout=30) as page:
-                marks = set(re.findall(r'^loadgen_incident\{phase="(.*?)"', page.read().decode(), re.MULTILINE))
+            page = Api(f"http://{metrics}").text("/metrics", timeout=30)
         except OSError:
             if loadgen.poll() is None:
                 continue
             break
-        no_reply = {"kind": "no-reply", "culprit": str(door), "evidence": ""}
+        marks = set(re.findall(r'^loadgen_incident\{phase="(.*?)"', page, re.MULTILINE))
+        no_reply = {"kind": "no-reply", "culprit": str(api), "evidence": ""}
         roots: list[dict[str, Any]] = report["findings"] if report else [no_reply]
         findings = [finding for root in roots for finding in (root, *root.get("symptoms", []))]
         second = int(time.time()) - started
@@ -126,9 +137,9 @@ def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], roun
             yield times == rounds, f"{source} showed {causes[mark][0]} for {mark} in {times} of {rounds} rounds"
 
 
-def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, door: Door, rounds: int) -> Iterable[Result]:
+def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, api: Api, rounds: int) -> Iterable[Result]:
     """In each round, the client's findings must end while its rule is in force. The dashboard must show the rule."""
-    history = door.ask(f"/api/diagnose?since={period.start}", timeout=30) or {"findings": []}
+    history = api.ask(f"/api/diagnose?since={period.start}", timeout=30) or {"findings": []}
     limited = [finding for finding in history["findings"] if finding["culprit"] == LIMITED_CLIENT]
     outcomes = [(finding["kind"], remedy["outcome"]) for finding in limited for remedy in finding["remedies"]]
     required, optional = ((kind, "ended") for kind in FINDINGS["remedy"])
@@ -141,11 +152,11 @@ def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, door: D
 
 
 def check(
-    prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], door: Door, rounds: int
+    prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], api: Api, rounds: int
 ) -> bool:
     period = range(started, int(time.time()), INTERVAL)
     results = list(judge("DIAGNOSE", diagnoses, FINDINGS, rounds))
-    results += judge_remedy(prometheus, period, door, rounds)
+    results += judge_remedy(prometheus, period, api, rounds)
     for source, expression, label, causes, times in (
         ("findings", "hypercache_finding_active > 0", "kind", FINDINGS, rounds),
         ("alerts for findings", 'ALERTS{alertstate="firing",alertname=~"Finding.*"}', "kind", FINDINGS, 0),
@@ -178,16 +189,9 @@ def main() -> int:
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-demo.")))
-        common = {**COMPOSE, "log_keys": "plain", "otlp_endpoint": stack.enter_context(receiver(None))}
-        members = {"node-1": {}} if options.standalone else together("node-1", "node-2", "node-3")
-        nodes = {
-            name: stack.enter_context(start_node(options.node, directory / name, {**own, **common, "node_id": name}))
-            for name, own in members.items()
-        }
-        addresses = {name: node.http_address for name, node in nodes.items()}
-        doors = [Door(f"http://{address}") for address in addresses.values()]
-        if not options.standalone:
-            wait_until_whole(doors, 60)
+        nodes = start_nodes(stack, options.node, directory, options.standalone)
+        addresses = {name: str(node.http_address) for name, node in nodes.items()}
+        apis = [node.api for node in nodes.values()]
         metrics = f"127.0.0.1:{free_port()}"
         prometheus = stack.enter_context(
             local_prometheus.running(directory, addresses, f"{INTERVAL}s", loadgen=metrics)
@@ -200,11 +204,11 @@ def main() -> int:
         load += [f"--metrics-addr={metrics}", "--max-errors=0"]
         loadgen = stack.enter_context(subprocess.Popen([options.loadgen, *load]))
         stack.callback(loadgen.kill)
-        diagnoses = watch(loadgen, metrics, doors, started)
+        diagnoses = watch(loadgen, metrics, apis, started)
         status = loadgen.wait()
         print(f"{'FAIL' if status else 'ok  '}  loadgen exited with status {status}")
         prometheus.next_scrapes()
-        return 0 if check(prometheus, started, diagnoses, doors[0], options.repeat) and status == 0 else 1
+        return 0 if check(prometheus, started, diagnoses, apis[0], options.repeat) and status == 0 else 1
 
 
 if __name__ == "__main__":

@@ -40,11 +40,10 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from local_cluster import apart
+from harness.api import Api
+from harness.network import apart
+from harness.wait import eventually
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COMMANDS = re.compile(r"```(sh|console)")
@@ -142,11 +141,9 @@ class Shell:
         self.stop()
         told, _ = self.run(f"(exec {command}) >server.out 2>&1 & echo $!")
         self.server = int(told)
-        deadline = time.monotonic() + LIMIT
-        while time.monotonic() < deadline:
-            with contextlib.suppress(OSError), urllib.request.urlopen("http://127.0.0.1:9080/health/ready", timeout=1):
-                return None, True
-            time.sleep(0.1)
+        with contextlib.suppress(TimeoutError):
+            eventually(lambda: Api("http://127.0.0.1:9080").text("/health/ready", timeout=1), "the node is ready", LIMIT)
+            return None, True
         return (self.folder / "server.out").read_text(), False
 
     def stop(self):
@@ -270,7 +267,7 @@ def inside(pages, programs):
         for name, script in STAND_INS.items():
             (tools / name).write_text(f"#!/bin/sh\n{script}\n")
             (tools / name).chmod(0o755)
-        kept = {name: value for name, value in os.environ.items() if not name.startswith(("HYPERCACHE_", "OTEL_", "CARGO_"))}
+        kept = {name: value for name, value in os.environ.items() if not name.startswith(("HYPERCACHE_", "OTEL_", "CARGO_", "PYTHONPATH"))}
         for page in pages:
             checkout = pathlib.Path(folder) / page.replace("/", "-")
             check_out(checkout, programs)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks the mounts, the memory limits, backup jobs and the way back to Redis in the image hypercache:redis.
 
 It has the requirements of drop_in_test.py. Redis runs on the host, in the directory that the service mounts. Where it
@@ -19,7 +18,8 @@ import time
 import unittest
 from typing import Any
 
-from drop_in_test import Client, Keys, build, contents, eventually, read_keys, redis, run, write_keys
+from drop_in_test import Client, Keys, build, connect, contents, read_keys, redis, run, write_keys
+from harness.wait import wait_until
 
 NAMES = ("--dbfilename", "app.rdb", "--appendfilename", "app.aof", "--appenddirname", "journal")
 
@@ -53,7 +53,7 @@ class Service(unittest.TestCase):
     def up(self) -> Client:
         run(*self.docker, "up", "--detach")
         port = int(run(*self.docker, "port", "redis", "6379").rsplit(":", 1)[1])
-        return eventually(lambda: Client(port))
+        return connect(port)
 
     def down(self) -> None:
         run(*self.docker, "down", "--volumes", "--timeout", "60")
@@ -108,10 +108,7 @@ class Service(unittest.TestCase):
         # LASTSAVE counts seconds.
         time.sleep(1.1)
         client.ask("BGSAVE")
-        deadline = time.monotonic() + 120
-        while client.ask("LASTSAVE") == before:
-            self.assertLess(time.monotonic(), deadline, client.info("persistence"))
-            time.sleep(0.1)
+        wait_until(lambda: client.ask("LASTSAVE") != before, lambda: f"BGSAVE ends: {client.info('persistence')}", 120)
         self.assertEqual(client.info("persistence")["rdb_last_bgsave_status"], "ok")
         self.assertEqual(client.ask("CONFIG", "GET", "dir"), [b"dir", b"/data"])
         backup = self.root / "backup"
@@ -122,7 +119,7 @@ class Service(unittest.TestCase):
     def assert_serves(self, keys: int) -> None:
         with self.up() as client:
             client.ask_all([[b"SET", b"new:%d" % number, b"value"] for number in range(100)])
-            self.assertEqual(int(client.ask("DBSIZE")), keys + 100)
+            self.assertEqual(client.ask("DBSIZE"), keys + 100)
         self.down()
 
 
@@ -201,12 +198,12 @@ class Others(Service):
             write_texts(client, b"after", 80_000)
             time.sleep(1)
             write_texts(client, b"recent", 500)
-            backup, count = self.back_up(client), int(client.ask("DBSIZE"))
+            backup, count = self.back_up(client), client.ask("DBSIZE")
             recent = client.ask("GET", "recent:0")
         self.down()
         self.assertGreater(count, 40_000)
         with redis("redis-7.0", backup, aof=False) as client:
-            self.assertEqual((int(client.ask("DBSIZE")), client.ask("GET", "recent:0")), (count, recent))
+            self.assertEqual((client.ask("DBSIZE"), client.ask("GET", "recent:0")), (count, recent))
 
         saved = (self.volume / "dump.rdb").read_bytes()
         self.assertRegex(self.go_back(status=1), r"Redis needs about \d+MB of maxmemory.*add recent-keys")
@@ -217,9 +214,9 @@ class Others(Service):
         script = "ln -s /usr/bin/redis-check-rdb /tmp/redis-server && exec /tmp/redis-server --protected-mode no"
         self.define(entrypoint=["/bin/sh", "-c"], command=[f"{script} --dir /data {' '.join(flags)}"], **limits)
         with self.up() as client:
-            self.assertEqual(int(client.ask("DBSIZE")), count - int(left_out))
+            self.assertEqual(client.ask("DBSIZE"), count - int(left_out))
             self.assertTrue(client.info("server")["redis_version"].startswith("7.0."))
-            self.assertEqual(client.ask("EXISTS", *(f"recent:{it}" for it in range(500))), b"500")
+            self.assertEqual(client.ask("EXISTS", *(f"recent:{it}" for it in range(500))), 500)
             write_texts(client, b"back", 20_000)
             self.assertIsNotNone(client.ask("GET", "back:19999"))
         self.down()

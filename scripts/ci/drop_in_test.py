@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the services of drop-in-compose.yml in the image hypercache:redis, on files that Redis and Valkey wrote.
 
 Those servers run on the host, not in the original images. Their files are copied into each volume, with the owner and
@@ -14,20 +13,17 @@ import os
 import pathlib
 import random
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from resp_client import Connection, Refused
+from harness.resp import Command, Connection, Refused
+from harness.wait import eventually, wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SERVERS = {
@@ -124,52 +120,36 @@ def compose(*arguments: str) -> str:
     return run("docker", "compose", "--file", ROOT / "scripts/ci/drop-in-compose.yml", *arguments)
 
 
-def eventually(attempt: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + 90
-    while True:
-        try:
-            return attempt()
-        except OSError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.05)
-
-
 class Client(Connection):
     """A connection to a port on the loopback interface, or to a Unix socket."""
 
     def __init__(self, address: int | pathlib.Path, authority: pathlib.Path | None = None) -> None:
-        family = socket.AF_INET if isinstance(address, int) else socket.AF_UNIX
-        with contextlib.ExitStack() as on_error:
-            self.socket = on_error.enter_context(socket.socket(family))
-            self.socket.settimeout(60)
-            self.socket.connect(("127.0.0.1", address) if isinstance(address, int) else str(address))
-            if authority:
-                context = ssl.create_default_context(cafile=authority)
-                self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
-            self.stream = on_error.enter_context(self.socket.makefile("rb"))
-            # Docker accepts connections before the server does.
-            self.ask("RESET")
-            on_error.pop_all()
+        tls = ssl.create_default_context(cafile=authority) if authority else None
+        super().__init__(f"127.0.0.1:{address}" if isinstance(address, int) else address, tls=tls)
+        # Docker accepts connections before the server does.
+        self.ask("RESET")
 
-    def ask(self, *words: str) -> Any:
-        return self.ask_all([[word.encode() for word in words]])[0]
-
-    def ask_all(self, commands: list[list[bytes]]) -> list[Any]:
+    def ask_all(self, commands: Iterable[Command]) -> list[Any]:
         """Sends a command again if the server did not run it, because it was loading or short of CPU time."""
-        replies: dict[int, Any] = {}
-        deadline = time.monotonic() + 90
-        while waiting := [index for index in range(len(commands)) if index not in replies]:
-            self.send(*(commands[index] for index in waiting))
-            for index in waiting:
+        waiting, replies = dict(enumerate(commands)), {}
+
+        def attempt() -> bool:
+            self.send(*waiting.values())
+            for index in list(waiting):
                 try:
                     replies[index] = self.reply()
+                    del waiting[index]
                 except Refused as error:
-                    if not str(error).startswith(("-LOADING", "-BUSY")) or time.monotonic() > deadline:
+                    if not str(error).startswith(("-LOADING", "-BUSY")):
                         raise
-            if len(replies) < len(commands):
-                time.sleep(0.05)
-        return [replies[index] for index in range(len(commands))]
+            return not waiting
+
+        wait_until(attempt, "the server is neither loading nor busy", 90)
+        return [replies[index] for index in sorted(replies)]
+
+
+def connect(address: int | pathlib.Path, authority: pathlib.Path | None = None) -> Client:
+    return eventually(lambda: Client(address, authority), f"a server listens on {address}", 90)
 
 
 @contextlib.contextmanager
@@ -182,7 +162,7 @@ def redis(
     command += flags
     with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, umask=0o077, user=user) as process:
         try:
-            with eventually(lambda: Client(path)) as client:
+            with connect(path) as client:
                 yield client
         finally:
             process.terminate()
@@ -293,8 +273,7 @@ class Services(unittest.TestCase):
             write_keys(client, 0)
             if aof:
                 client.ask("BGREWRITEAOF")
-                while client.info("persistence")["aof_rewrite_in_progress"] != "0":
-                    time.sleep(0.02)
+                wait_until(lambda: client.info("persistence")["aof_rewrite_in_progress"] == "0", "the rewrite ends")
                 # Redis also leaves an RDB file, which must not be loaded in place of the newer AOF.
                 client.ask("SAVE")
                 client.ask("CONFIG", "SET", "save", "")
@@ -346,7 +325,7 @@ class Services(unittest.TestCase):
         address: int | pathlib.Path = self.files / "run/redis.sock"
         if name != "socket":
             address = self.port("first-of-two", 6380) if name == "second-of-two" else self.port(name, 6379)
-        client = eventually(lambda: Client(address, self.files / "tls/server.crt" if name.endswith("tls") else None))
+        client = connect(address, self.files / "tls/server.crt" if name.endswith("tls") else None)
         if SERVICES[name].has_password:
             self.assertRaisesRegex(Refused, "NOAUTH", client.ask, "DBSIZE")
             client.ask("AUTH", "secret")
@@ -494,12 +473,14 @@ class RedisStack(Services):
 
     def test_4_the_log_and_the_finding_name_a_stray_password(self) -> None:
         self.assertIn("REDIS_PASSWORD", compose("logs", "stray-variables").splitlines()[0])
-        deadline = time.monotonic() + 120
         with self.connect("stray-variables") as operator, Client(self.port("stray-variables", 6379)) as application:
-            while "The variable REDIS_PASSWORD" not in str(operator.ask("DIAGNOSE")):
-                self.assertLess(time.monotonic(), deadline)
-                self.assertRaisesRegex(Refused, "NOAUTH", application.ask, "GET", "a")
-                time.sleep(0.5)
+            wait_until(
+                lambda: "The variable REDIS_PASSWORD" in str(operator.ask("DIAGNOSE")),
+                "DIAGNOSE names the variable",
+                120,
+                interval=0.5,
+                meanwhile=lambda: self.assertRaisesRegex(Refused, "NOAUTH", application.ask, "GET", "a"),
+            )
 
 
 class Bitnami(Services):
@@ -516,7 +497,7 @@ class Replication(unittest.TestCase):
 
     def connect(self, name: str) -> Client:
         port = int(compose("port", name, "6379").rpartition(":")[2])
-        client: Client = self.enterContext(eventually(lambda: Client(port)))
+        client: Client = self.enterContext(connect(port))
         client.ask("AUTH", "secret")
         return client
 
@@ -526,11 +507,11 @@ class Replication(unittest.TestCase):
         compose("up", "--detach", "primary", "replica", "bitnami-replica")
         replicas = [self.connect(name) for name in ("replica", "bitnami-replica")]
 
+        def found() -> list[list[bytes]]:
+            return [sorted(replica.ask("KEYS", "*")) for replica in replicas]
+
         def wait_for(keys: list[bytes]) -> None:
-            deadline = time.monotonic() + 120
-            while (found := [sorted(replica.ask("KEYS", "*")) for replica in replicas]) != [keys, keys]:
-                self.assertLess(time.monotonic(), deadline, found)
-                time.sleep(0.1)
+            wait_until(lambda: found() == [keys, keys], lambda: f"both replicas have {keys}, not {found()}", 120)
 
         self.connect("primary").ask("MSET", "a", "1", "b", "2", "c", "3")
         wait_for([b"a", b"b", b"c"])

@@ -17,11 +17,10 @@ import urllib.request
 
 import yaml
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from cluster_state import Door, wait_until_whole
-from local_cluster import APART, Routed, run
-from resp_client import Connection
+from harness.api import Api
+from harness.health import wait_until_whole
+from harness.network import APART, Routed, run
+from harness.resp import Connection
 
 MANIFESTS = pathlib.Path(__file__).resolve().parents[2] / "deploy/kubernetes"
 SECRETS = {"password": "the password of this test", "cluster-secret": "the cluster secret of this test"}
@@ -144,7 +143,7 @@ def inside(binary):
         try:
             for pod in pods:
                 pod.start()
-            doors = [Door(f"http://{pod.host}:9080", SECRETS["password"]) for pod in pods]
+            doors = [Api(f"http://{pod.host}:9080", SECRETS["password"]) for pod in pods]
             took = wait_until_whole(doors, 60, lambda: [pod.check_running() for pod in pods])
             check(pods)
             print(f"{replicas} pods formed a cluster in {took:.1f} s")

@@ -5,16 +5,14 @@ import json
 import pathlib
 import signal
 import subprocess
-import sys
 import time
 import urllib.parse
-import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from local_server import free_port
+from harness.api import Api
+from harness.ports import free_port
+from harness.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TIMEOUT = 60
@@ -40,9 +38,7 @@ class Prometheus:
         self.wait_for(f'up{{instance="{address}"}}')
 
     def get(self, path: str, **parameters: object) -> Any:
-        url = f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
-        with urllib.request.urlopen(url, timeout=TIMEOUT) as response:
-            return json.load(response)["data"]
+        return Api(f"http://{self.address}").get(f"/api/v1/{path}?{urllib.parse.urlencode(parameters)}")["data"]
 
     def vector(self, query: str, at: float | None = None) -> Vector:
         result = self.get("query", query=query, time=f"{at or time.time():.3f}")["result"]
@@ -57,25 +53,23 @@ class Prometheus:
         return next(rule["query"] for rule in rules if rule["name"] == name and rule.get("labels", {}) == labels)
 
     def wait_for(self, query: str) -> float:
-        deadline = time.monotonic() + self.patience
-        while time.monotonic() < deadline:
-            with contextlib.suppress(OSError):
-                if (found := self.value(query)) is not None:
-                    return found
-            time.sleep(0.1)
-        raise SystemExit(f"FAIL  Prometheus returned no result within {self.patience} s: {query}")
+        description = f"Prometheus has a result for {query}"
+        found = wait_until(lambda: self.vector(query), description, self.patience, interval=0.1, ignoring=(OSError,))
+        return found[0][1]
 
     def time_when(self, queries: list[str], lag: int, meanwhile: Callable[[], object] = lambda: None) -> int:
         """Waits for a time at which all queries have a result. It is `lag` seconds old, so its scrapes have ended."""
-        deadline, empty = time.monotonic() + 2 * TIMEOUT, queries
-        while time.monotonic() < deadline:
-            meanwhile()
+        empty = list(queries)
+
+        def attempt() -> int | None:
             at = int(time.time()) - lag
-            with contextlib.suppress(OSError):
-                if not (empty := [query for query in queries if not self.vector(query, at)]):
-                    return at
-            time.sleep(0.5)
-        raise SystemExit(f"FAIL  Prometheus returned no result within {2 * TIMEOUT} s: {'; '.join(empty)}")
+            empty[:] = [query for query in queries if not self.vector(query, at)]
+            return None if empty else at
+
+        def description() -> str:
+            return f"Prometheus has results for {'; '.join(empty)}"
+
+        return wait_until(attempt, description, 2 * TIMEOUT, interval=0.5, ignoring=(OSError,), meanwhile=meanwhile)
 
     def next_scrapes(self) -> dict[str, float]:
         """Waits for a new scrape of each node in `nodes`, and returns their timestamps."""

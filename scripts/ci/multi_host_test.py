@@ -6,31 +6,26 @@ scripts/test.sh deploy-test runs it as root, in private network, mount and PID n
 the user nobody unless they use sudo. This script stands in for sudo, the editor and systemd.
 """
 
+import functools
 import pathlib
 import re
 import shutil
 import subprocess
 import sys
-import time
 
 from documents_test import ROOT, blocks
+from harness.wait import wait_until
 
 PAGE = blocks((ROOT / "docs/multi-host.md").read_text())
 CREATE, INSTALL, CHECK, UPGRADE = (block.lines for block in PAGE if block.kind == "sh")
 CONFIG = next(block.text for block in PAGE if block.kind == "yaml")
 SERVICE = re.search(r"ExecStart=(.*)", (ROOT / "deploy/systemd/hypercache.service").read_text())[1]
 NUMBERS = (1, 2, 3)
+wait = functools.partial(wait_until, limit=120, interval=0.2)
 
 
 def sh(script, **options):
     subprocess.run(["sh", "-euc", script], check=True, **options)
-
-
-def wait_until(condition, what):
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.2)
 
 
 class Machine:
@@ -76,14 +71,14 @@ class Machine:
         elif line == "sudo systemctl restart hypercache":
             self.restart()
         elif "cluster status" in line:
-            wait_until(lambda: self.try_line(line).stdout.count(" up ") == len(NUMBERS), f"{line} shows all nodes")
+            wait(lambda: self.try_line(line).stdout.count(" up ") == len(NUMBERS), f"{line} shows all nodes")
         else:
             result = self.try_line(line)
             assert result.returncode == 0, f"{self.name}: {line}\n{result.stdout}{result.stderr}"
             if "apt install" in line:
                 # The package starts the service, at first with its own configuration.
                 self.restart()
-                wait_until(lambda: self.run("nobody", "hypercache healthcheck").returncode == 0, "the node is ready")
+                wait(lambda: self.run("nobody", "hypercache healthcheck").returncode == 0, "the node is ready")
 
 
 def main(package, directory):

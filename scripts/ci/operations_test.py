@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the operator scripts as the manual shows them, against real nodes on their default ports.
 
 Each test uses a copy of the scripts in a temporary directory, inside private network and PID namespaces.
@@ -16,14 +15,13 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import unittest
-import urllib.request
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import macos_like
-from local_cluster import apart
+from harness.api import Api
+from harness.health import wait_until_placed
+from harness.network import apart
+from harness.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KEYS = 1000
@@ -48,11 +46,9 @@ def redis(port, *commands):
     return subprocess.check_output(["redis-cli", "-p", str(port)], input=text, text=True, timeout=60).splitlines()
 
 
-def is_settled(port):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/cluster", timeout=10) as response:
-        cluster = json.load(response)
-    synced = all(one["leader"] and set(one["in_sync"]) == set(one["replicas"]) for one in cluster["partitions"])
-    return cluster["state"] == "ok" and not cluster["misplaced"] and synced
+def wait_until_settled(*ports):
+    for port in ports:
+        wait_until_placed([Api(f"http://127.0.0.1:{port}")], 60)
 
 
 class Checkout(unittest.TestCase):
@@ -68,7 +64,7 @@ class Checkout(unittest.TestCase):
         (self.root / "tools").mkdir()
         self.mock("cargo", CARGO)
         self.mock("docker", "exit 1")
-        ignored = ("HYPERCACHE_", "OTEL_", "CARGO_", "ELASTICSEARCH_")
+        ignored = ("HYPERCACHE_", "OTEL_", "CARGO_", "ELASTICSEARCH_", "PYTHONPATH")
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
         self.environment["PATH"] = f"{self.root}/tools:{os.environ['PATH']}"
         self.addCleanup(self.sh, "./scripts/build-and-run.sh stop")
@@ -91,15 +87,9 @@ class Checkout(unittest.TestCase):
         self.assertNotEqual(result.returncode, 0, line)
         self.assertIn(message, result.stdout + result.stderr)
 
-    def wait_until(self, condition):
-        deadline = time.monotonic() + 60
-        while not condition():
-            self.assertLess(time.monotonic(), deadline, "timed out")
-            time.sleep(0.1)
-
     def start_cluster(self):
         self.sh("./scripts/build-and-run.sh cluster")
-        self.wait_until(lambda: all(map(is_settled, (9080, 9081, 9082))))
+        wait_until_settled(9080, 9081, 9082)
 
     def fill(self, port, value):
         # Pipelined: on a busy machine, one round trip per key can exceed the timeout.
@@ -117,8 +107,8 @@ class Backups(Checkout):
         self.start_cluster()
         self.fill(8081, "old")
         redis(8080, "STORE CREATE single SHARDED YES REPLICAS 1 PERSISTENCE aof+snapshot")
-        self.wait_until(lambda: all("single" in redis(port, "STORE LIST") for port in (8080, 8081, 8082)))
-        self.wait_until(lambda: all(map(is_settled, (9080, 9081, 9082))))
+        wait_until(lambda: all("single" in redis(port, "STORE LIST") for port in (8080, 8081, 8082)), "it exists")
+        wait_until_settled(9080, 9081, 9082)
         redis(8080, "SELECT single", *(f"SET one:{n} {n}" for n in range(100)))
         archive = self.sh("./scripts/backup-persistence.sh")
         self.assertEqual(list(self.root.glob("data/*/backups/*")), [])
@@ -151,7 +141,7 @@ class Backups(Checkout):
         self.sh("./scripts/restore-persistence.sh single.tar.gz --data-dir one")
 
         self.sh('kill "$(cat data/run/node-3.pid)"')
-        self.wait_until(lambda: "node-3 is not running" in self.sh("./scripts/build-and-run.sh status"))
+        wait_until(lambda: "node-3 is not running" in self.sh("./scripts/build-and-run.sh status"), "node-3 exits")
         self.fails("./scripts/backup-persistence.sh --output short.tar.gz", "the cluster")
         # The store is sharded, so every node has the only replica of some keys.
         self.fails("./scripts/backup-persistence.sh --output short.tar.gz --single", "no backup was made")
@@ -271,13 +261,13 @@ class LocalNodes(Checkout):
         self.fails("./scripts/generate-dashboard-load.sh", "no node is listening")
         self.sh("./scripts/build-and-run.sh run node-1")
         self.fails("./scripts/build-and-run.sh cluster", "running standalone")
-        self.wait_until(lambda: '"service.node.name":"node-1"' in self.sh("cat logs/*.log"))
+        wait_until(lambda: '"service.node.name":"node-1"' in self.sh("cat logs/*.log"), "the node has logged")
         self.sh("test data/run/node-1.out -ef logs/node-1.log; test -s logs/node-1/node.ndjson")
 
         options = {"cwd": self.root, "env": self.environment, "stdout": subprocess.DEVNULL}
         with subprocess.Popen(["./scripts/generate-dashboard-load.sh"], **options) as load:
             try:
-                self.wait_until(lambda: load.poll() is not None or int(redis(8080, "DBSIZE")[0]) > 0)
+                wait_until(lambda: load.poll() is not None or int(redis(8080, "DBSIZE")[0]) > 0, "the load begins")
                 self.assertIsNone(load.poll())
             finally:
                 load.send_signal(signal.SIGINT)

@@ -10,11 +10,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 import local_prometheus
-from alert_drill import block
 from dashboard_panels import display, panel, query, tiles
 from reconcile_checks import Workload
 from reconcile_client import Call, Client, HttpClient, RespClient, call
 from reconcile_nodes import Nodes
+from stalled_disk import block
 
 # Seconds. These are long compared with scheduling noise, and put p50 and p99 two buckets apart.
 STALLS = (0.13, 0.13, 0.6, 0.13, 0.13)
@@ -110,7 +110,7 @@ class Reconciliation:
 
         self.checkpoint()
         burst = self.measure("first OOM errors and evictions", send)
-        refused, evicted = (LARGE_WRITES - int(client.connection.ask("DBSIZE")) for client in (full, evicting))
+        refused, evicted = (LARGE_WRITES - client.connection.ask("DBSIZE") for client in (full, evicting))
         burst.check_counts({"OOM": refused}, refused)
         burst.equal(
             "rejected writes", burst.panel_counts("errors", "Rejected writes (OOM)", "store"), {"full": refused}

@@ -2,14 +2,10 @@
 
 import http.client
 import json
-import pathlib
-import sys
 import time
 from dataclasses import dataclass
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from resp_client import Connection, Refused
+from harness.resp import Connection, Refused
 
 
 @dataclass(frozen=True)
@@ -29,7 +25,7 @@ class RespClient:
 
     def send(self, *words: str, times: int = 1) -> None:
         self.command, self.started = words[0], time.monotonic()
-        self.connection.send(*[[word.encode() for word in words]] * times)
+        self.connection.send(*[words] * times)
 
     def receive(self) -> Call:
         error = None

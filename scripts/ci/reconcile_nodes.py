@@ -6,20 +6,19 @@ import json
 import os
 import pathlib
 import signal
-import sys
 from collections.abc import Iterator
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from alert_drill import together
-from cluster_state import Door, wait_until_whole
-from local_server import Server
+import stalled_disk
+from harness.cluster import Cluster
+from harness.health import wait_until_whole
+from harness.network import Loopback
+from harness.server import RespServer, Server
 from otlp_receiver import receiver
-from stalled_disk import build_library, node_command
 
 # Log lines and spans per second. Sampling 10,000 commands at 60% has a standard error of 0.8%.
 SAMPLING_BUDGET = 600
+PERSISTENCE = {"mode": "aof+snapshot", "fsync": "always", "rewrite_percentage": 0, "snapshot_interval": "30d"}
 STORES = [
     {"name": "default"},
     {"name": "sharded", "sharded": True},
@@ -38,33 +37,38 @@ class Nodes:
 
     def __init__(self, stack: contextlib.ExitStack, binary: str, directory: pathlib.Path, clustered: bool) -> None:
         self.directory = directory
-        library = build_library(directory)
+        library = stalled_disk.build_library(directory)
         endpoint = stack.enter_context(receiver(directory / "spans.ndjson"))
         sections = {
             "stores": STORES,
-            # A stall must not cause a failover.
-            "cluster": {"sharded": False, "election_timeout": "5s"},
             "telemetry": {
                 "log": {"stdout": False, "command_budget": SAMPLING_BUDGET},
                 "tracing": {"endpoint": endpoint, "span_budget": SAMPLING_BUDGET, "queue": 65536},
             },
         }
-        self.servers: dict[str, Server] = {}
-        for name, own in (together("node-1", "node-2", "node-3") if clustered else {"node-1": {}}).items():
-            settings = {**own, "node_id": name, "replication_factor": 3 if clustered else 1}
-            command = node_command(binary, settings, library, directory / name)
-            server = Server("hypercache", command, directory / name, "aof+snapshot", "always", sections=sections)
-            self.servers[name] = stack.enter_context(server)
+        self.servers: dict[str, RespServer]
+        if clustered:
+            # A stall must not cause a failover.
+            settings = {"sharded": False, "replication_factor": 3, "election_timeout": "5s"}
+            cluster = Cluster(binary, directory, Loopback(3), PERSISTENCE, cluster=settings, sections=sections)
+            for node in cluster.nodes:
+                node.variables = stalled_disk.variables(library, node.folder)
+            self.servers = {node.name: node for node in stack.enter_context(cluster).nodes}
+        else:
+            variables = stalled_disk.variables(library, directory / "node-1") | {"HYPERCACHE_NODE_ID": "node-1"}
+            sections |= {"persistence": PERSISTENCE}
+            server = Server("hypercache", [binary], directory / "node-1", sections=sections, variables=variables)
+            self.servers = {"node-1": stack.enter_context(server)}
 
     def roles(self) -> tuple[str, str, str]:
         """Waits for the nodes. Returns the leader of the unsharded stores and their two replicas."""
         for server in self.servers.values():
             server.wait_until_ready(120)
-        apis = [Door(f"http://{server.http_address}") for server in self.servers.values()]
+        apis = [server.api for server in self.servers.values()]
         wait_until_whole(apis, 120)
         if len(apis) == 1:
             return "node-1", "node-1", "node-1"
-        leader = next(one["leader"] for one in apis[0].ask("/api/cluster", 60)["partitions"] if not one["sharded"])
+        leader = next(one["leader"] for one in apis[0].get("/api/cluster")["partitions"] if not one["sharded"])
         first, second = (name for name in self.servers if name != leader)
         return leader, first, second
 

@@ -1,10 +1,7 @@
 """Tests of what reads the suite's output and holds the page to it. Run: python3 scripts/ci/redis_suite_report_test.py"""
 
 import pathlib
-import sys
 import unittest
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import redis_suite_report as suite
 

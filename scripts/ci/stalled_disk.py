@@ -1,8 +1,9 @@
-"""Runs a node whose disk stalls while the file `stall` exists in its directory."""
+"""Disk faults. With the library, a node's disk stalls while the file `stall` exists in its directory."""
 
+import contextlib
 import pathlib
 import subprocess
-from collections.abc import Mapping
+import time
 
 
 def build_library(directory: pathlib.Path) -> pathlib.Path:
@@ -12,9 +13,16 @@ def build_library(directory: pathlib.Path) -> pathlib.Path:
     return library
 
 
-def node_command(
-    binary: str, settings: Mapping[str, object], library: pathlib.Path, directory: pathlib.Path
-) -> list[str]:
-    """The command that starts a node with the library, and with `settings` as environment variables."""
-    variables = [f"HYPERCACHE_{key.upper()}={value}" for key, value in settings.items()]
-    return ["env", *variables, f"LD_PRELOAD={library}", f"DISK_STALL_FILE={directory}/stall", binary]
+def variables(library: pathlib.Path, directory: pathlib.Path) -> dict[str, object]:
+    """The environment of the node in `directory`."""
+    return {"LD_PRELOAD": library, "DISK_STALL_FILE": directory / "stall"}
+
+
+def block(directory: pathlib.Path) -> None:
+    """Replaces a directory with a file, so that writes into it fail."""
+    # The node may create the directory again between the two steps.
+    while not directory.is_file():
+        with contextlib.suppress(FileNotFoundError):
+            directory.rename(directory.with_name(f"{directory.name}.away-{time.monotonic_ns()}"))
+        with contextlib.suppress(IsADirectoryError):
+            directory.write_text("")

@@ -6,18 +6,17 @@ import contextlib
 import pathlib
 import re
 import signal
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 from application_processes import Process
-from local_cluster import Cluster, Loopback
-from local_server import Server
-from resp_client import Connection
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 
 NODES = 3
 # In seconds.
@@ -66,11 +65,9 @@ class Redis:
         self.addresses: list[str] = [self.server.address] * NODES
 
     def restart(self, _: int) -> None:
-        self.server.process.terminate()
-        self.server.process.wait(WAIT_LIMIT)
+        self.server.stop(WAIT_LIMIT)
         time.sleep(REDIS_DOWNTIME)
-        with self.server.output.open("ab") as output:
-            self.server.process = subprocess.Popen(self.server.process.args, stdout=output, stderr=output)
+        self.server.start()
         self.server.wait_until_ready()
 
 
@@ -172,15 +169,14 @@ class Drill:
             for index, (name, (producer, worker)) in enumerate(commands.items())
         ]
 
-    def wait_until(self, condition: Callable[[], bool], limit: float) -> bool:
-        deadline = time.monotonic() + limit
-        while not condition():
-            if time.monotonic() > deadline:
-                return False
-            for process in self.processes:
-                process.supervise()
-            time.sleep(0.1)
-        return True
+    def supervise(self) -> None:
+        for process in self.processes:
+            process.supervise()
+
+    def becomes_true(self, condition: Callable[[], bool], limit: float) -> bool:
+        with contextlib.suppress(TimeoutError):
+            return wait_until(condition, "the workers make progress", limit, interval=0.1, meanwhile=self.supervise)
+        return False
 
     def await_work(self, node: int) -> None:
         """Waits until each worker of a node has run another job, so that the node stops with busy workers."""
@@ -190,7 +186,7 @@ class Drill:
         def idle() -> list[str]:
             return [worker.name for worker, size in sizes.items() if worker.progress.stat().st_size == size]
 
-        if not self.wait_until(lambda: not idle(), WAIT_LIMIT):
+        if not self.becomes_true(lambda: not idle(), WAIT_LIMIT):
             raise TimeoutError(f"no job has run for {WAIT_LIMIT} s in {', '.join(idle())}")
 
     def drain(self) -> None:
@@ -202,9 +198,9 @@ class Drill:
             return sum(len(framework.missing()) for framework in self.frameworks)
 
         def shrinks(count: int) -> bool:
-            return count > 0 and self.wait_until(lambda: missing() < count, DRAIN_SILENCE)
+            return count > 0 and self.becomes_true(lambda: missing() < count, DRAIN_SILENCE)
 
-        self.wait_until(lambda: not any(each.producer.is_running() for each in self.frameworks), WAIT_LIMIT)
+        self.becomes_true(lambda: not any(each.producer.is_running() for each in self.frameworks), WAIT_LIMIT)
         while shrinks(missing()):
             pass
 

@@ -8,8 +8,8 @@ case ${1:---help} in
     cat <<'HELP'
 Usage: python.sh [--with REQUIREMENTS] FILE [ARGUMENT ...]
 
-Runs a Python file with redis-py installed, and with scripts/ on the module search path. The file can import
-`harness`, and other scripts by their directory, such as `ci.search_node`. Python's -c and -m also work.
+Runs a Python file with redis-py installed, and with scripts/ and scripts/ci on the module search path, so that it
+can import `harness`. Python's -c and -m also work.
 
   --with REQUIREMENTS   also install the libraries of this requirements file
 
@@ -32,5 +32,5 @@ mkdir -p "${environment%/*}"
   cat "${lists[@]}" >"$environment.txt"
   install_python "$environment.txt" "$environment" >&2 </dev/null
 } 9>"$environment.lock"
-export PYTHONPATH=$root/scripts PYTHONDONTWRITEBYTECODE=1
+export PYTHONPATH=$root/scripts:$root/scripts/ci PYTHONDONTWRITEBYTECODE=1
 exec "$environment/bin/python" "$@"

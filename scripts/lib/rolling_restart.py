@@ -7,7 +7,8 @@ import subprocess
 import sys
 import time
 
-from cluster_state import Door, wait_until_whole
+from harness.api import Api
+from harness.health import wait_until_whole
 from password_file import read_password
 
 
@@ -43,7 +44,7 @@ def main():
     pairs = [node.partition("=") for node in chosen.nodes]
     if not all(url.startswith(("http://", "https://")) and command for url, _, command in pairs):
         parser.error("expected URL=COMMAND, such as 'http://10.0.0.1:9080=ssh 10.0.0.1 systemctl restart hypercache'")
-    doors = [Door(url, password) for url, _, _ in pairs]
+    doors = [Api(url, password) for url, _, _ in pairs]
     try:
         wait_until_whole(doors, chosen.limit)
         for door, (_, _, command) in zip(doors, pairs):

@@ -74,7 +74,7 @@ start_unsharded_cluster() {
 }
 
 prepare_redis_py() { install_python "$clients/python/requirements.txt" "$home/venv"; }
-run_redis_py() { (cd "$clients/python" && PYTHONDONTWRITEBYTECODE=1 "$home/venv/bin/python" -m pytest); }
+run_redis_py() { (cd "$clients/python" && "$home/venv/bin/python" -m pytest); }
 
 run_node() { # folder of libraries, file
   NODE_PATH=$1/node_modules node --test --test-reporter=spec "$2"
@@ -117,7 +117,7 @@ prepare_applications() {
 }
 run_applications() {
   run_node "$home/applications-node" "$clients/applications/node/applications.test.js"
-  (cd "$clients/applications/python" && PYTHONDONTWRITEBYTECODE=1 "$home/applications-python/bin/python" -m pytest)
+  (cd "$clients/applications/python" && "$home/applications-python/bin/python" -m pytest)
 }
 
 prepare_sidekiq() { :; }
@@ -142,7 +142,7 @@ run_failover() {
 }
 
 prepare_protected() { prepare_applications; }
-run_protected() { PYTHONDONTWRITEBYTECODE=1 "$clients/applications/protected_jobs.py" "$node" "$home"; }
+run_protected() { scripts/lib/python.sh "$clients/applications/protected_jobs.py" "$node" "$home"; }
 
 prepare_sentinel() {
   prepare_redis_py
@@ -150,13 +150,10 @@ prepare_sentinel() {
   prepare_java
   (cd "$clients/go" && go_here build -mod=readonly -o "$home/sentinel-go" ./sentinel)
 }
-run_sentinel() { PYTHONDONTWRITEBYTECODE=1 "$clients/sentinel/run.py" "$node" "$home"; }
+run_sentinel() { scripts/lib/python.sh "$clients/sentinel/run.py" "$node" "$home"; }
 
-prepare_roles() {
-  prepare_redisson
-  install_python "$clients/roles/requirements.txt" "$home/roles"
-}
-run_roles() { PYTHONDONTWRITEBYTECODE=1 "$home/roles/bin/python" "$clients/roles/run.py" "$node" "$home/redisson"; }
+prepare_roles() { prepare_redisson; }
+run_roles() { scripts/lib/python.sh --with "$clients/roles/requirements.txt" "$clients/roles/run.py" "$node" "$home/redisson"; }
 
 prepare_django() { install_python "$clients/django/requirements.txt" "$home/django"; }
 # It has its own nodes, with no configured stores. They stop with the suite's subshell.
@@ -169,7 +166,7 @@ run_django() {
   start_unsharded_cluster
   export COMPAT_UNSHARDED=$follower
   start_cluster default-cluster "$folder/node.yaml"
-  (cd "$clients/django" && PYTHONDONTWRITEBYTECODE=1 "$home/django/bin/python" -m pytest -c ../applications/python/pytest.ini --rootdir .)
+  (cd "$clients/django" && "$home/django/bin/python" -m pytest -c ../applications/python/pytest.ini --rootdir .)
 }
 
 prepare_search() {
@@ -181,7 +178,7 @@ prepare_search() {
 # The tests start their own nodes, because they kill some.
 run_search() {
   local pytest=(-m pytest -c ../applications/python/pytest.ini --rootdir . --confcutdir . --basetemp "$folder/search")
-  export COMPAT_BINARY=$node PYTHONDONTWRITEBYTECODE=1
+  export COMPAT_BINARY=$node
   cd "$clients/search"
   "$home/search/bin/python" "${pytest[@]}"
   "$home/search-redisvl-0.13/bin/python" "${pytest[@]}" test_redisvl.py
@@ -195,7 +192,7 @@ prepare_cluster() {
   prepare_ioredis
 }
 run_cluster() {
-  (cd "$clients/cluster" && PYTHONDONTWRITEBYTECODE=1 "$home/venv/bin/python" -m pytest -c ../python/pytest.ini --rootdir .)
+  (cd "$clients/cluster" && "$home/venv/bin/python" -m pytest -c ../python/pytest.ini --rootdir .)
   run_node "$home/node" "$clients/cluster/clients.test.js"
   "$clients/cluster/cli.sh"
 }
@@ -233,7 +230,7 @@ run_console_drill() {
     COMPAT_PICTURES=${COMPAT_PICTURES:-$target/console-drill} run_node "$home/console" "$clients/console/drill.test.js"
 }
 prepare_migration() { :; }
-run_migration() { "$clients/migration.py"; }
+run_migration() { scripts/lib/python.sh "$clients/migration.py"; }
 
 # The hooks are installed as a user would install them, and again whenever one of their files changes.
 prepare_hooks() {
@@ -262,7 +259,7 @@ run_hooks() {
   local python=$home/hooks-python/bin/python port
   processes=()
   own_folder hooks
-  export COMPAT_SPANS=$folder/spans.ndjson PYTHONDONTWRITEBYTECODE=1
+  export COMPAT_SPANS=$folder/spans.ndjson
   : >"$COMPAT_SPANS"
   coproc receiver { exec "$python" scripts/ci/otlp_receiver.py "$COMPAT_SPANS"; }
   processes+=($!)
@@ -272,11 +269,11 @@ run_hooks() {
   start_node traced
   export COMPAT_RESP=$resp
   start_cluster traced "$folder/node.yaml"
-  port=$(PYTHONPATH=$root/scripts/lib python3 -c 'from local_server import free_port; print(free_port())')
+  port=$(python3 -c 'from harness.ports import free_port; print(free_port())')
   redis-server --bind 127.0.0.1 --port "$port" --dir "$folder" --save '' >"$folder/redis.stdout" &
   processes+=($!)
   export COMPAT_REDIS=127.0.0.1:$port
-  PYTHONPATH=$root/scripts/lib "$python" "$clients/hooks/wait_for_servers.py"
+  "$python" "$clients/hooks/wait_for_servers.py"
   hooks_tests instrumentation '' .
   hooks_tests hook 'test_standalone or test_cluster_client' 'standalone|cluster client|queued|disabled'
 }
@@ -319,7 +316,11 @@ absent() { # suite: what it lacks
       done
       echo "$lack"
       ;;
-    migration) missing python3 redis-server ;;
+    migration)
+      lack=$(lack_of python)
+      [ -n "$lack" ] || lack=$(missing redis-server)
+      echo "$lack"
+      ;;
     hooks)
       lack=$(absent applications)
       [ -n "$lack" ] || lack=$(missing redis-server)

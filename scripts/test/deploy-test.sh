@@ -46,7 +46,8 @@ unshare --mount sh -euc '
   sed -i "s/^    cluster:$/&\n      announce: { host: pod }/" "$1/config.yaml"
   "$2" check-config "$1/config.yaml"
 ' - "$folder" "$node"
-"$home/kubernetes/bin/python" scripts/ci/kubernetes_test.py "$node" >"$folder/pods" || { cat "$folder/pods"; exit 1; }
+scripts/lib/python.sh --with scripts/ci/helm-requirements.txt scripts/ci/kubernetes_test.py "$node" >"$folder/pods" ||
+  { cat "$folder/pods"; exit 1; }
 grep ' formed a cluster in ' "$folder/pods"
 
 package=$(BINARY=$node scripts/debian-package.sh --output "$folder")

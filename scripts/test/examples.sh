@@ -38,7 +38,7 @@ examples=$root/examples
 unset PORT TRACEPARENT
 
 prepare_python() { install_python "$examples/python/requirements.txt" "$home/examples-python"; }
-python_example() { PYTHONDONTWRITEBYTECODE=1 "$home/examples-python/bin/python" "$examples/python/$1.py"; }
+python_example() { "$home/examples-python/bin/python" "$examples/python/$1.py"; }
 
 # Modules are looked for beside the file that asks for them.
 prepare_node() {

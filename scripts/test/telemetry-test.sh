@@ -43,19 +43,17 @@ done
 if $demo; then profile=release; fi
 # shellcheck source=scripts/lib/programs.sh
 . scripts/lib/programs.sh
-source scripts/ci/install-libraries.sh
-install_python scripts/ci/telemetry/requirements.txt "$target/telemetry-test"
-python=$target/telemetry-test/bin/python
+python=(scripts/lib/python.sh --with scripts/ci/telemetry/requirements.txt)
 
 if $demo; then
-  exec "$python" scripts/ci/demo_check.py --node "$node" --loadgen "$loadgen" "$@"
+  exec "${python[@]}" scripts/ci/demo_check.py --node "$node" --loadgen "$loadgen" "$@"
 fi
 if $dashboards; then
-  exec "$python" scripts/ci/dashboard_states.py --node "$node" "$@"
+  exec "${python[@]}" scripts/ci/dashboard_states.py --node "$node" "$@"
 fi
 status=0
-"$python" scripts/ci/reconcile.py standalone --node "$node" &
-"$python" scripts/ci/reconcile.py cluster --node "$node" || status=1
+"${python[@]}" scripts/ci/reconcile.py standalone --node "$node" &
+"${python[@]}" scripts/ci/reconcile.py cluster --node "$node" || status=1
 wait $! || status=1
-"$python" scripts/ci/dashboard_states.py --node "$node" || status=1
+"${python[@]}" scripts/ci/dashboard_states.py --node "$node" || status=1
 exit $status

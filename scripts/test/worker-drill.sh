@@ -37,5 +37,5 @@ libraries=$target/compat/applications-python
 install_python hypercache/tests/clients/applications/python/requirements.txt "$libraries"
 mkdir -p "$target/worker-drill"
 directory=$(mktemp -d "$target/worker-drill/run.XXXXXX")
-PYTHONDONTWRITEBYTECODE=1 exec python3 scripts/ci/worker_drill.py \
+exec scripts/lib/python.sh scripts/ci/worker_drill.py \
   --node "$node" --python "$libraries/bin/python" --directory "$directory" "$@"

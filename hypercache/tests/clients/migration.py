@@ -1,23 +1,20 @@
-#!/usr/bin/env python3
 """Copies a Redis that is in use to a node, with scripts/copy_from_redis.py. Empties the node.
 
 COMPAT_RESP says where an open node with two stores listens (scripts/compat.sh sets it). Needs redis-server.
 """
 
-import contextlib
 import os
 import pathlib
 import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 
 SCRIPTS = pathlib.Path(__file__).resolve().parents[3] / "scripts"
-sys.path.insert(0, str(SCRIPTS / "lib"))
-
-from local_server import free_port  # noqa: E402
-from resp_client import Connection  # noqa: E402
 
 # Each type, with how it is read again.
 VALUES = {
@@ -29,33 +26,6 @@ VALUES = {
     "stream": (["XADD", "stream", "1-1", "field", "value"], ["XRANGE", "stream", "-", "+"]),
 }
 MANY = 5_000
-
-
-@contextlib.contextmanager
-def redis(folder):
-    port = free_port()
-    options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", folder, "--notify-keyspace-events", "Ex"]
-    process = subprocess.Popen(["redis-server", *options], stdout=subprocess.DEVNULL)
-    try:
-        address = f"127.0.0.1:{port}"
-        wait_for("Redis answers", lambda: answers(address))
-        yield address
-    finally:
-        process.terminate()
-        process.wait(30)
-
-
-def answers(address):
-    with contextlib.suppress(OSError), Connection(address) as connection:
-        return connection.ask("PING") == b"PONG"
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"FAIL  not within a minute: {what}")
-        time.sleep(0.05)
 
 
 def fill(source):
@@ -72,29 +42,32 @@ def fill(source):
 
 def check(source, target):
     """That the node has what the source has, and follows what changes there."""
-    wait_for("the last key is copied", lambda: target.ask("DBSIZE") == source.ask("DBSIZE"))
+    wait_until(lambda: target.ask("DBSIZE") == source.ask("DBSIZE"), "the last key is copied")
     for write, read in VALUES.values():
         assert target.ask(*read) == source.ask(*read), write
     assert 900 < int(target.ask("TTL", "brief")) <= 1000
     source.ask("SET", "many:7", "new")
     source.ask("DEL", "many:8")
     source.ask("PEXPIRE", "many:9", "1")
-    wait_for("changes are followed", lambda: target.ask("GET", "many:7") == b"new" and target.ask("EXISTS", "many:8", "many:9") == b"0")
+    wait_until(lambda: target.ask("GET", "many:7") == b"new" and target.ask("EXISTS", "many:8", "many:9") == 0, "changes are followed")
     target.ask("SELECT", "1")
     assert target.ask("GET", "second") == b"database"
     source.ask("SELECT", "2")
     source.ask("SET", "late", "database")
     target.ask("SELECT", "2")
-    wait_for("a database that was empty is followed", lambda: target.ask("GET", "late") == b"database")
+    wait_until(lambda: target.ask("GET", "late") == b"database", "a database that was empty is followed")
 
 
 def main():
     node = os.environ["COMPAT_RESP"]
-    with tempfile.TemporaryDirectory() as folder, redis(folder) as address:
+    with tempfile.TemporaryDirectory() as folder, Server("redis", ["redis-server"], folder, flags=["--notify-keyspace-events", "Ex", "--rdbcompression", "yes"]) as redis:
+        redis.wait_until_ready(60)
+        address = redis.address
         with Connection(address) as source, Connection(node) as target:
             target.ask("FLUSHALL")
             fill(source)
-            command = [sys.executable, SCRIPTS / "copy_from_redis.py", "--source", address, "--target", node]
+            # Operators run it without PYTHONPATH (-E) and without installed libraries (-S).
+            command = [sys.executable, "-BES", SCRIPTS / "copy_from_redis.py", "--source", address, "--target", node]
             # What a shell starts in the background ignores Ctrl-C, and so does what that starts.
             copy = subprocess.Popen(command, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
             try:

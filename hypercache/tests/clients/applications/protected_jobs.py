@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Celery and BullMQ lose no job in an LRU cache with no-evict-prefixes, across a failover and a restart.
 
 The jobs are the oldest keys, so LRU would evict them first. Each stage writes three times the memory limit.
@@ -8,43 +7,32 @@ import argparse
 import contextlib
 import os
 import pathlib
-import sys
 import tempfile
-import time
-from collections.abc import Callable
 
-SCRIPTS = pathlib.Path(__file__).resolve().parents[4] / "scripts"
-sys.path[:0] = [str(SCRIPTS / "lib"), str(SCRIPTS / "ci")]
-
-from application_processes import JobSystem, Process  # noqa: E402
-from local_cluster import Cluster, Loopback, Node  # noqa: E402
-from resp_client import Connection, Refused  # noqa: E402
+from application_processes import JobSystem, Process
+from harness.cluster import Cluster, Node
+from harness.network import Loopback
+from harness.resp import Refused
+from harness.wait import wait_until
 
 PREFIXES = "bull: celery unacked _kombu."
 LIMIT_BYTES = 4 << 20
 PAGE_BYTES = 32 << 10
 JOBS = 200
-TIMEOUT_SECONDS = 180
-
-
-def wait_until(what: str, holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.05)
+TIMEOUT = 180
 
 
 def is_writable(node: Node) -> bool:
-    with contextlib.suppress(OSError, Refused), Connection(node.resp) as connection:
+    with contextlib.suppress(OSError, Refused), node.connect() as connection:
         return bool(connection.ask("SET", "probe", "1"))
     return False
 
 
 def overflow(node: Node, stage: str) -> None:
     """Writes three times the limit. As a control, most of these unprotected keys must be evicted."""
-    wait_until("the store accepts writes", lambda: is_writable(node))
+    wait_until(lambda: is_writable(node), "the store accepts writes", TIMEOUT)
     keys = [f"page:{stage}:{number}" for number in range(3 * LIMIT_BYTES // PAGE_BYTES)]
-    with Connection(node.resp) as connection:
+    with node.connect() as connection:
         for key in keys:
             connection.ask("SET", key, os.urandom(PAGE_BYTES // 2).hex())
         evicted = len(keys) - int(connection.ask("EXISTS", *keys))
@@ -71,20 +59,20 @@ def job_systems(stack: contextlib.ExitStack, libraries: pathlib.Path, node: Node
 
 def enqueue(system: JobSystem) -> None:
     system.producer.start()
-    wait_until(f"{system.name} has enqueued its jobs", lambda: len(system.producer.reported()) >= JOBS)
+    wait_until(lambda: len(system.producer.reported()) >= JOBS, f"{system.name} has enqueued its jobs", TIMEOUT)
     system.producer.kill()
 
 
 def require_all_jobs(system: JobSystem) -> None:
     enqueued = set(system.producer.reported())
-    wait_until(f"{system.name} has run every job", lambda: enqueued <= set(system.worker.reported()))
+    wait_until(lambda: enqueued <= set(system.worker.reported()), f"{system.name} has run every job", TIMEOUT)
     print(f"{system.name}: {len(enqueued)} jobs enqueued, none lost", flush=True)
 
 
 def run(stack: contextlib.ExitStack, cluster: Cluster, libraries: pathlib.Path) -> None:
     leader = cluster.wait_until_placed()
     other = next(node for node in cluster.nodes if node is not leader)
-    with Connection(other.resp) as connection:
+    with other.connect() as connection:
         connection.ask("CONFIG", "SET", "no-evict-prefixes", PREFIXES, "maxmemory-policy", "allkeys-lru")
     systems = job_systems(stack, libraries, other)
     for system in systems:

@@ -1,26 +1,21 @@
 """Waits until Redis accepts commands and the cluster's leaders have stopped moving."""
 
 import os
-import time
 
-import redis
-from cluster_state import Door, wait_until_whole
+from harness.api import Api
+from harness.health import wait_until_whole
+from harness.resp import Connection, Refused
+from harness.wait import eventually, wait_until
 
 LIMIT = 120
+APIS = [Api(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")]
 
-doors = [Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")]
-deadline = time.monotonic() + LIMIT
-wait_until_whole(doors, LIMIT)
-for door in doors:
-    while (state := door.ask("/api/cluster", timeout=30))["misplaced"] or len(
-        {partition["leader"] for partition in state["partitions"]}
-    ) < len(doors):
-        assert time.monotonic() < deadline, "the leaders are still moving"
-        time.sleep(0.05)
-while True:
-    try:
-        redis.from_url(f"redis://{os.environ['COMPAT_REDIS']}").ping()
-        break
-    except redis.ConnectionError:
-        assert time.monotonic() < deadline, "redis-server did not start"
-        time.sleep(0.05)
+
+def is_balanced(api: Api) -> bool:
+    state = api.get("/api/cluster")
+    return not state["misplaced"] and len({partition["leader"] for partition in state["partitions"]}) >= len(APIS)
+
+
+wait_until_whole(APIS, LIMIT)
+wait_until(lambda: all(map(is_balanced, APIS)), "the leaders have stopped moving", LIMIT)
+eventually(lambda: Connection(os.environ["COMPAT_REDIS"]).ask("PING"), "Redis is ready", LIMIT, (OSError, Refused))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs programs that discover replicas against a cluster with `report_roles`, and stops and kills its leader.
 
 Each program has its default settings. After each event it may report errors, until it works 20 times in a row.
@@ -17,11 +16,9 @@ import time
 from collections.abc import Callable, Iterator
 
 import glide_sync
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "scripts" / "lib"))
-
-from local_cluster import Cluster, Loopback  # noqa: E402
-from local_server import free_port  # noqa: E402
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.ports import free_port
 
 ROUNDS = 20
 TIMEOUT = 90

@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 import redis
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "scripts" / "lib"))
-
-from local_cluster import Cluster, Loopback, Node  # noqa: E402
-from local_server import Server  # noqa: E402
-from support import Deployment, wait_for  # noqa: E402
+from harness.cluster import Cluster, Node
+from harness.network import Loopback
+from harness.server import Server
+from harness.wait import wait_until
+from support import Deployment
 
 BINARY = os.environ["COMPAT_BINARY"]
 
@@ -59,12 +58,12 @@ def disposable(tmp_path: pathlib.Path) -> Iterator[Cluster]:
 
 def fail_over(leader: Node, survivor: Node) -> None:
     def has_new_leader() -> bool:
-        status = survivor.door.ask("/api/cluster")
+        status = survivor.api.ask("/api/cluster")
         leaders = {partition["leader"] for partition in status["partitions"]} if status else {None}
         return not leaders & {None, leader.name} and status["state"] == "ok"
 
     leader.kill()
-    wait_for("another node leads", has_new_leader)
+    wait_until(has_new_leader, "another node leads")
 
 
 @pytest.fixture(params=["standalone", "non-leader", "failover", "sharded", "cluster-client"])

@@ -41,14 +41,6 @@ def embed(text: str) -> list[float]:
     return vector
 
 
-def wait_for[T](description: str, condition: Callable[[], T | None]) -> T:
-    deadline = time.monotonic() + 60
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {description}"
-        time.sleep(0.05)
-    return result
-
-
 def expire_all(server: Deployment, pattern: str, longest: int) -> None:
     """Checks that the library gave its keys a TTL of about `longest` seconds, and lets them expire now."""
     with server.client() as client:

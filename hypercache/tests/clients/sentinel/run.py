@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the Sentinel clients of four libraries concurrently against one unsharded cluster, and kills its nodes.
 
 Each writer gets a key and the nodes' addresses, and uses its library's default settings. It adds 0, 1, 2 and so on to a
@@ -10,18 +9,14 @@ import contextlib
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
-import time
+
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.wait import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[3] / "scripts" / "lib"))
-
-from local_cluster import Cluster, Loopback  # noqa: E402
-from resp_client import Connection  # noqa: E402
-
 WRITES_PER_PHASE = 20
-TIMEOUT = 60
 
 
 def commands(libraries):
@@ -51,18 +46,9 @@ class Writer:
         self.process.wait()
 
 
-def wait_for(description, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out waiting until {description}")
-        time.sleep(0.05)
-    return result
-
-
 def leader_among(nodes):
     """The leader according to the cluster status, which is independent of the replies under test."""
-    status = nodes[0].door.ask("/api/cluster")
+    status = nodes[0].api.ask("/api/cluster")
     return status and next((node for node in nodes if node.name == status["partitions"][0]["leader"]), None)
 
 
@@ -75,7 +61,7 @@ def wait_for_writes(writers, is_expected, description):
             assert writer.process.poll() is None, f"{writer.name} has exited"
             return sum(is_expected(node) for _, node in writer.acknowledged()[start:]) >= WRITES_PER_PHASE
 
-        wait_for(f"{writer.name} writes {description}", has_written)
+        wait_until(has_written, f"{writer.name} writes {description}")
     print(f"all clients write {description}", flush=True)
 
 
@@ -83,7 +69,7 @@ def kill_and_follow(cluster, victim, writers):
     """Kills a node, and returns the leader once all writers are connected straight to it."""
     victim.kill()
     survivors = [node for node in cluster.nodes if node is not victim]
-    leader = wait_for("a survivor leads", lambda: leader_among(survivors))
+    leader = wait_until(lambda: leader_among(survivors), "a survivor leads")
     wait_for_writes(writers, leader.name.__eq__, f"at the leader {leader.name} after the loss of {victim.name}")
     return leader
 
@@ -97,7 +83,7 @@ def run(cluster, start_writers):
 
     # The first node takes the leadership back. Clients that stay on the second are served by forwarding.
     first.start()
-    wait_for("the preferred node leads again", lambda: leader_among([second, first]) is first)
+    wait_until(lambda: leader_among([second, first]) is first, "the preferred node leads again")
     cluster.wait_until_whole()
     wait_for_writes(writers, lambda _: True, "after a leadership transfer")
     leader = kill_and_follow(cluster, second, writers)
@@ -105,7 +91,7 @@ def run(cluster, start_writers):
     for writer in writers:
         writer.stop()
         acknowledged = {number for number, _ in writer.acknowledged()}
-        with Connection(leader.resp) as connection:
+        with leader.connect() as connection:
             stored = {member.decode() for member in connection.ask("SMEMBERS", writer.name)}
         assert acknowledged <= stored, f"{writer.name} lost the writes {sorted(acknowledged - stored, key=int)}"
         failed = max(map(int, acknowledged)) + 1 - len(acknowledged)

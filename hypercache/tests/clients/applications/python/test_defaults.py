@@ -2,28 +2,21 @@
 
 import subprocess
 import sys
-import time
 
 import rq
+from harness.wait import wait_until
 
 import jobs
 
 QUEUES = ("high", "default", "low")
 
 
-def wait_until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.05)
-
-
 def test_an_rq_worker_process_serves_several_queues(client, url):
     worker = subprocess.Popen([sys.executable, "-m", "rq.cli", "worker", "--url", url, *QUEUES])
     try:
-        wait_until(lambda: [one.get_state() for one in rq.Worker.all(connection=client)] == ["idle"])
+        wait_until(lambda: [one.get_state() for one in rq.Worker.all(connection=client)] == ["idle"], "it is idle")
         enqueued = [rq.Queue(name, connection=client).enqueue(jobs.multiply, name, 2) for name in QUEUES]
-        wait_until(lambda: all(job.is_finished for job in enqueued))
+        wait_until(lambda: all(job.is_finished for job in enqueued), "the jobs have finished")
         assert [job.return_value() for job in enqueued] == [name * 2 for name in QUEUES]
         worker.terminate()
         # RQ waits for its subscriber thread, which redis-py can leave asleep for 60 s after the unsubscription.
