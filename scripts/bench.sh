@@ -172,4 +172,4 @@ case $what in
     export NODE_PATH=$target/compat/applications-node/node_modules
     ;;
 esac
-exec python3 "scripts/bench/$program" --node "$BINARY" ${options[@]+"${options[@]}"}
+exec scripts/lib/python.sh "scripts/bench/$program" --node "$BINARY" ${options[@]+"${options[@]}"}

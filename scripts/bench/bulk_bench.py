@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures other clients' p99 latency while many keys are deleted by pattern.
 
 HyperCache runs BULK DELETE, and Valkey gets a SCAN and UNLINK loop. Each is compared with the same load on the same
@@ -6,18 +5,17 @@ server and keys without a deletion. The load lasts as long as the deletion.
 """
 
 import argparse
+import math
 import pathlib
 import statistics
-import sys
 import tempfile
 import time
 from collections.abc import Callable
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
 import steady_load
-from local_server import Server
+from harness.server import Server
+from harness.wait import wait_until
 
 PATTERN = "leak:*"
 LIVE_KEYS = 10_000
@@ -26,24 +24,28 @@ POLL_SECONDS = 0.1
 
 def bulk_delete(server: Server) -> None:
     with server.connect() as client:
-        job = client.ask("BULK", "DELETE", "MATCH", PATTERN).decode()
-        while True:
+        job = client.ask("BULK", "DELETE", "MATCH", PATTERN)
+
+        def is_done() -> bool:
             reply = client.ask("BULK", "STATUS", job)
             status = dict(zip(reply[::2], reply[1::2], strict=True))
-            if status[b"state"] == b"done":
-                return
-            if status[b"state"] != b"running":
+            if status[b"state"] not in (b"running", b"done"):
                 raise RuntimeError(f"the job did not finish: {status}")
-            time.sleep(POLL_SECONDS)
+            return status[b"state"] == b"done"
+
+        wait_until(is_done, "the job is done", math.inf, interval=POLL_SECONDS)
 
 
 def scan_and_unlink(server: Server) -> None:
     with server.connect() as client:
         cursor = b"0"
         while True:
-            cursor, keys = client.ask("SCAN", cursor.decode(), "MATCH", PATTERN, "COUNT", "1000")
+            cursor, keys = client.ask("SCAN", cursor, "MATCH", PATTERN, "COUNT", "1000")
             if keys:
-                client.ask("UNLINK", *(key.decode() for key in keys))
+                # This loop is timed, and redis-py encodes several times more slowly.
+                arguments = b"".join([b"$%d\r\n%b\r\n" % (len(key), key) for key in keys])
+                client.socket.sendall(b"*%d\r\n$6\r\nUNLINK\r\n%b" % (1 + len(keys), arguments))
+                client.reply()
             if cursor == b"0":
                 return
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures value compression on public data: memory against Valkey, speed against compression off, and misses.
 
 docs/dev/benchmarks.md describes the method. Each part prints its table when it ends.
@@ -12,19 +11,16 @@ import pathlib
 import random
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import compression_corpora as corpora
 import race
 import steady_load
-from local_server import Server
-from resp_client import Refused
+from harness.resp import Refused
+from harness.server import Server
 
 VALKEY = "Valkey"
 BATCH = 500

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares HyperCache with Valkey on an everyday load, with the settings that HyperCache ships with.
 
 loadgen has 50 connections, and 100,000 JSON values of about 1 KB with TTLs. "Mixed" is 90 % GET and
@@ -13,6 +12,7 @@ AOF. CPU time and memory are sums over all processes of a side. A ratio compares
 import argparse
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -22,16 +22,16 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_cluster import Cluster, Loopback
-from local_server import Server, processor_seconds, status_bytes
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.process import processor_seconds, status_bytes
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 from replicated_bench import STORE, valkey_servers
-from resp_client import Connection
 from span_export import span_receiver
 
 VALKEY, NODE = "Valkey", "HyperCache"
@@ -138,7 +138,7 @@ def replicated(chosen: argparse.Namespace, directory: pathlib.Path) -> Iterator[
         other = next(node for node in cluster.nodes if node is not leader)
         yield {
             VALKEY: Side(dict.fromkeys((LEADER, OTHER), servers[0].address), [server.pid for server in servers], []),
-            NODE: Side({LEADER: leader.resp, OTHER: other.resp}, [node.process.pid for node in cluster.nodes], []),
+            NODE: Side({LEADER: leader.resp, OTHER: other.resp}, [node.pid for node in cluster.nodes], []),
         }
         if cluster.unsharded_leader() is not leader:
             raise RuntimeError("the leader changed during the run, so the figures are not valid")
@@ -172,13 +172,13 @@ def generate(
 
 def wait_for_compaction(side: Side) -> None:
     """Waits until no snapshot or AOF rewrite is in progress."""
-    deadline = time.monotonic() + 120
+
+    def is_idle(connection: Connection) -> bool:
+        return "1" not in map(connection.info("persistence").get, ("rdb_bgsave_in_progress", "aof_rewrite_in_progress"))
+
     for address in side.addresses.values():
         with Connection(address) as connection:
-            while "1" in map(connection.info("persistence").get, ("rdb_bgsave_in_progress", "aof_rewrite_in_progress")):
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"{address} is still compacting its files after 120 s")
-                time.sleep(0.05)
+            wait_until(functools.partial(is_idle, connection), f"{address} has compacted its files", 120)
 
 
 def measure(chosen: argparse.Namespace, side: Side, row: Row, directory: pathlib.Path) -> dict[str, float]:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares commands of all families on a node and on Valkey. Prints the worst and best case of each family, then every case.
 
 With --recent it runs the commands that Redis 8 and Valkey 9 added instead, each against the peer that has it.
@@ -16,17 +15,14 @@ import re
 import select
 import shlex
 import statistics
-import sys
 import tempfile
 import time
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import family_loads
 import race
 import recent_loads
-from local_server import Server
-from resp_client import Refused, encoded
+from harness.server import Server
+from harness.resp import Refused, encoded
 
 # Ends each pipeline: who sees its reply has those of all before it.
 LAST, LAST_REPLY = encoded([b"PING"]), b"+PONG\r\n"

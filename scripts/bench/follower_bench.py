@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares a node that follows a Valkey primary with a Valkey replica of the same primary.
 
 Each round starts two new replicas, one after the other. A replica first makes a full sync, and
@@ -14,11 +13,10 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
-from resp_client import Connection
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 from steady_load import fill
 
 NODE, VALKEY = "hypercache", "Valkey"
@@ -36,12 +34,13 @@ MEASURES = {
 def catch_up(replica: Connection, primary: Connection) -> float:
     """Waits until the replica has all that the primary has now. Returns the seconds that took."""
     began, offset = time.monotonic(), int(primary.info("replication")["master_repl_offset"])
-    while time.monotonic() - began < TIME_LIMIT:
+
+    def has_caught_up() -> bool:
         info = replica.info("replication")
-        if info["master_link_status"] == "up" and int(info["slave_repl_offset"]) >= offset:
-            return time.monotonic() - began
-        time.sleep(0.005)
-    raise TimeoutError(f"the replica has not caught up after {TIME_LIMIT} s")
+        return info["master_link_status"] == "up" and int(info["slave_repl_offset"]) >= offset
+
+    wait_until(has_caught_up, "the replica has caught up", TIME_LIMIT, interval=0.005)
+    return time.monotonic() - began
 
 
 def measure(chosen: argparse.Namespace, server: Server, source: Server) -> dict[str, float]:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures pipelines and BullMQ on an unsharded store whose three nodes are a few milliseconds apart.
 
 One client sends pipelines of 40 operations, to the leader and to another node. BullMQ adds 40 jobs
@@ -17,12 +16,12 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_cluster import Cluster, Node, Routed, apart
+from harness.cluster import Cluster, Node
+from harness.network import Routed, apart
+from harness.resp import encoded
+from harness.wait import wait_until
 from replicated_bench import LEADER, OTHER_NODE, PERSISTENCE, STORE
-from resp_client import Connection
 
 DEPTH = 40
 ROUND_TRIP_MS = 2
@@ -41,11 +40,13 @@ def measure(node: Node, pipelines: int) -> dict[str, float]:
     """Operations per second for each load."""
     figures = {}
     for load, commands in PIPELINES.items():
-        with Connection(node.resp) as connection:
+        with node.connect() as connection:
             connection.ask_all(commands)
-            began = time.monotonic()
+            request, began = encoded(*commands), time.monotonic()
             for _ in range(pipelines):
-                connection.ask_all(commands)
+                connection.socket.sendall(request)
+                for _ in commands:
+                    connection.reply()
             figures[load] = pipelines * DEPTH / (time.monotonic() - began)
     program = pathlib.Path(__file__).with_name("forwarding_bullmq.js")
     output = subprocess.check_output(["node", program, *node.resp.split(":"), str(pipelines)], timeout=600)
@@ -60,7 +61,7 @@ def run(chosen: argparse.Namespace, directory: pathlib.Path) -> Samples:
     for number in range(chosen.rounds):
         with Cluster(chosen.node, directory / str(number), network, PERSISTENCE, STORE) as cluster:
             cluster.wait_until_whole()
-            leader = cluster.unsharded_leader()
+            leader = wait_until(cluster.unsharded_leader, "the store has a leader")
             nodes = {LEADER: leader, OTHER_NODE: next(node for node in cluster.nodes if node is not leader)}
             for name in race.in_turn(nodes, number):
                 for load, rate in measure(nodes[name], chosen.pipelines).items():

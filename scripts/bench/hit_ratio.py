@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Replays the same key traces against several servers and compares their hit ratios.
 
 Each request is a GET, followed on a miss by a SET of random bytes, which do not compress. Every
@@ -10,18 +9,15 @@ import argparse
 import bisect
 import itertools
 import os
-import pathlib
 import random
 import shutil
 import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
-from resp_client import Connection
+from harness.server import Server
+from harness.resp import Connection
 
 VALUE_BYTES = 100
 BATCH = 32

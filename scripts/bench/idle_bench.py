@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures three idle nodes, and GET's p99 latency in the first second of a load that follows a pause.
 
 A standalone node is compared with one Valkey, and three nodes with a Valkey primary and two
@@ -14,11 +13,10 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_cluster import Cluster, Loopback
-from local_server import Server
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.server import Server
 from replicated_bench import (
     COMMANDS,
     CONNECTIONS,
@@ -76,7 +74,7 @@ def clustered(chosen: argparse.Namespace, directory: pathlib.Path) -> dict[str, 
         cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, STORE))
         cluster.wait_until_whole()
         time.sleep(chosen.rest)
-        pids = [node.process.pid for node in cluster.nodes]
+        pids = [node.pid for node in cluster.nodes]
         before = sum(wake_ups_by_thread(pids).values())
         percent = statistics.mean(idle_percentages(cluster, chosen.idle))
         wake_ups = (sum(wake_ups_by_thread(pids).values()) - before) / chosen.idle

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Counts instructions, allocations and system calls per command with Valgrind's callgrind.
 
 Only the I/O thread is counted, between two points at which no request is pending. The node runs
@@ -13,10 +12,8 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
+from harness.server import Server
 
 # Makes the sampled share of commands that of a warm node at full speed. The budgets for log lines and spans are per second, so they
 # are divided by Valgrind's slowdown; otherwise the counts would follow the machine's speed. A new node counts every command by key

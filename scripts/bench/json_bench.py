@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures the cost of updating one field of a 1 MB JSON document, relative to a 1 KB document.
 
 Two nodes hold one document each and receive the same requests in turn. Any error reply fails the run.
@@ -11,11 +10,9 @@ import shlex
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
 from families_bench import FamilyRace
-from local_server import Server
+from harness.server import Server
 
 SIZES = {"1 KB": 1 << 10, "1 MB": 1 << 20}
 CASES = {

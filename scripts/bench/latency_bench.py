@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares the latency of a node and of Valkey, at fixed request rates and during background work.
 
 The rates are far below saturation, so any waiting is caused by the server's other work. Values are
@@ -14,13 +13,11 @@ import statistics
 import sys
 import tempfile
 import time
-import urllib.request
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import own_stalls
 import race
-from local_server import Server
+from harness.server import Server
+from harness.wait import wait_until
 from steady_load import fill, latencies, pipelines, send
 
 KEYS = 100_000
@@ -123,8 +120,7 @@ class Events:
         def compact(running):
             with self.server.connect() as connection:
                 connection.ask("BGREWRITEAOF")
-                while connection.info("persistence")["aof_rewrite_in_progress"] == "1":
-                    time.sleep(0.1)
+                wait_until(lambda: connection.info("persistence")["aof_rewrite_in_progress"] != "1", "the rewrite has ended", math.inf, interval=0.1)
 
         return compact
 
@@ -138,7 +134,7 @@ class Events:
         def scrape(running):
             while running():
                 if self.server.http_address:
-                    urllib.request.urlopen(f"http://{self.server.http_address}/metrics").read()
+                    self.server.api.request("GET", "/metrics")
                 else:
                     self.ask("INFO", "all")
                 time.sleep(0.1)

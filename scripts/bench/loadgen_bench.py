@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs loadgen and redis-benchmark against the same node, to show whether they agree and whether the client or the node saturates.
 
 Each client runs at its maximum rate with one thread and the same number of connections. Values are
@@ -8,13 +7,10 @@ medians over the rounds. Requires redis-benchmark, and taskset for --pin.
 import pathlib
 import resource
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
+from harness.server import Server
 from steady_load import fill, on_keys, reported
 
 KEYS = 100_000

@@ -3,18 +3,14 @@
 import contextlib
 import pathlib
 import re
-import sys
-import time
 from collections.abc import Callable, Iterator
 from random import Random
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "ci"))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from application_processes import Applications, Process
-from local_server import Server
+from ci.application_processes import Applications, Process
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 from memory_shapes import Commands, Shape, Writer, interleaved, uuid
-from resp_client import Connection
 
 SAMPLE_JOBS = 50
 RECORD_SECONDS_MAX = 120
@@ -51,12 +47,15 @@ class Template:
 def run(processes: list[Process], reports: int) -> None:
     for process in processes:
         process.start()
-    deadline = time.monotonic() + RECORD_SECONDS_MAX
-    for process in processes:
-        while len(process.reported()) < reports:
-            if not process.is_running() or time.monotonic() > deadline:
+
+    def have_reported() -> bool:
+        waiting = [process for process in processes if len(process.reported()) < reports]
+        for process in waiting:
+            if not process.is_running():
                 raise RuntimeError(f"{process.name} did not finish:\n{process.output.read_text()[-2000:]}")
-            time.sleep(0.1)
+        return not waiting
+
+    wait_until(have_reported, f"each application has reported {reports} jobs", RECORD_SECONDS_MAX, interval=0.1)
     for process in processes:
         process.kill()
 
@@ -64,7 +63,7 @@ def run(processes: list[Process], reports: int) -> None:
 def strings(client: Connection, pattern: str) -> list[Template]:
     keys = sorted(client.ask("KEYS", pattern))
     replies = (client.ask_all([[b"GET", key], [b"TTL", key]]) for key in keys)
-    return [Template(b"SET", key, value, b"EX", ttl) for key, (value, ttl) in zip(keys, replies, strict=True)]
+    return [Template(b"SET", key, value, b"EX", b"%d" % ttl) for key, (value, ttl) in zip(keys, replies, strict=True)]
 
 
 def queue(client: Connection, key: str) -> list[Template]:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures memory per key for everyday data, beside Valkey and Redis. docs/dev/benchmarks.md describes the method."""
 
 import argparse
@@ -18,14 +17,12 @@ from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
 from compression_bench import settle
-from local_server import Server
+from harness.resp import encoded
+from harness.server import Server
 from memory_applications import Recording
 from memory_shapes import EVERYDAY, FIXED_SIZE, Shape
-from resp_client import encoded
 
 NODE = "HyperCache"
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -107,7 +104,7 @@ def measure_shape(shape: Shape, programs: Programs, rest: float, loading: thread
         settle(list(servers.values()), rest)
         loaded = read_memory(servers)
         for name, server in servers.items():
-            if (found := int(server.wait_until_ready())) != keys:
+            if (found := server.wait_until_ready()) != keys:
                 raise RuntimeError(f"{name} has {found} of the {keys} keys of {shape.name}")
     print(f"measured {shape.name}", file=sys.stderr)
     commands = itertools.islice(shape.write(shape.count - 1, Random(0)), 3)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares an unsharded store on three nodes with a Valkey primary that has as many replicas.
 
 The replication factor is 3, so "another node" is an in-sync replica.
@@ -24,15 +23,15 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_cluster import Cluster, Loopback
-from local_server import Server
-from resp_client import Connection
+from harness.api import Api
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 from steady_load import fill
 
 KEYS = 100_000
@@ -58,17 +57,16 @@ class Endpoint:
     address: str
     cpu_seconds: Callable[[], float]
     waits: bool = False
-    metrics_url: str = ""
+    api_url: str = ""
 
     def connect(self) -> Connection:
         return Connection(self.address)
 
     def reads(self) -> tuple[float, float]:
         """The reads that the node has served from its replicas, and those that it has forwarded."""
-        if not self.metrics_url:
+        if not self.api_url:
             return 0, 0
-        with urllib.request.urlopen(self.metrics_url, timeout=10) as page:
-            lines = page.read().decode().splitlines()
+        lines = Api(self.api_url).text("/metrics").splitlines()
         names = ("hypercache_cluster_replica_reads_total", "hypercache_cluster_forwarded_reads_total")
         served, forwarded = (sum(float(line.split()[-1]) for line in lines if line.startswith(name)) for name in names)
         return served, forwarded
@@ -108,12 +106,11 @@ def valkey_servers(command: str, directory: pathlib.Path) -> Iterator[list[Serve
         for replica in replicas:
             with servers[replica].connect() as connection:
                 connection.ask("REPLICAOF", "127.0.0.1", str(primary.port))
-        deadline = time.monotonic() + 60
         with primary.connect() as connection:
-            while any("state=online" not in connection.info("replication").get(name, "") for name in replicas):
-                if time.monotonic() > deadline:
-                    raise TimeoutError("Valkey's replicas are not online after 60 s")
-                time.sleep(0.05)
+            wait_until(
+                lambda: all("state=online" in connection.info("replication").get(name, "") for name in replicas),
+                "Valkey's replicas are online",
+            )
         yield list(servers.values())
 
 
@@ -129,11 +126,11 @@ def valkey_group(command: str, directory: pathlib.Path) -> Iterator[list[Endpoin
 
 def cluster_endpoints(cluster: Cluster) -> list[Endpoint]:
     """The store's leader, and another node."""
-    leader = cluster.unsharded_leader()
+    leader = wait_until(cluster.unsharded_leader, "the store has a leader")
     other = next(node for node in cluster.nodes if node is not leader)
     return [
         Endpoint(LEADER, leader.resp, cluster.processor_seconds),
-        Endpoint(OTHER_NODE, other.resp, cluster.processor_seconds, metrics_url=f"{other.door}/metrics"),
+        Endpoint(OTHER_NODE, other.resp, cluster.processor_seconds, api_url=other.api.url),
     ]
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Counts the wake-ups and system calls of three nodes per replicated SET.
 
 The store is unsharded, with replication factor 3 and a WAL. redis-benchmark sends unpipelined
@@ -15,10 +14,9 @@ import statistics
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_cluster import Cluster, Loopback
+from harness.cluster import Cluster
+from harness.network import Loopback
 from replicated_bench import COMMANDS, KEYS, LEADER, OTHER_NODE, PERSISTENCE, STORE, cluster_endpoints
 
 SYSTEM_CALL_EVENT = "raw_syscalls:sys_enter"
@@ -70,7 +68,7 @@ def count(pids: list[int], address: str, connections: int, requests: int) -> Cou
 def measure(chosen: argparse.Namespace, cluster: Cluster) -> dict[tuple[str, int], Counts]:
     endpoints = cluster_endpoints(cluster)
     addresses = {endpoint.name: endpoint.address for endpoint in endpoints}
-    pids = [node.process.pid for node in cluster.nodes]
+    pids = [node.pid for node in cluster.nodes]
     medians = {}
     for name, connections in BUDGETS:
         requests = chosen.requests if connections > 1 else chosen.requests // 5

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how long a restarted replica needs to be in sync again under load, against a Valkey replica.
 
 Both sides have one replica and a WAL or AOF that is synced once per second. The replica is killed, misses
@@ -17,17 +16,18 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from collections.abc import Iterator
 
 import race
-from local_cluster import Cluster, Loopback
-from local_server import Server
-from resp_client import Connection
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 
 VALUE_BYTES = 1000
 BATCH = 200
+SET = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
 PERSISTENCE = {"mode": "aof_only", "fsync": "periodic", "rewrite_percentage": 0, "snapshot_interval": "30d"}
 # Valkey's replica counts as in sync when it lacks no more bytes than this.
 VALKEY_LAG_BYTES = 1 << 20
@@ -40,7 +40,11 @@ def write(connection: Connection, keys: range) -> None:
     """Sets these keys to random values."""
     for first in range(keys.start, keys.stop, BATCH):
         batch = range(first, min(first + BATCH, keys.stop))
-        connection.ask_all([[b"SET", b"key:%d" % key, os.urandom(VALUE_BYTES)] for key in batch])
+        # The client shares the CPUs with the servers, and redis-py encodes several times more slowly.
+        names = (b"key:%d" % key for key in batch)
+        connection.socket.sendall(b"".join(SET % (len(it), it, VALUE_BYTES, os.urandom(VALUE_BYTES)) for it in names))
+        for _ in batch:
+            connection.reply()
 
 
 @contextlib.contextmanager
@@ -70,14 +74,6 @@ def load(address: str, keys: int, megabytes_per_second: float) -> Iterator[list[
         raise errors[0]
 
 
-def wait_until(holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not holds():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"the replica is not in sync after {TIMEOUT_SECONDS} s")
-        time.sleep(0.05)
-
-
 class HyperCache:
     """Three nodes, two of which hold the store."""
 
@@ -86,12 +82,12 @@ class HyperCache:
         settings = {"spool_max_size": f"{chosen.keys * VALUE_BYTES // 5}B"}
         cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, store, settings))
         cluster.wait_until_whole()
-        self.leader = cluster.unsharded_leader()
+        self.leader = wait_until(cluster.unsharded_leader, "the store has a leader")
         self.address: str = self.leader.resp
         (self.replica,) = (node for node in cluster.nodes if node is not self.leader and self.has_in_sync(node.name))
 
     def has_in_sync(self, name: str) -> bool:
-        (partition,) = self.leader.door.ask("/api/cluster")["partitions"]
+        (partition,) = self.leader.api.get("/api/cluster")["partitions"]
         return name in partition["in_sync"]
 
     def is_in_sync(self) -> bool:
@@ -118,7 +114,7 @@ class Valkey:
         self.primary = stack.enter_context(primary.connect())
         self.program = [*program, "--replicaof", "127.0.0.1", str(primary.port)]
         self.start()
-        wait_until(self.is_in_sync)
+        wait_until(self.is_in_sync, "the replica is in sync", TIMEOUT_SECONDS)
 
     def is_in_sync(self) -> bool:
         info = self.primary.info("replication")
@@ -149,14 +145,14 @@ def measure(chosen: argparse.Namespace, name: str, case: str) -> dict[str, float
         side = SIDES[name](chosen, directory, stack)
         connection = stack.enter_context(Connection(side.address))
         write(connection, range(chosen.keys))
-        wait_until(side.is_in_sync)
+        wait_until(side.is_in_sync, "the replica is in sync", TIMEOUT_SECONDS)
         side.kill(loses_files)
-        wait_until(lambda: not side.is_in_sync())
+        wait_until(lambda: not side.is_in_sync(), "the replica is out of sync", TIMEOUT_SECONDS)
         write(connection, range(int(chosen.keys * missed)))
         with load(side.address, chosen.keys, chosen.rate) as written:
             began = time.monotonic()
             side.start()
-            wait_until(side.is_in_sync)
+            wait_until(side.is_in_sync, "the replica is in sync", TIMEOUT_SECONDS)
             seconds = time.monotonic() - began
             return {"seconds": seconds, "rate": written[0] / 1e6 / seconds}
 

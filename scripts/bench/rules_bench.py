@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures other clients' p99 latency while one client runs KEYS in a loop.
 
 Each loop is compared with the same load on the same server and keys without a loop. On HyperCache, the loop also runs
@@ -8,16 +7,13 @@ under a client rule that limits its CPU time. The pattern matches few keys, so t
 import argparse
 import pathlib
 import statistics
-import sys
 import tempfile
 import time
 from collections.abc import Callable
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
 import steady_load
-from local_server import Server
+from harness.server import Server
 
 CASES = {"HyperCache": ("none", "unlimited", "limited"), "Valkey": ("none", "unlimited")}
 PATTERN = "*9999"

@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
 """Compares the duration of a scrape on a node with many keys with that on a node with a thousand."""
 
 import pathlib
 import statistics
-import sys
 import tempfile
 import time
-import urllib.request
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import race
-from local_server import Server
+from harness.server import Server
 
 FEW_KEYS = 1000
 SCRAPES_PER_ROUND = 20
@@ -29,8 +24,7 @@ def scrape(server: Server) -> float:
     """The mean duration in milliseconds."""
     began = time.perf_counter()
     for _ in range(SCRAPES_PER_ROUND):
-        with urllib.request.urlopen(f"http://{server.http_address}/metrics", timeout=60) as response:
-            response.read()
+        server.api.request("GET", "/metrics")
     return (time.perf_counter() - began) * 1000 / SCRAPES_PER_ROUND
 
 

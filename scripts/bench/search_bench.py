@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures vector search for the ten nearest of real embeddings: HNSW against Redis's VSIM at equal recall, FLAT
 against FAISS, and recall after every key has been replaced. Any error reply fails the run.
 
@@ -21,14 +20,13 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
 import search_corpus
 from compression_corpora import DIRECTORY
 from families_bench import LAST, FamilyRace
-from local_server import Server
-from resp_client import encoded
+from harness.resp import encoded
+from harness.server import Server
+from harness.wait import wait_until
 
 K, RECALL, M, EF_CONSTRUCTION, EF_LIMIT = 10, 0.95, 16, 200, 1280
 BATCH = 500
@@ -122,18 +120,18 @@ def create_index(node: Server, name: str, tuning: str = "") -> None:
 
 def await_index(node: Server, name: str, documents: int) -> None:
     """Waits until every document is indexed and linked."""
-    deadline = time.monotonic() + 1200
-    while time.monotonic() < deadline:
+
+    def is_complete() -> bool:
         [reply] = ask(node, [words(f"FT.INFO {name}")])
         info = dict(zip(reply[::2], reply[1::2], strict=True))
-        if float(info[b"percent_indexed"]) == 1:
-            # A search applies the writes that the index has not seen yet.
-            _, reply = ask(node, [words(f"FT.SEARCH {name} * LIMIT 0 0"), words(f"FT.INFO {name}")])
-            info = dict(zip(reply[::2], reply[1::2], strict=True))
-            if int(info[b"vectors_pending"]) == 0 and int(info[b"num_docs"]) == documents:
-                return
-        time.sleep(0.05)
-    sys.exit(f"the index {name} is still incomplete")
+        if float(info[b"percent_indexed"]) != 1:
+            return False
+        # A search applies the writes that the index has not seen yet.
+        _, reply = ask(node, [words(f"FT.SEARCH {name} * LIMIT 0 0"), words(f"FT.INFO {name}")])
+        info = dict(zip(reply[::2], reply[1::2], strict=True))
+        return int(info[b"vectors_pending"]) == 0 and int(info[b"num_docs"]) == documents
+
+    wait_until(is_complete, f"the index {name} is complete", 1200)
 
 
 def timed(server: Server, work: Callable[[], object]) -> float:

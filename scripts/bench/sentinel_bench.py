@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures a Valkey Sentinel's failover with and without a node that follows the primary.
 
 Each run starts a primary, a replica and a Sentinel, and kills the primary. The times run from the
@@ -13,27 +12,14 @@ import shlex
 import sys
 import tempfile
 import time
-from collections.abc import Callable
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import race
-from local_server import Server
-from resp_client import Connection
+from harness.resp import Connection
+from harness.server import Server
+from harness.wait import wait_until
 
 NONE, NODE, VALKEY = "none", "hypercache", "Valkey"
-TIME_LIMIT = 60
 EVENTS = {"+promoted-slave": "Promotion, seconds", "+switch-master": "End of the failover, seconds"}
-
-
-def wait_until(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIME_LIMIT
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError):
-            if holds():
-                return
-        time.sleep(0.02)
-    raise TimeoutError(f"{what}: not after {TIME_LIMIT} s")
 
 
 def follows(server: Server, primary: Server) -> bool:
@@ -46,7 +32,7 @@ def attach(server: Server, primary: Server) -> None:
     server.wait_until_ready()
     with server.connect() as connection:
         connection.ask("REPLICAOF", "127.0.0.1", str(primary.port))
-    wait_until(f"{server.name} follows", lambda: follows(server, primary))
+    wait_until(lambda: follows(server, primary), f"{server.name} follows")
 
 
 def event_times(subscriber: Connection) -> dict[str, float]:
@@ -71,16 +57,16 @@ def measure(chosen: argparse.Namespace, side: str, directory: pathlib.Path) -> d
         file = directory / "sentinel.conf"
         file.write_text(f"sentinel monitor m 127.0.0.1 {primary.port} 1\nsentinel down-after-milliseconds m 2000\n")
         sentinel = stack.enter_context(Server("Sentinel", [*valkey, str(file), "--sentinel"], directory / "sentinel"))
-        wait_until("the Sentinel knows the replicas",
-                   lambda: sentinel.output.read_text().count("+slave") == len(replicas))
+        wait_until(lambda: sentinel.output.read_text().count("+slave") == len(replicas), "the replicas are known")
         # It reads their INFO at its next tick.
         time.sleep(1)
-        with sentinel.connect(TIME_LIMIT) as subscriber:
+        with sentinel.connect() as subscriber:
             subscriber.ask("PSUBSCRIBE", "*")
             primary.kill()
             times = event_times(subscriber)
-        wait_until("the others follow the promoted replica",
-                   lambda: all(follows(it, replicas[0]) for it in replicas[1:]))
+        # The Sentinel disconnects the clients of a server that it reconfigures.
+        promoted, *others = replicas
+        wait_until(lambda: all(follows(it, promoted) for it in others), "the others follow", ignoring=(OSError,))
     return times
 
 

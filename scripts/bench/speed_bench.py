@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares SET and GET on a node, Redis and Valkey, on this machine.
 
 Values are medians over the rounds. The node runs with default telemetry, and loadgen sends the
@@ -9,13 +8,10 @@ import pathlib
 import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
+from harness.server import Server
 from steady_load import fill
 
 

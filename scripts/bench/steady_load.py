@@ -30,10 +30,10 @@ def pipelines(count, name=None, end=None):
 
 def send(server, prepared):
     """What `pipelines` has made, each when the one before is answered."""
-    with server.connect() as connection:
+    with server.connect() as connection, connection.socket.makefile("rb") as replies:
         for count, requests in prepared:
             connection.socket.sendall(requests)
-            if connection.stream.read(5 * count) != b"+OK\r\n" * count:
+            if replies.read(5 * count) != b"+OK\r\n" * count:
                 raise RuntimeError(f"{server.name} did not accept all keys")
 
 

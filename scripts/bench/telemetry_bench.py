@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Measures telemetry overhead: the same binary with telemetry off, with its defaults, and with every command logged.
 
 Spans go to the span_sink example. Values are medians over the rounds. Requires redis-benchmark.
 """
 
 import pathlib
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
 import race
-from local_server import Server
+from harness.server import Server
 from span_export import span_receiver
 
 # Metrics are always there: what can be switched off are spans, lines and the statistics by key pattern.
