@@ -19,7 +19,7 @@ import unittest
 
 import macos_like
 from harness.api import Api
-from harness.health import wait_until_placed
+from harness.health import fault
 from harness.network import apart
 from harness.wait import wait_until
 
@@ -47,8 +47,10 @@ def redis(port, *commands):
 
 
 def wait_until_settled(*ports):
-    for port in ports:
-        wait_until_placed([Api(f"http://127.0.0.1:{port}")], 60)
+    def is_settled(api):
+        return not fault(api) and not api.get("/api/cluster")["misplaced"]
+
+    wait_until(lambda: all(is_settled(Api(f"http://127.0.0.1:{port}")) for port in ports), "the cluster has settled")
 
 
 class Checkout(unittest.TestCase):
@@ -109,7 +111,7 @@ class Backups(Checkout):
         redis(8080, "STORE CREATE single SHARDED YES REPLICAS 1 PERSISTENCE aof+snapshot")
         wait_until(lambda: all("single" in redis(port, "STORE LIST") for port in (8080, 8081, 8082)), "it exists")
         wait_until_settled(9080, 9081, 9082)
-        redis(8080, "SELECT single", *(f"SET one:{n} {n}" for n in range(100)))
+        self.assertEqual(redis(8080, "SELECT single", *(f"SET one:{n} {n}" for n in range(100))), ["OK"] * 101)
         archive = self.sh("./scripts/backup-persistence.sh")
         self.assertEqual(list(self.root.glob("data/*/backups/*")), [])
         self.fill(8082, "new")
