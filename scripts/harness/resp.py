@@ -35,7 +35,9 @@ class _Connection(redis.Connection):
     """Uses an open socket, without a handshake."""
 
     def __init__(self, opened: socket.socket) -> None:
-        super().__init__(protocol=2, parser_class=_Parser, driver_info=None, socket_timeout=opened.gettimeout())
+        # redis-py 8 would read its package metadata for each connection. The suite of RedisVL 0.13 has redis-py 7.
+        options: dict[str, Any] = {} if redis.__version__.startswith("7.") else {"driver_info": None}
+        super().__init__(protocol=2, parser_class=_Parser, socket_timeout=opened.gettimeout(), **options)
         self._sock: Any = opened
         self._parser.on_connect(self)
 
