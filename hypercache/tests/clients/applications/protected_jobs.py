@@ -52,8 +52,8 @@ def job_systems(stack: contextlib.ExitStack, libraries: pathlib.Path, node: Node
     celery_worker = process("celery-worker", python, "-m", "celery", "--app", "celery_app", "worker", "--pool=solo")
     bullmq_worker = process("bullmq-worker", "node", "bullmq_app.js", "worker")
     return [
-        JobSystem("Celery", (), process("celery-producer", python, "celery_app.py"), celery_worker),
-        JobSystem("BullMQ", (), process("bullmq-producer", "node", "bullmq_app.js", "producer"), bullmq_worker),
+        JobSystem("Celery", process("celery-producer", python, "celery_app.py"), celery_worker),
+        JobSystem("BullMQ", process("bullmq-producer", "node", "bullmq_app.js", "producer"), bullmq_worker),
     ]
 
 
