@@ -1,6 +1,6 @@
 """Tests the alert rules and dashboards with a real Prometheus, against nodes that are lightly loaded, busy, and failing.
 
-Durations in the rules are shortened to a tenth, or a sixtieth for hours and days. Needs only Python's standard library.
+Durations in the rules are shortened to a tenth, or a sixtieth for hours and days.
 """
 
 import contextlib
@@ -11,20 +11,19 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
 import time
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import check_dashboards
 import check_log_fields
 import check_log_queries
 import local_prometheus
-from drill_checks import Cause, Observer, abort, check, indented, wait_for
-from drill_nodes import Load, Nodes, scratch_directory
-from drill_nodes import together as together  # Other tests import it from here.
-from resp_client import Refused
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.process import Process
+from harness.resp import Refused
+from harness.server import Server
+from harness.wait import wait_until
+from incident_scenarios.model import Scenario, Verdict
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # In a rule: `for: 15s`, `offset 3m`, `[5m]`.
@@ -35,8 +34,8 @@ DIVISORS = {"s": 10, "m": 10, "h": 60, "d": 60}
 # Within which an alert has to fire once its fault is there.
 PATIENCE = 120
 # A node that a busy machine stalls for a moment must not fail over: that would be a fault that the drill did not inject.
-PATIENT = {"cluster": {"election_timeout": "3s"}}
-RULES = {"snapshot_interval": "10s", "fsync_interval": "100ms"}
+CLUSTER = {"election_timeout": "3s", "replication_factor": 2}
+RULES = {"mode": "aof+snapshot", "snapshot_interval": "10s", "fsync_interval": "100ms"}
 
 
 def shortened(rules):
@@ -44,19 +43,26 @@ def shortened(rules):
     return TIME.sub(lambda match: f"{match[1]}{max(int(match[2]) * SECONDS[match[3]] // DIVISORS[match[3]], 3)}s", rules)
 
 
-def start(stack, program, folder, settings):
-    return Nodes(stack, program, settings, folder, timeout=PATIENCE, mode="aof+snapshot", rules=RULES, sections=PATIENT)
+def variables(settings):
+    return {f"HYPERCACHE_{key.upper()}": value for key, value in settings.items()}
 
 
-class Watch(Observer):
+def start(stage, program, name, settings):
+    node = Server("hypercache", program, stage.folder / name, rules=RULES, variables=variables({"node_id": name, **settings}))
+    stage.stack.enter_context(node).wait_until_ready(PATIENCE)
+    return node
+
+
+class Watch:
     """A Prometheus that reads the nodes each second. Its findings are the alerts that fired after `since`."""
 
-    def __init__(self, stack, nodes):
-        super().__init__(0.5, PATIENCE)
-        rules = scratch_directory(stack)
+    def __init__(self, stage):
+        self.stage, rules = stage, stage.folder / "rules"
+        rules.mkdir()
         for path in (ROOT / "prometheus/rules").glob("*.yml"):
             (rules / path.name).write_text(shortened(path.read_text()))
-        self.prometheus = stack.enter_context(local_prometheus.running(nodes.directory, nodes.http_addresses, "1s", "1s", rules))
+        nodes = {node.name: node.http_address for node in stage.nodes}
+        self.prometheus = stage.stack.enter_context(local_prometheus.running(stage.folder, nodes, "1s", "1s", rules))
         self.prometheus.patience = PATIENCE
         self.prometheus.add_target("prometheus", self.prometheus.address)
         self.prometheus.next_scrapes()
@@ -65,24 +71,20 @@ class Watch(Observer):
     def read(self):
         """Reads the history, because polling can miss a short alert."""
         found = self.prometheus.vector(f'max_over_time(ALERTS{{alertstate="firing"}}[{int(time.time() - self.since) + 1}s])')
-        return [
-            {"kind": labels["alertname"], "culprit": labels.get("node", labels.get("cluster")), "store": labels.get("store"), "evidence": "fired"}
-            for labels, _ in found
+        fired = [(labels["alertname"], labels.get("node", labels.get("cluster"))) for labels, _ in found]
+        findings = [
+            {"kind": alert, "culprit": about, "headline": f"{alert} fired for {about}", "evidence": "", "symptoms": []}
+            for alert, about in fired
             # Where the machine has something else to do, commands are slow, and that alert is right.
-            if not (self.healthy and labels["alertname"] == "CommandsSlow")
+            if self.stage.in_event or alert != "CommandsSlow"
         ]
+        return {"status": "warning" if findings else "healthy", "findings": findings}
 
 
-def load(stack, loadgen, *options):
+def load(stage, nodes, *options):
     # The timeout counts from a request's scheduled start, so the default is too short on a busy machine.
-    return Load(stack, options[0], loadgen, "--connections=8", "--timeout=20s", *options)
-
-
-def quiet(watch, loadgen, nodes):
-    """Commands that succeed are no reason for an alert."""
-    steady = load(nodes.stack, loadgen, "--rate=200", "--duration=15s", "--keys=1000", "--max-errors=0", *nodes.targets)
-    watch.require_quiet(0, lambda: steady.process.poll() is not None)
-    steady.require_success()
+    command = [stage.options.loadgen, "--connections=8", "--timeout=20s", *options, *(f"--target={node.address}" for node in nodes)]
+    return stage.stack.enter_context(Process("loadgen", command, stage.folder / "loadgen"))
 
 
 def certificate(folder, name, days):
@@ -94,9 +96,9 @@ def certificate(folder, name, days):
 
 def distrust(node):
     """Connects as a client that does not know who has signed the node's certificate."""
-    with socket.create_connection(("127.0.0.1", node.port), 10) as plain, contextlib.suppress(ssl.SSLCertVerificationError):
+    with socket.create_connection(node.address.split(":"), 10) as plain, contextlib.suppress(ssl.SSLCertVerificationError):
         ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
-        abort("the TLS client trusted a certificate from an unknown CA")
+        raise RuntimeError("the TLS client trusted a certificate from an unknown CA")
 
 
 def administer(node):
@@ -113,17 +115,17 @@ def administer(node):
         client.ask("DEL", "large")
 
 
-def tour(watch, loadgen, nodes):
+def tour(watch, stage):
     """Everything that the panels show, and then every query of every panel and rule, and every line of the log."""
     began = time.time()
-    distrust(nodes.servers["healthy"])
-    targets = nodes.targets + [f"--http-target={address}" for address in nodes.http_addresses.values()]
-    load(nodes.stack, loadgen, "--scenario=tour", *targets, "--rate=1500", "--duration=45s").require_success()
+    distrust(stage.nodes[0])
+    targets = [f"--http-target={node.http_address}" for node in stage.nodes]
+    status = load(stage, stage.nodes, "--scenario=tour", *targets, "--rate=1500", "--duration=45s").process.wait()
     watch.prometheus.next_scrapes()
     prometheus = check_dashboards.Prometheus(f"http://{watch.prometheus.address}", window_seconds=int(time.time() - began), start=began, step=1)
     panels = check_dashboards.run(prometheus, ROOT / "grafana/dashboards", with_rules=True, verbose=False)
-    failures = panels.failures + check_log_fields.faults_of_lines(sorted(nodes.directory.glob("*/logs/*.ndjson")))
-    check(not failures, f"after the tour: {panels.passed} panel and rule checks passed", indented("\n".join(failures)))
+    failures = panels.failures + check_log_fields.faults_of_lines(sorted(stage.folder.glob("*/logs/*.ndjson")))
+    return Verdict(status == 0 and not failures, f"the tour exited with {status}; {panels.passed} panel and rule checks passed; failed: {failures}")
 
 
 # Stores of a node that has trouble; what is kept on disk would be refused as soon as the log fails.
@@ -136,8 +138,8 @@ TROUBLE = (
     ("--scenario=big-values", "--rate=100", "--mix=set=1", "--value-size=64KB", "--preload=false"),
 )
 CALLED = {
-    "healthy": ("SnapshotFailing",),
-    "gone": ("NodeDown",),
+    "node-1": ("SnapshotFailing",),
+    "node-3": ("NodeDown",),
     "troubled": (
         "HighErrorRatio", "ConnectionsNearLimit", "TelemetryDropping", "WritesRefused", "EvictingYoungKeys", "MissesOfEvictedKeys",
         "HotKey", "LogFailing", "CertificateEndsSoon", "CertificateEnds",
@@ -149,73 +151,65 @@ CALLED = {
 }
 
 
-def faults(watch, loadgen, binary, nodes):
+def faults(watch, stage):
     """A node of the cluster ends, another cannot write snapshots, a new one by itself has everything against it, and one is full and slow."""
-    folder, healthy = nodes.directory, nodes.servers["healthy"]
+    folder, healthy, stack, binary = stage.folder, stage.nodes[0], stage.stack, stage.options.binary
     # Files have 24 MB at the most; more is refused as by a full disk, instead of ending the process.
     cramped = ["sh", "-c", 'trap "" XFSZ; ulimit -f 49152; exec "$@"', "sh"]
     settings = {"max_connections": 300, "tracing_mode": "all", **certificate(folder, "troubled", 1)}
     watch.since = time.time()
-    with contextlib.ExitStack() as stack:
-        # Bound but not listening, so every span export is refused.
-        collector = stack.enter_context(socket.socket())
-        collector.bind(("127.0.0.1", 0))
-        settings["otlp_endpoint"] = f"http://127.0.0.1:{collector.getsockname()[1]}"
-        troubled = start(stack, [*cramped, binary], folder, {"troubled": settings}).servers["troubled"]
-        settings = {"memory_limit": "160MB", "persistence": "disabled", "value_compression": "no"}
-        full = start(stack, [binary], folder, {"full": settings}).servers["full"]
-        for node, name, cluster in ((troubled, "troubled", "troubles"), (full, "full", "slowness")):
-            watch.prometheus.add_target("hypercache", node.http_address, cluster=cluster, node=name)
-            watch.prometheus.nodes.append(name)
-        watch.prometheus.next_scrapes()
-        with troubled.connect() as client:
-            for name, rules in STORES.items():
-                client.ask("STORE", "CREATE", name, "PERSISTENCE", "disabled", "VALUECOMPRESSION", "no", *rules)
-        # Idle connections take over 80% of the limit. The load's cannot, because they close after a timeout or a WAL failure.
-        for _ in range(241):
-            stack.enter_context(troubled.connect()).ask("PING")
-        for options in TROUBLE:
-            load(stack, loadgen, *options, f"--target={troubled.address}", "--duration=20m")
-        fill(full)
-        # What writing has left behind goes back to the system, and whoever writes on takes that, too.
-        options = ("--mix=slow=4,set=10", "--rate=14", "--keys=100000", "--value-size=64KB", "--preload=false")
-        load(stack, loadgen, *options, f"--target={full.address}", "--duration=20m")
-        block(healthy.folder / "data/snapshots")
-        with healthy.connect() as client:
-            # Some of these keys are its own.
-            for number in range(100):
-                client.ask("SET", f"changed:{number}", "yes")
-        nodes.servers["gone"].kill()
-        watch.expect([firing(alert, about) for about, alerts in CALLED.items() for alert in alerts])
-
-
-def firing(alert, about):
-    return Cause(f"{alert} for {about}", lambda finding: (finding["kind"], finding["culprit"]) == (alert, about))
+    # Bound but not listening, so every span export is refused.
+    collector = stack.enter_context(socket.socket())
+    collector.bind(("127.0.0.1", 0))
+    settings["otlp_endpoint"] = f"http://127.0.0.1:{collector.getsockname()[1]}"
+    troubled = start(stage, [*cramped, binary], "troubled", settings)
+    settings = {"memory_limit": "160MB", "persistence": "disabled", "value_compression": "no"}
+    full = start(stage, [binary], "full", settings)
+    for node, name, cluster in ((troubled, "troubled", "troubles"), (full, "full", "slowness")):
+        watch.prometheus.add_target("hypercache", node.http_address, cluster=cluster, node=name)
+        watch.prometheus.nodes.append(name)
+    watch.prometheus.next_scrapes()
+    with troubled.connect() as client:
+        for name, rules in STORES.items():
+            client.ask("STORE", "CREATE", name, "PERSISTENCE", "disabled", "VALUECOMPRESSION", "no", *rules)
+    # Idle connections take over 80% of the limit. The load's cannot, because they close after a timeout or a WAL failure.
+    for _ in range(241):
+        stack.enter_context(troubled.connect()).ask("PING")
+    for options in TROUBLE:
+        load(stage, [troubled], *options, "--duration=20m")
+    fill(full)
+    # What writing has left behind goes back to the system, and whoever writes on takes that, too.
+    options = ("--mix=slow=4,set=10", "--rate=14", "--keys=100000", "--value-size=64KB", "--preload=false")
+    load(stage, [full], *options, "--duration=20m")
+    block(healthy.folder / "data/snapshots")
+    with healthy.connect() as client:
+        # Some of these keys are its own.
+        for number in range(100):
+            client.ask("SET", f"changed:{number}", "yes")
+    stage.nodes[2].kill()
 
 
 def exemplars(watch):
     """Whether points of the service time lead to traces, where there are any."""
     series = watch.prometheus.get("query_exemplars", query="hypercache_command_duration_seconds_bucket", start=watch.since, end=time.time())
     traces = {one["labels"].get("trace_id") for found in series or [] for one in found["exemplars"]}
-    check(traces and None not in traces, f"exemplars link to {len(traces)} traces")
+    return Verdict(bool(traces) and None not in traces, f"exemplars link to {len(traces)} traces")
 
 
-def log_queries(nodes):
+def log_queries(stage):
     """Whether lines of all nodes are found by those who look for them."""
     if not (shutil.which("mvn") and shutil.which("java")):
-        if os.environ.get("CI"):
-            abort("the log queries need Maven and Java")
         print("skipped: log queries: Maven or Java is not installed", flush=True)
-        return
-    wait_for("the cluster has failed over", lambda: (nodes.apis[0].ask("/api/cluster") or {}).get("state") == "ok", PATIENCE)
-    node = nodes.servers["healthy"]
+        return Verdict(not os.environ.get("CI"), "the log queries need Maven and Java")
+    node = stage.nodes[0]
+    wait_until(lambda: (node.api.ask("/api/cluster") or {}).get("state") == "ok", "the cluster has failed over", PATIENCE)
     administer(node)
     # Each stream is written asynchronously.
     for stream, text in (("command", "HGETALL"), ("audit", "command-denied")):
         path = node.folder / f"logs/{stream}.ndjson"
-        wait_for(f"{text} is in the {stream} log", lambda path=path, text=text: f'"{text}"'.encode() in path.read_bytes(), PATIENCE)
-    faults = check_log_queries.faults_of(sorted(nodes.directory.glob("*/logs/*.ndjson")))
-    check(not faults, "log lines are indexed and every log query finds results", indented("\n".join(faults)))
+        wait_until(lambda path=path, text=text: f'"{text}"'.encode() in path.read_bytes(), f"{text} is in the {stream} log", PATIENCE)
+    faults = check_log_queries.faults_of(sorted(stage.folder.glob("*/logs/*.ndjson")))
+    return Verdict(not faults, f"log lines that are not indexed, and log queries without results: {faults}")
 
 
 def fill(node):
@@ -235,16 +229,21 @@ def block(path):
             path.write_text("")
 
 
-def run(options):
-    with contextlib.ExitStack() as stack:
-        folder = scratch_directory(stack)
-        cluster = together("healthy", "other", "gone")
-        cluster["healthy"] |= certificate(folder, "healthy", 90)
-        common = {"max_memory": "320MB", "log_keys": "plain", "backup_schedule": "366d", "backup_destination": folder / "backups"}
-        nodes = start(stack, [options.node], folder, {name: common | own for name, own in cluster.items()})
-        watch = Watch(stack, nodes)
-        quiet(watch, options.loadgen, nodes)
-        tour(watch, options.loadgen, nodes)
-        faults(watch, options.loadgen, options.node, nodes)
-        exemplars(watch)
-        log_queries(nodes)
+async def run(stage):
+    cluster = Cluster(stage.options.binary, stage.folder, Loopback(3), RULES, cluster=CLUSTER)
+    stage.nodes = cluster.nodes
+    for node in stage.nodes:
+        node.variables |= variables({"max_memory": "320MB", "backup_schedule": "366d", "backup_destination": stage.folder / "backups"})
+    stage.nodes[0].variables |= variables(certificate(stage.folder, "healthy", 90))
+    stage.stack.enter_context(cluster).wait_until_whole(PATIENCE)
+    watch = Watch(stage)
+    stage.diagnose = watch.read
+    steady = load(stage, stage.nodes, "--rate=200", "--duration=15s", "--keys=1000", "--max-errors=0")
+    await stage.baseline(20)
+    verdict = Verdict(steady.process.wait() == 0, "the steady load must succeed") & tour(watch, stage)
+    faults(watch, stage)
+    await stage.event(PATIENCE, [f"^{alert} {about}:" for about, alerts in CALLED.items() for alert in alerts])
+    return verdict & exemplars(watch) & log_queries(stage)
+
+
+SCENARIO = Scenario("alerts", run, nodes=0, has_shop=False)

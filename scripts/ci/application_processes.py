@@ -8,50 +8,38 @@ import subprocess
 import tempfile
 from dataclasses import dataclass
 
+import harness.process
+
 SOURCES = pathlib.Path(__file__).resolve().parents[2] / "hypercache/tests/clients/applications/drill"
 # Jobs or visits per second, in each application.
 RATE = 10
 
 
-class Process:
+class Process(harness.process.Process):
     """A process of an application. It connects from `host`, and reports each unit of work as a line in a file."""
 
     def __init__(self, name: str, host: str, command: list[str], variables: dict[str, str], directory: pathlib.Path):
-        self.name, self.host, self.command = name, host, command
-        self.output, self.progress = directory / f"{name}.output", directory / f"{name}.progress"
+        variables = {**variables, "SOURCE_ADDRESS": host, "DRILL_PROGRESS": str(directory / name / "progress")}
+        super().__init__(name, command, directory / name, variables, cwd=SOURCES, start_new_session=True)
+        self.progress, self.should_run = self.folder / "progress", False
         self.progress.touch()
-        self.variables = {**os.environ, **variables, "SOURCE_ADDRESS": host, "DRILL_PROGRESS": str(self.progress)}
-        self.child: subprocess.Popen[bytes] | None = None
-        self.should_run = False
 
     def start(self) -> None:
-        self.kill()
-        with self.output.open("ab") as output:
-            self.child = subprocess.Popen(
-                self.command,
-                cwd=SOURCES,
-                env=self.variables,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-            )
+        super().start()
         self.should_run = True
 
-    def stop(self) -> None:
-        """Begins a graceful shutdown."""
+    def stop(self, limit: float = 0) -> int:
+        """Begins a graceful shutdown, and does not wait for it."""
         self.should_run = False
-        if self.child:
-            self.child.terminate()
+        self.process.terminate()
+        return 0
 
-    def kill(self) -> None:
+    def kill(self) -> int:
         """Also kills its children, such as Celery's pool."""
-        if self.child and self.child.poll() is None:
-            os.killpg(self.child.pid, signal.SIGKILL)
-            self.child.wait()
-
-    def is_running(self) -> bool:
-        return self.child is not None and self.child.poll() is None
+        if not self.is_running():
+            return 0
+        os.killpg(self.pid, signal.SIGKILL)
+        return self.process.wait()
 
     def reported(self) -> list[str]:
         return self.progress.read_text().split()
@@ -60,8 +48,6 @@ class Process:
 @dataclass(frozen=True)
 class JobSystem:
     name: str
-    # The culprits that identify its queue.
-    queue_names: tuple[str, ...]
     producer: Process
     worker: Process
 
@@ -92,19 +78,16 @@ class Applications:
         self.job_systems = [
             JobSystem(
                 "Celery",
-                ("celery",),
                 process("celery-producer", python, "celery_app.py"),
                 process("celery-worker", python, "-m", "celery", "--app", "celery_app", "worker"),
             ),
             JobSystem(
                 "BullMQ",
-                ("bull:emails:wait", "bull:emails"),
                 process("bullmq-producer", "node", "bullmq_app.js", "producer"),
                 process("bullmq-worker", "node", "bullmq_app.js", "worker"),
             ),
             JobSystem(
                 "Sidekiq",
-                ("queue:default",),
                 process("sidekiq-producer", "ruby", "sidekiq_app.rb"),
                 process("sidekiq-worker", "sidekiq", "--require", "./sidekiq_app.rb"),
             ),

@@ -1,70 +1,73 @@
-#!/usr/bin/env python3
-"""Plays 20 incidents and 10 healthy workloads against fresh nodes, and scores the diagnosis.
-
-The ground truth of the scenarios is model-labelled.
-The exit status is 1 if a scenario is invalid, and does not depend on the score.
-"""
+"""Plays the scenarios of scripts/test.sh diagnosis-drill, each in its own process, and prints their results."""
 
 import argparse
-import shutil
+import collections
+import multiprocessing
+import os
 import signal
 import sys
+import time
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
-from incident_scenarios import report, scheduler
-from incident_scenarios.catalog import SCENARIOS
-from incident_scenarios.model import FULL_SECONDS, Options
+import alert_drill
+from harness import ports
+from incident_scenarios import catalog, judge, player
+from incident_scenarios.model import Options
+
+SCENARIOS = {scenario.name: scenario for scenario in [*catalog.SCENARIOS, alert_drill.SCENARIO]}
+# Each scenario first loads its data.
+START_INTERVAL_SECONDS = 2
 
 
-def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--node", type=Path, required=True, metavar="BIN", help="the hypercache binary")
-    parser.add_argument("--jobs", type=int, default=8, metavar="N", help="concurrent scenarios (default: 8)")
-    parser.add_argument("--port", type=int, default=21000, metavar="BASE", help="first of 200 ports (default: 21000)")
-    parser.add_argument("--output", type=Path, default=Path("incident-trial"), metavar="DIR", help="result directory")
-    parser.add_argument("--only", metavar="NAME,...", help="play only these scenarios")
-    parser.add_argument(
-        "--seconds",
-        type=float,
-        default=FULL_SECONDS,
-        metavar="N",
-        help="length of each scenario, of which 8/15 is the baseline (default: 150)",
-    )
-    modes = parser.add_mutually_exclusive_group()
-    modes.add_argument("--harm-only", action="store_true", help="verify the harm, and never call the diagnosis")
-    modes.add_argument(
-        "--remedy",
-        choices=("late", "early"),
-        help="apply the offered remedies with redis-cli, and count the incidents that end: "
-        "after the harm has been measured (late), or as soon as they are offered (early)",
-    )
-    arguments = parser.parse_args()
-    names = [scenario.name for scenario in SCENARIOS if scenario.culprits or not arguments.remedy]
-    arguments.only = arguments.only.split(",") if arguments.only else names
-    if unknown := sorted(set(arguments.only) - set(names)):
-        parser.error(f"unknown scenario {', '.join(unknown)}; choose from {', '.join(names)}")
-    if arguments.jobs < 1 or arguments.seconds < 10:
-        parser.error("--jobs must be at least 1, and --seconds at least 10")
-    if not arguments.node.is_file():
-        parser.error(f"{arguments.node} is not a file")
-    if arguments.remedy and not shutil.which("redis-cli"):
-        parser.error("--remedy needs redis-cli")
-    return arguments
+def play(options: Options, name: str) -> str:
+    # The parent ends its workers with SIGTERM, which must stop their nodes.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    # A port is unbound until its server has started, so no two scenarios may choose from the same ones.
+    ports.PORTS = ports.PORTS[list(SCENARIOS).index(name) :: len(SCENARIOS)]
+    began = time.monotonic()
+    outcome = player.play(SCENARIOS[name], options)
+    result, evidence = judge.result(outcome, options)
+    if result.isupper():
+        load = max((poll.load for poll in outcome.polls), default=os.getloadavg()[0])
+        evidence += f" (load average up to {load:.1f} on {os.process_cpu_count()} cores)"
+    print(f"{name:<25} {time.monotonic() - began:4.0f} s  {result:<12} {evidence}\n", end="", flush=True)
+    return result
+
+
+def staggered(names: list[str]) -> Iterator[str]:
+    for name in names:
+        yield name
+        time.sleep(START_INTERVAL_SECONDS)
 
 
 def main() -> int:
-    arguments = parse_arguments()
-    paths = arguments.node.resolve(), arguments.output.resolve()
-    options = Options(*paths, arguments.seconds, arguments.harm_only, arguments.remedy)
+    parser = argparse.ArgumentParser(prog="test.sh diagnosis-drill", usage="see --help", allow_abbrev=False)
+    for path in ("--node", "--loadgen", "--libraries", "--output"):
+        parser.add_argument(path, type=lambda text: Path(text).resolve(), required=True)
+    parser.add_argument("--jobs", type=int, default=14)
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument("--harm-only", action="store_true")
+    modes.add_argument("--remedy", choices=("late", "early"))
+    parser.add_argument("names", nargs="*")
+    given = parser.parse_intermixed_args()
+    options = Options(given.node, given.loadgen, given.libraries, given.output, given.harm_only, given.remedy)
+    known = [name for name, one in SCENARIOS.items() if one.culprits or not given.remedy]
+    known = [name for name in known if SCENARIOS[name].has_shop or not given.harm_only]
+    if unknown := set(given.names) - set(known):
+        parser.error(f"there is no scenario {min(unknown)}; choose from {', '.join(sorted(known))}")
+    if given.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    names = [name for name in known if name in given.names or not given.names]
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        outcomes = scheduler.play_all(arguments.only, options, arguments.jobs, arguments.port)
-    except KeyboardInterrupt:
-        return 130
-    text = report.render_remedies(outcomes) if options.remedy else report.render(outcomes, options.harm_only)
-    (options.output / "report.txt").write_text(text + "\n")
-    print(text)
-    return 0 if all(outcome.verdict.valid for outcome in outcomes) else 1
+    with multiprocessing.Pool(min(given.jobs, len(names)), maxtasksperchild=1) as pool:
+        results = list(pool.imap(partial(play, options), staggered([name for name in names if name != "alerts"])))
+        # Its load would slow the others' nodes.
+        results += [pool.apply(play, (options, "alerts"))] if "alerts" in names else []
+    print(", ".join(f"{count} {result}" for result, count in collections.Counter(results).most_common()))
+    return 1 if any(result.isupper() for result in results) else 0
 
 
 if __name__ == "__main__":

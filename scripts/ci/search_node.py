@@ -8,22 +8,20 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
-import time
 import urllib.error
-import urllib.request
 import zipfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-
-from local_server import free_port
+from harness.api import Api
+from harness.ports import free_port
+from harness.process import Process
+from harness.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TEMPLATES = ROOT / "elasticsearch"
 VERSION = "3.6.0"
 # The only distribution that is published as a Maven artifact. It includes the modules that the ingest pipeline needs.
-DISTRIBUTION = ("org.opensearch.distribution.integ-test-zip", "opensearch", "zip")
+ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"
 # Settings that only Elasticsearch has.
 ONLY_ELASTICSEARCH = ("index.mode", "index.lifecycle.name")
 
@@ -36,7 +34,6 @@ class SearchNode:
         self.url = f"http://127.0.0.1:{self.port}"
         self.place = tempfile.TemporaryDirectory(prefix="search-node.")
         self.folder = pathlib.Path(self.place.name)
-        self.output = self.folder / "output"
 
     def __enter__(self):
         home = install(self.folder)
@@ -47,18 +44,17 @@ class SearchNode:
             "cluster.routing.allocation.disk.threshold_enabled": False,
         }
         (home / "config/opensearch.yml").write_text(json.dumps(settings))
-        environment = {**os.environ, "OPENSEARCH_JAVA_OPTS": "-Xms512m -Xmx512m", "OPENSEARCH_JAVA_HOME": java_home()}
+        environment = {"OPENSEARCH_JAVA_OPTS": "-Xms512m -Xmx512m", "OPENSEARCH_JAVA_HOME": java_home()}
         rights = {}
         if os.geteuid() == 0:
             # It refuses to run as root.
             subprocess.run(["chown", "-R", "nobody", self.folder], check=True)
             rights = {"user": "nobody", "group": "nogroup", "extra_groups": []}
-        with open(self.output, "ab") as output:
-            self.process = subprocess.Popen(
-                [home / "bin/opensearch"], env=environment, stdout=output, stderr=output, stdin=subprocess.DEVNULL, cwd=home, **rights
-            )
+        self.process = Process("OpenSearch", [home / "bin/opensearch"], self.folder, environment, cwd=home, **rights)
+        self.process.start()
         try:
-            self.wait_until_ready()
+            path = "_cluster/health?wait_for_status=yellow"
+            wait_until(lambda: self.ask("GET", path), "OpenSearch has started", 180, ignoring=(OSError,), meanwhile=self.process.check_running)
             self.install_templates()
         except BaseException:
             self.__exit__()
@@ -67,18 +63,7 @@ class SearchNode:
 
     def __exit__(self, *_):
         self.process.kill()
-        self.process.wait()
         self.place.cleanup()
-
-    def wait_until_ready(self, limit=180):
-        deadline = time.monotonic() + limit
-        while time.monotonic() < deadline and self.process.poll() is None:
-            try:
-                return self.ask("GET", "_cluster/health?wait_for_status=yellow")
-            except OSError:
-                time.sleep(0.25)
-        told = self.output.read_text(errors="replace")[-2000:]
-        raise RuntimeError(f"OpenSearch did not start (status {self.process.poll()}):\n{told}")
 
     def install_templates(self):
         """All that `elasticsearch/apply.sh` installs, as far as it is not Elasticsearch's alone. Fields without a type are refused."""
@@ -117,10 +102,8 @@ class SearchNode:
         """The answer in JSON. A list is sent as lines of JSON."""
         text = "".join(json.dumps(one) + "\n" for one in body) if isinstance(body, list) else json.dumps(body)
         data = None if body is None else text.encode()
-        request = urllib.request.Request(f"{self.url}/{path}", data, {"Content-Type": "application/json"}, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=60) as answer:
-                return json.load(answer)
+            return json.loads(Api(self.url, headers={"Content-Type": "application/json"}).request(method, f"/{path}", data))
         except urllib.error.HTTPError as error:
             raise RuntimeError(f"{method} {path}: {error.read().decode()[:1000]}") from error
 
@@ -135,36 +118,13 @@ def java_home():
 
 def install(folder):
     """Lays the distribution with its modules into `folder`; returns where it is."""
-    _, name, _ = DISTRIBUTION
-    packages = folder / "packages"
-    packages.mkdir()
-    (packages / "pom.xml").write_text(project([DISTRIBUTION]))
-    fetch = ["mvn", "--batch-mode", "--quiet", "--file", packages / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={packages}"]
-    fetched = subprocess.run(fetch, capture_output=True, text=True, check=False)
+    fetch = ["mvn", "--batch-mode", "--quiet", "dependency:copy", f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={folder}"]
+    fetched = subprocess.run(fetch, cwd=folder, capture_output=True, text=True, check=False)
     if fetched.returncode:
         raise RuntimeError(f"cannot download OpenSearch: {fetched.stdout[-2000:]}")
-    with zipfile.ZipFile(packages / f"{name}-{VERSION}.zip") as archive:
+    with zipfile.ZipFile(folder / f"opensearch-{VERSION}.zip") as archive:
         archive.extractall(folder)
-    home = folder / f"{name}-{VERSION}"
+    home = folder / f"opensearch-{VERSION}"
     for program in (home / "bin").iterdir():
         program.chmod(0o755)
     return home
-
-
-def project(packages):
-    """A Maven project that depends on these packages."""
-    parts = ("groupId", "artifactId", "type")
-    dependencies = "".join(
-        "<dependency>" + "".join(f"<{part}>{value}</{part}>" for part, value in zip(parts, package)) + f"<version>{VERSION}</version></dependency>"
-        for package in packages
-    )
-    return (
-        '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
-        f"<groupId>local</groupId><artifactId>search-node</artifactId><version>1</version><dependencies>{dependencies}</dependencies></project>"
-    )
-
-
-if __name__ == "__main__":
-    with SearchNode() as node:
-        print(node.url, flush=True)
-        sys.stdin.read()

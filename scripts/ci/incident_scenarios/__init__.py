@@ -1,1 +1,1 @@
-"""Scenarios and runtime of the blind diagnosis trial."""
+"""The planted incidents and healthy workloads, and the code that plays and judges them."""

@@ -6,8 +6,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from harness.resp import Command
+
+from .client import Client, failed
 from .model import Verdict
-from .resp import Client, Command, failed
 from .stage import Stage
 
 PRODUCTS = 1500

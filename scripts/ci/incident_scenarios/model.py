@@ -8,15 +8,16 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from .stage import Stage
 
-FULL_SECONDS = 150.0
-COMMON_PATTERN = "modelled on a common pattern"
+# Neither an injected stall nor a busy machine may cause a failover.
+PATIENT_CLUSTER: dict[str, Any] = {"election_timeout": "10s", "heartbeat": "1s"}
 
 
 @dataclass(frozen=True)
 class Options:
     binary: Path
+    loadgen: Path
+    libraries: Path
     output: Path
-    seconds: float
     harm_only: bool
     # When to apply the offered remedies: "late", "early" or never.
     remedy: str | None = None
@@ -39,47 +40,43 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Scenario:
-    """A workload and its model-labelled ground truth. A scenario without culprits is healthy."""
+    """A workload and its model-labelled ground truth.
+
+    The first headline must name one of the `culprits`. A scenario that has none, and expects no finding, is healthy.
+    """
 
     name: str
     play: Callable[[Stage], Awaitable[Verdict]]
     culprits: tuple[str, ...] = ()
-    victims: tuple[str, ...] = ()
-    source: str = COMMON_PATTERN
+    source: str = "a common pattern"
     flags: tuple[str, ...] = ()
+    # Sections of each node's configuration.
+    config: dict[str, Any] = field(default_factory=dict)
     nodes: int = 1
-
-    def __post_init__(self) -> None:
-        if any(culprit in victim for culprit in self.culprits for victim in self.victims):
-            raise ValueError(f"{self.name}: a headline that names only a victim would count as a hit")
+    # Whether the web shop's traffic runs beside it.
+    has_shop: bool = True
 
 
 @dataclass(frozen=True)
 class Poll:
-    """One request for the diagnosis. If it failed, `reply` is empty and `error` has the reason."""
+    """One reply of the diagnosis, and the machine's load average at that time."""
 
     second: float
     baseline: bool
     reply: dict[str, Any]
-    error: str = ""
+    load: float
 
 
-@dataclass(frozen=True)
-class Recovery:
-    """The applied remedies, the harm afterwards, and the first error of each client other than the culprit."""
-
-    remedies: list[str]
-    harm: Verdict
-    errors: dict[str, str]
-
-    @property
-    def has_ended(self) -> bool:
-        return self.harm.absent and not self.errors
-
-
-@dataclass(frozen=True)
+@dataclass
 class Outcome:
     scenario: Scenario
-    verdict: Verdict
+    verdict: Verdict = Verdict(False, "the scenario did not finish")
     polls: list[Poll] = field(default_factory=list)
-    recovery: Recovery | None = None
+    # Regular expressions. Each must match "KIND CULPRIT: EVIDENCE" of some finding during the event.
+    expected: list[str] = field(default_factory=list)
+    # If there are any, a finding with another culprit is a false alarm.
+    suspects: list[str] = field(default_factory=list)
+    # The applied remedies, the harm afterwards, and the first error of each client other than the culprit.
+    remedies: list[str] = field(default_factory=list)
+    later_harm: Verdict | None = None
+    errors: dict[str, str] = field(default_factory=dict)

@@ -1,65 +1,75 @@
-"""Plays one scenario and saves its ground truth and verdict."""
+"""Plays one scenario on its own nodes, and saves the outcome."""
 
 import asyncio
+import contextlib
 import dataclasses
 import json
 import random
-import signal
+import shutil
+import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import background, nodes
+import stalled_disk
+from harness.cluster import Cluster
+from harness.network import Loopback
+from harness.server import RespServer, Server
+
+from . import background
 from .model import Options, Outcome, Scenario, Verdict
-from .observer import Observer
-from .remedies import Operator
 from .stage import Stage
 
 
-async def play(scenario: Scenario, options: Options, first_port: int) -> Outcome:
-    """SIGTERM cancels the scenario, which stops its nodes and removes their directory."""
-    task = asyncio.current_task()
-    assert task
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    random.seed(scenario.name)
-    output = _prepare_output(scenario, options)
+def play(scenario: Scenario, options: Options) -> Outcome:
+    folder = options.output / scenario.name
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    outcome = Outcome(scenario)
     try:
-        async with nodes.running(scenario, options.binary, first_port, output) as started:
-            observer = None if options.harm_only else Observer(started[0], output)
-            operator = Operator(started[0].port, options.remedy == "early") if options.remedy else None
-            stage = Stage(started, options.seconds, observer, operator)
-            verdict = await _perform(scenario, stage, observer)
-            outcome = Outcome(scenario, verdict, observer.polls if observer else [], stage.recovery(scenario.culprits))
+        with contextlib.ExitStack() as stack:
+            stage = Stage(outcome, options, stack, _start_nodes(scenario, options.binary, folder, stack))
+            random.seed(scenario.name)
+            outcome.verdict = asyncio.run(_perform(scenario, stage))
     except Exception as error:
-        outcome = Outcome(scenario, Verdict(False, f"the scenario failed: {error!r}"))
-    (output / "harm.json").write_text(json.dumps(dataclasses.asdict(outcome.verdict), indent=2) + "\n")
+        (folder / "traceback.txt").write_text(traceback.format_exc())
+        outcome.verdict = Verdict(False, f"the scenario failed: {error!r}")
+    (folder / "outcome.json").write_text(json.dumps(dataclasses.asdict(outcome), indent=2, default=str) + "\n")
     return outcome
 
 
-async def _perform(scenario: Scenario, stage: Stage, observer: Observer | None) -> Verdict:
+def _start_nodes(scenario: Scenario, binary: Path, folder: Path, stack: contextlib.ExitStack) -> list[RespServer]:
+    """With persistence, a node's fsync is free, except while the file `stall` exists in `folder`."""
+    command: list[object] = [binary, *scenario.flags]
+    if "persistence" in scenario.config:
+        variables = stalled_disk.variables(stalled_disk.build_library(folder), folder)
+        command = ["env", *(f"{name}={value}" for name, value in variables.items()), *command]
+    if scenario.nodes == 0:
+        return []
+    if scenario.nodes == 1:
+        server = stack.enter_context(Server("hypercache", command, folder / "node-1", sections=scenario.config))
+        server.wait_until_ready()
+        return [server]
+    network, sections = Loopback(scenario.nodes), dict(scenario.config)
+    # The other loopback addresses belong to the clients.
+    network.hosts = ["127.0.0.1"] * scenario.nodes
+    cluster = Cluster(command, folder, network, {}, cluster=sections.pop("cluster", None), sections=sections)
+    leader = stack.enter_context(cluster).wait_until_placed()
+    # The clients of an unsharded cluster use the first node, which is then not the leader.
+    is_unsharded = cluster.unsharded_leader() is leader
+    return sorted(cluster.nodes, key=lambda node: is_unsharded and node is leader)
+
+
+async def _perform(scenario: Scenario, stage: Stage) -> Verdict:
+    # Each client that waits for a reply needs a thread.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(128))
     try:
-        if observer:
-            await observer.connect()
-        await background.start(stage)
+        if scenario.has_shop:
+            await background.start(stage)
         verdict = await scenario.play(stage)
     finally:
         await stage.close()
-    if not scenario.culprits:
+    if scenario.has_shop and not scenario.culprits:
         return verdict & background.unharmed(stage)
     if any(stage.meter.before("errors")):
         return verdict & Verdict(False, "requests failed in the baseline")
     return verdict
-
-
-def _prepare_output(scenario: Scenario, options: Options) -> Path:
-    output = options.output / scenario.name
-    output.mkdir(parents=True, exist_ok=True)
-    for stale in [*output.glob("poll-*.json"), output / "diagnose.txt", output / "compare.txt"]:
-        stale.unlink(missing_ok=True)
-    truth = {
-        "story": scenario.play.__doc__,
-        "source": scenario.source,
-        "labels": "model-labelled",
-        "culprits": scenario.culprits,
-        "victims": scenario.victims,
-    }
-    (output / "truth.json").write_text(json.dumps(truth, indent=2) + "\n")
-    return output

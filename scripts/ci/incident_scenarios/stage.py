@@ -1,36 +1,41 @@
 """The clock, clients and tasks of one running scenario."""
 
 import asyncio
-import math
+import contextlib
+import os
 import random
+import re
+import subprocess
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any
 
+from harness.resp import Command
+from harness.server import RespServer
+
+from . import judge
+from .client import Client
 from .meter import Meter
-from .model import FULL_SECONDS, Recovery, Verdict
-from .nodes import Node
-from .observer import POLL_SECONDS, Observer
-from .remedies import Operator
-from .resp import Client, Command, Failure
+from .model import Options, Outcome, Poll, Verdict
 
 BASELINE_SECONDS = 80.0
 EVENT_SECONDS = 70.0
 # After a remedy, the clients get this long to refill their caches. The harm is then measured for as long as an event.
 SETTLING_SECONDS = 70.0
-REFUSAL = "NOPERM"
+POLL_SECONDS = 5.0
 
 
 class Stage:
-    """A scenario starts its clients, awaits `baseline`, triggers its event, and awaits `event` or `incident`."""
+    """A scenario starts its clients, awaits `baseline`, triggers its event, and awaits `event` or `incident`.
 
-    def __init__(self, nodes: list[Node], seconds: float, observer: Observer | None, operator: Operator | None) -> None:
-        self.nodes = nodes
+    It can replace `diagnose`, which is polled in a thread. Its files go in `folder`, and its cleanup in `stack`.
+    """
+
+    def __init__(self, outcome: Outcome, options: Options, stack: contextlib.ExitStack, nodes: Sequence[RespServer]):
+        self.outcome, self.options, self.stack, self.nodes = outcome, options, stack, nodes
+        self.folder = options.output / outcome.scenario.name
         self.meter = Meter()
-        self.scale = seconds / FULL_SECONDS
-        self._observer = observer
-        self._operator = operator
-        self._harm_after_remedy: Verdict | None = None
+        self.diagnose: Callable[[], dict[str, Any]] = lambda: self.nodes[0].api.get("/api/diagnose")
         self._clients: list[Client] = []
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -39,25 +44,15 @@ class Stage:
         return time.monotonic() >= self.meter.event_start
 
     def client(self, name: str, host: int, setup: Sequence[Command] = ()) -> Client:
-        self._clients.append(Client(name, host, self.nodes[0].port, setup))
+        """A client of the first node. With an empty name, it sets none."""
+        self._clients.append(Client(name, host, self.nodes[0].address, setup))
         return self._clients[-1]
-
-    def milliseconds(self, seconds: float) -> int:
-        """Scales a duration of the full-length scenario."""
-        return max(1, round(seconds * self.scale * 1000))
-
-    def volume(self, count: int) -> int:
-        """Scales a batch size, so that a shorter scenario writes the same total."""
-        return math.ceil(count / self.scale)
-
-    async def sleep(self, seconds: float) -> None:
-        await asyncio.sleep(seconds * self.scale)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
         self._tasks.append(asyncio.create_task(work))
 
     def every(self, seconds: float, step: Callable[[], Awaitable[object]]) -> None:
-        """Repeats a step with jitter. The period is not scaled, and missed steps are not made up."""
+        """Repeats a step with jitter. Missed steps are not made up."""
 
         async def repeat() -> None:
             while True:
@@ -67,45 +62,33 @@ class Stage:
 
         self.spawn(repeat())
 
-    async def baseline(self) -> None:
+    async def baseline(self, seconds: float = BASELINE_SECONDS) -> None:
         self.meter.start = time.monotonic()
-        await self._watch(BASELINE_SECONDS, baseline=True)
+        await self._watch(seconds, baseline=True)
         self.meter.event_start = self.meter.judged_from = time.monotonic()
 
-    async def event(self) -> None:
-        await self._watch(EVENT_SECONDS, baseline=False, operates=bool(self._operator and self._operator.is_early))
+    async def event(self, seconds: float = EVENT_SECONDS, expected: Sequence[str] = ()) -> None:
+        """With `expected` findings, it ends as soon as all have been reported."""
+        self.outcome.expected += expected
+        await self._watch(seconds, baseline=False, operates=self.options.remedy == "early")
         self.meter.end = time.monotonic()
-        if self._observer:
-            await self._observer.save_texts()
 
-    async def incident(self, judge: Callable[[], Verdict]) -> Verdict:
+    async def incident(self, harm: Callable[[], Verdict]) -> Verdict:
         """Returns the harm of the event. If remedies are to be applied, also measures the harm after them."""
         await self.event()
-        verdict = judge()
-        if not self._operator or not self._observer:
-            return verdict
-        if self._operator.applied:
+        verdict = harm()
+        if self.outcome.remedies:
             verdict = Verdict(True, f"the harm is not verified, because a remedy came early; {verdict.evidence}")
-        await self._operator.follow(self._observer.polls[-1])
-        if self._operator.applied:
+        if self.options.remedy:
+            await asyncio.to_thread(self._apply_remedies)
+        if self.outcome.remedies:
             await self._watch(SETTLING_SECONDS, baseline=False, operates=True)
             self.meter.judged_from = time.monotonic()
             await self._watch(EVENT_SECONDS, baseline=False)
             self.meter.end = time.monotonic()
-            self._harm_after_remedy = judge()
+            self.outcome.later_harm = harm()
+            self._record_errors_of_others()
         return verdict
-
-    def recovery(self, culprits: Sequence[str]) -> Recovery | None:
-        """Counts every refusal of another client, and its other errors while the harm was measured again."""
-        if not self._operator or not self._harm_after_remedy:
-            return None
-        errors: dict[str, str] = {}
-        for client in self._clients:
-            if client.name not in culprits and client.address not in culprits:
-                for at, text in client.errors:
-                    if REFUSAL in text or self.meter.judged_from <= at < self.meter.end:
-                        errors.setdefault(client.name, text)
-        return Recovery(self._operator.applied, self._harm_after_remedy, errors)
 
     async def close(self) -> None:
         for task in self._tasks:
@@ -114,21 +97,36 @@ class Stage:
         for client in self._clients:
             client.close()
 
+    def _apply_remedies(self) -> None:
+        """Types the new remedies of the last poll into redis-cli, exactly as printed."""
+        command = ["redis-cli", "-u", f"redis://{self.nodes[0].address}", "--no-raw"]
+        for finding in self.outcome.polls[-1].reply["findings"]:
+            if (line := finding["remedy"]) and line not in self.outcome.remedies:
+                self.outcome.remedies.append(line)
+                reply = subprocess.check_output(command, input=f"{line}\n", text=True).strip()
+                if not re.fullmatch(r"OK|\(integer\) \d+", reply):
+                    raise RuntimeError(f"{line} returned {reply}")
+
+    def _record_errors_of_others(self) -> None:
+        """Counts every refusal of another client, and its other errors while the harm was measured again."""
+        for client in self._clients:
+            if {client.name, client.address}.isdisjoint(self.outcome.scenario.culprits):
+                for at, text in client.errors:
+                    if judge.REFUSAL in text or self.meter.judged_from <= at < self.meter.end:
+                        self.outcome.errors.setdefault(client.name or client.address, text)
+
     async def _watch(self, seconds: float, baseline: bool, operates: bool = False) -> None:
         due = time.monotonic()
-        end = due + seconds * self.scale
-        while due < end - 0.001:
+        end = due + seconds
+        while due < end - 0.001 and (not self.outcome.expected or judge.unreported(self.outcome)):
             due = min(end, due + POLL_SECONDS)
             await asyncio.sleep(max(0.0, due - time.monotonic()))
             for task in self._tasks:
-                if task.done() and not self._was_refused(task):
+                # A job may give up when a remedy refuses its command.
+                if task.done() and not (self.outcome.remedies and judge.REFUSAL in str(task.exception())):
                     task.result()
-            if self._observer:
-                await self._observer.poll(time.monotonic() - self.meter.start, baseline)
-                if self._operator and operates:
-                    await self._operator.follow(self._observer.polls[-1])
-
-    def _was_refused(self, task: asyncio.Task[None]) -> bool:
-        """A job may give up when a remedy refuses its command."""
-        error = task.exception()
-        return bool(self._operator and self._operator.applied) and isinstance(error, Failure) and REFUSAL in str(error)
+            if not self.options.harm_only:
+                reply = await asyncio.to_thread(self.diagnose)
+                self.outcome.polls.append(Poll(due - self.meter.start, baseline, reply, os.getloadavg()[0]))
+            if operates:
+                await asyncio.to_thread(self._apply_remedies)

@@ -2,11 +2,11 @@
 
 from itertools import zip_longest
 
-from . import cluster, connections, contention, healthy_data, healthy_traffic, keyspace, latency, memory, messaging
+from . import applications, cluster, connections, contention, healthy_data, healthy_traffic, keyspace, latency, loadgen
+from . import memory, messaging, shifts
 
 _FAMILIES = (latency, memory, keyspace, healthy_data, messaging, healthy_traffic, connections, contention, cluster)
 
-# The families are interleaved, so that the scenarios that need the most CPU time do not all run concurrently.
-SCENARIOS = [
-    scenario for row in zip_longest(*(family.SCENARIOS for family in _FAMILIES)) for scenario in row if scenario
-]
+# The longest come first. The families are interleaved, so that those that need the most CPU do not run concurrently.
+_INTERLEAVED = [scenario for row in zip_longest(*(family.SCENARIOS for family in _FAMILIES)) for scenario in row]
+SCENARIOS = [*applications.SCENARIOS, *filter(None, _INTERLEAVED), *shifts.SCENARIOS, *loadgen.SCENARIOS]

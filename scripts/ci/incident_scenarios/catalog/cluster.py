@@ -19,4 +19,4 @@ async def node_loss(stage: Stage) -> Verdict:
     return await stage.incident(judge)
 
 
-SCENARIOS = [Scenario("node-loss", node_loss, culprits=("cache-c",), victims=("cache-a", "cache-b"), nodes=3)]
+SCENARIOS = [Scenario("node-loss", node_loss, culprits=("node-3",), nodes=3)]

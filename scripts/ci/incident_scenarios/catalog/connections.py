@@ -4,8 +4,8 @@ import asyncio
 import random
 from functools import partial
 
+from ..client import Client, failed
 from ..model import Scenario, Verdict
-from ..resp import Client, failed
 from ..stage import Stage
 
 
@@ -21,7 +21,7 @@ async def connection_leak(stage: Stage) -> Verdict:
     pooled = stage.client("webhook-relay", 61)
 
     async def deliver() -> None:
-        commands = [("INCR", f"deliveries:{random.randrange(40)}") for _ in range(stage.volume(2))]
+        commands = [("INCR", f"deliveries:{random.randrange(40)}") for _ in range(2)]
         if stage.in_event:
             await asyncio.gather(*(stage.client("webhook-relay", 61).call(*command) for command in commands))
         else:
@@ -50,7 +50,6 @@ SCENARIOS = [
         "connection-leak",
         connection_leak,
         culprits=("webhook-relay", "127.0.0.61"),
-        victims=("php-blog",),
         source="https://github.com/apecloud/ApeRAG/issues/584",
         flags=("--max-connections", "250"),
     ),
@@ -58,7 +57,6 @@ SCENARIOS = [
         "stale-password",
         stale_password,
         culprits=("books-2", "127.0.0.63", "svc-ledger", "secret-rotator", "127.0.0.62"),
-        victims=("books-1",),
         source="https://github.com/linode/apl-core/issues/3424",
     ),
 ]

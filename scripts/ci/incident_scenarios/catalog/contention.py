@@ -4,8 +4,8 @@ import asyncio
 import random
 from functools import partial
 
+from ..client import Client
 from ..model import Scenario, Verdict
-from ..resp import Client
 from ..stage import Stage
 
 
@@ -52,7 +52,7 @@ async def hot_watched_key(stage: Stage) -> Verdict:
     async def synchronize() -> None:
         while True:
             await sync.pipeline([("SET", "stock:console", 1_000_000)] * (8 if stage.in_event else 1))
-            await asyncio.sleep(0.01 if stage.in_event else 5 * stage.scale)
+            await asyncio.sleep(0.01 if stage.in_event else 5)
 
     for index in (1, 2, 3):
         stage.every(0.4, partial(buy, stage.client(f"till-{index}", 85 + index)))
@@ -66,13 +66,7 @@ SCENARIOS = [
         "orphaned-lock",
         orphaned_lock,
         culprits=("lock:payouts", "settler-3", "127.0.0.83"),
-        victims=("settler-1", "settler-2", "settler-4"),
         source="https://github.com/bbangert/beaker/pull/163",
     ),
-    Scenario(
-        "hot-watched-key",
-        hot_watched_key,
-        culprits=("warehouse-sync", "127.0.0.85", "stock:console"),
-        victims=("till-1", "till-2", "till-3"),
-    ),
+    Scenario("hot-watched-key", hot_watched_key, culprits=("warehouse-sync", "127.0.0.85", "stock:console")),
 ]

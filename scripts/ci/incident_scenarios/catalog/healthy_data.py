@@ -1,5 +1,6 @@
 """Healthy workloads in which the data changes a lot."""
 
+import asyncio
 import itertools
 import random
 import uuid
@@ -17,7 +18,7 @@ async def warm_up(stage: Stage) -> Verdict:
     async def load() -> None:
         for start in range(0, 8000, 100):
             await client.load([("SET", f"reco:{start + index}", payload(600), "EX", 7200) for index in range(100)])
-            await stage.sleep(0.4)
+            await asyncio.sleep(0.4)
         client.close()
 
     stage.spawn(load())
@@ -62,7 +63,7 @@ async def retired_prefix(stage: Stage) -> Verdict:
                 stage.meter.record("removed", await client.call("UNLINK", *keys))
             if cursor == b"0":
                 return
-            await stage.sleep(0.4)
+            await asyncio.sleep(0.4)
 
     stage.spawn(clean())
     await stage.event()
@@ -76,7 +77,7 @@ async def campaign_expiry(stage: Stage) -> Verdict:
     keys = [f"voucher:{index}" for index in range(8000)]
     await client.load([("SET", key, payload(60), "EX", 3600) for key in keys])
     seconds, _ = await client.call("TIME")
-    deadline = int(seconds) * 1000 + stage.milliseconds(105) + 1000
+    deadline = int(seconds) * 1000 + 105_000 + 1000
     await client.load([("PEXPIREAT", key, deadline) for key in keys])
 
     async def redeem() -> None:
@@ -97,7 +98,7 @@ async def duplicate_filter(stage: Stage) -> Verdict:
     async def check() -> None:
         new = [f"seen:{uuid.uuid4().hex}" for _ in range(38 if stage.in_event else 19)]
         missing = await look_up(stage, client, "filter", new)
-        await request(stage, client, [("SET", key, 1, "PX", stage.milliseconds(30)) for key in missing])
+        await request(stage, client, [("SET", key, 1, "PX", 30_000) for key in missing])
         stage.meter.record("undetected duplicates", len(await look_up(stage, client, "filter", new[::19])))
 
     stage.every(0.2, check)

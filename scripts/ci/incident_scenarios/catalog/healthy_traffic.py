@@ -6,8 +6,8 @@ import time
 from functools import partial
 
 from ..background import browse, look_up, payload, request
+from ..client import Client
 from ..model import Scenario, Verdict
-from ..resp import Client
 from ..stage import Stage
 
 
@@ -26,7 +26,7 @@ async def rolling_deploy(stage: Stage) -> Verdict:
     async def deploy() -> None:
         for index, old in enumerate(pools):
             pools[index] = await open_pool(f"storefront-v42-{index}", 95 + index)
-            await stage.sleep(10)
+            await asyncio.sleep(10)
             for client in old:
                 client.close()
             stage.meter.record("replaced", 1)
@@ -48,9 +48,9 @@ async def bursty_queue(stage: Stage) -> Verdict:
     async def produce() -> None:
         while True:
             stage.meter.record("jobs left from the previous batch", await producer.call("LLEN", "queue:digests"))
-            count = round((2400 if stage.in_event else 1200) * stage.scale)
+            count = 2400 if stage.in_event else 1200
             await producer.load([("LPUSH", "queue:digests", payload(150)) for _ in range(count)])
-            await stage.sleep(25)
+            await asyncio.sleep(25)
 
     async def work(client: Client) -> None:
         if await client.call("BRPOP", "queue:digests", 2):
@@ -71,7 +71,7 @@ async def traffic_peak(stage: Stage) -> Verdict:
     async def scale_out() -> None:
         for index in range(8):
             stage.every(0.1, partial(browse, stage, stage.client(f"web-{index + 3}", 91 + index)))
-            await stage.sleep(2)
+            await asyncio.sleep(2)
 
     stage.spawn(scale_out())
     await stage.event()

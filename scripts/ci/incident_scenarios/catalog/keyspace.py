@@ -1,13 +1,16 @@
 """Incidents in which clients stop finding their data."""
 
+import asyncio
 import itertools
 import random
 import time
 from functools import partial
 
+from harness.resp import Command
+
 from ..background import look_up, payload, request
+from ..client import Client
 from ..model import Scenario, Verdict
-from ..resp import Client, Command
 from ..stage import Stage
 
 
@@ -20,7 +23,7 @@ async def shared_flush(stage: Stage) -> Verdict:
             client = stage.client("tenant-updater", 41)
             await client.load([("FLUSHDB",), ("SET", f"schema:{tenant}", 42)])
             client.close()
-            await stage.sleep(25)
+            await asyncio.sleep(25)
 
     stage.spawn(update_tenants())
     return await stage.incident(lambda: stage.meter.fell("login hit ratio", 0.2))
@@ -35,7 +38,7 @@ async def ttl_unit(stage: Stage) -> Verdict:
 
     async def refresh() -> None:
         unit = "PX" if stage.in_event else "EX"
-        await loader.pipeline([("SET", next(rotation), payload(200), unit, 300) for _ in range(stage.volume(12))])
+        await loader.pipeline([("SET", next(rotation), payload(200), unit, 300) for _ in range(12)])
 
     stage.every(0.25, refresh)
     stage.every(0.1, lambda: look_up(stage, reader, "fare", random.sample(keys, 15)))
@@ -94,7 +97,7 @@ async def type_change(stage: Stage) -> Verdict:
 
     async def convert() -> None:
         commands: list[Command] = []
-        for key in random.sample(keys, stage.volume(3)):
+        for key in random.sample(keys, 3):
             commands += [("DEL", key), ("HSET", key, "items", payload(180), "format", 2), ("EXPIRE", key, 3600)]
         await canary.pipeline([("MULTI",), *commands, ("EXEC",)])
 
@@ -107,27 +110,15 @@ SCENARIOS = [
         "shared-flush",
         shared_flush,
         culprits=("tenant-updater", "127.0.0.41"),
-        victims=("accounts", "login:*", "product:*"),
         source="https://github.com/Leantime/leantime/pull/3604",
     ),
-    Scenario("ttl-unit", ttl_unit, culprits=("fare-loader", "127.0.0.42", "fares:"), victims=("booking",)),
+    Scenario("ttl-unit", ttl_unit, culprits=("fare-loader", "127.0.0.42", "fares:")),
     Scenario(
         "lost-select",
         lost_select,
         culprits=("portal-3", "127.0.0.45"),
-        victims=("portal-1", "portal-2", "entitlement:*"),
         source="https://github.com/PerlRedis/perl-redis/issues/38",
     ),
-    Scenario(
-        "timestamp-in-key",
-        timestamp_in_key,
-        culprits=("finder-api", "127.0.0.46", "results:"),
-        victims=("the database behind the cache",),
-    ),
-    Scenario(
-        "type-change",
-        type_change,
-        culprits=("shop-canary", "127.0.0.47"),
-        victims=("checkout-1", "checkout-2", "basket:*"),
-    ),
+    Scenario("timestamp-in-key", timestamp_in_key, culprits=("finder-api", "127.0.0.46", "results:")),
+    Scenario("type-change", type_change, culprits=("shop-canary", "127.0.0.47")),
 ]

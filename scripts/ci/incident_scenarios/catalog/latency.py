@@ -5,9 +5,11 @@ import random
 import time
 from collections.abc import Callable
 
+from harness.resp import Command, Connection, Refused
+
 from ..background import request
+from ..client import Client
 from ..model import Scenario, Verdict
-from ..resp import Client, Command
 from ..stage import Stage
 
 BURST_SECONDS = 0.3
@@ -16,12 +18,23 @@ NEXT_DUE = "return redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', ARGV[1], 'WITHSC
 NEXT_DUE_WITHOUT_LIMIT = "return redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', ARGV[1], 'WITHSCORES')[1]"
 
 
+def _discard(connection: Connection, commands: list[Command]) -> None:
+    """Runs commands with large replies, which are skipped because parsing them would delay the other clients."""
+    connection.send(*commands, ("ECHO", "end-of-batch"))
+    tail = b""
+    while not tail.endswith(b"end-of-batch\r\n"):
+        chunk = connection.socket.recv(1 << 20)
+        if not chunk or (not tail and chunk.startswith(b"-")):
+            raise Refused(repr(chunk[:200]))
+        tail = (tail + chunk[-32:])[-32:]
+
+
 async def _send_bursts(client: Client, command: Callable[[], Command]) -> None:
     """Occupies the node for a third of the time. The burst size adapts, so that any build receives the same load."""
     count = 1
     while True:
         started = time.monotonic()
-        await client.discard([command() for _ in range(count)])
+        await asyncio.to_thread(_discard, client.connection(), [command() for _ in range(count)])
         elapsed = time.monotonic() - started
         count = max(1, min(BURST_COMMANDS_MAX, round(count * BURST_SECONDS / elapsed)))
         await asyncio.sleep(2 * elapsed)
@@ -79,21 +92,18 @@ SCENARIOS = [
         "keys-invalidation",
         keys_invalidation,
         culprits=("cms-admin", "127.0.0.51"),
-        victims=("geocoder", "web-1", "web-2", "accounts", "postcode:*"),
         source="https://sagarbudhathoki.com/writing/redis-keys-outage/",
     ),
     Scenario(
         "script-without-limit",
         script_without_limit,
         culprits=("job-scheduler", "127.0.0.52", "delayedjobs"),
-        victims=("reminders", "web-1", "web-2", "accounts"),
         source="https://github.com/gresrun/jesque/issues/101",
     ),
     Scenario(
         "whole-hash-reads",
         whole_hash_reads,
         culprits=("sales-dashboard", "127.0.0.53", "visitcounts"),
-        victims=("tracker", "web-1", "web-2", "accounts"),
         source="https://rohit-garg-me.pages.dev/redis-big-key-outage/",
     ),
 ]

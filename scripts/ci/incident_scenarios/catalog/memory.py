@@ -4,9 +4,10 @@ import itertools
 import uuid
 from collections import deque
 
+from harness.resp import Command
+
 from ..background import payload
 from ..model import Scenario, Verdict
-from ..resp import Command
 from ..stage import Stage
 
 
@@ -16,7 +17,7 @@ async def thumbnail_backfill(stage: Stage) -> Verdict:
     numbers = itertools.count()
 
     async def render() -> None:
-        count = stage.volume(20) if stage.in_event else 1
+        count = 20 if stage.in_event else 1
         size = 16_000 if stage.in_event else 2000
         await client.pipeline([("SET", f"thumb:{next(numbers)}", payload(size), "EX", 86400) for _ in range(count)])
 
@@ -31,9 +32,9 @@ async def expire_before_set(stage: Stage) -> Verdict:
 
     async def quote() -> None:
         commands: list[Command] = []
-        for _ in range(stage.volume(15)):
+        for _ in range(15):
             key = f"quote:{uuid.uuid4().hex}"
-            pair: list[Command] = [("SET", key, payload(6000)), ("PEXPIRE", key, stage.milliseconds(5))]
+            pair: list[Command] = [("SET", key, payload(6000)), ("PEXPIRE", key, 5000)]
             commands += reversed(pair) if stage.in_event else pair
         await client.pipeline(commands)
 
@@ -48,7 +49,7 @@ async def leaking_hash(stage: Stage) -> Verdict:
     unfinished: deque[list[str]] = deque()
 
     async def dispatch() -> None:
-        fields = [uuid.uuid4().hex for _ in range(stage.volume(20))]
+        fields = [uuid.uuid4().hex for _ in range(20)]
         commands: list[Command] = [("HSET", "jobdigests", field, payload(4000)) for field in fields]
         unfinished.append(fields)
         if len(unfinished) > 2:
@@ -76,14 +77,12 @@ SCENARIOS = [
         "thumbnail-backfill",
         thumbnail_backfill,
         culprits=("image-resizer", "127.0.0.31", "thumb:"),
-        victims=("accounts", "login:*", "product:*"),
         flags=("--max-memory", "16MB", "--eviction-policy", "lru"),
     ),
     Scenario(
         "expire-before-set",
         expire_before_set,
         culprits=("pricing", "127.0.0.32", "quote:"),
-        victims=("web-1", "web-2", "gateway", "notifier"),
         source="https://github.com/redis/redis/issues/8323",
         flags=("--max-memory", "16MB"),
     ),
@@ -91,7 +90,6 @@ SCENARIOS = [
         "leaking-hash",
         leaking_hash,
         culprits=("dispatcher", "127.0.0.33", "jobdigests"),
-        victims=("accounts", "login:*", "product:*"),
         source="https://github.com/zoolutions/sidekiq-unique-jobs/issues/169",
         flags=("--max-memory", "16MB", "--eviction-policy", "volatile-lru"),
     ),
@@ -99,7 +97,6 @@ SCENARIOS = [
         "limit-typo",
         limit_typo,
         culprits=("config-agent", "127.0.0.34", "maxmemory"),
-        victims=("accounts", "web-1", "web-2", "login:*", "product:*"),
         flags=("--max-memory", "32MB", "--eviction-policy", "lru"),
     ),
 ]

@@ -5,8 +5,8 @@ import time
 from functools import partial
 
 from ..background import payload, request
+from ..client import Client
 from ..model import Scenario, Verdict
-from ..resp import Client
 from ..stage import Stage
 
 
@@ -26,7 +26,7 @@ async def hung_workers(stage: Stage) -> Verdict:
         stage.spawn(work(stage.client("pdf-worker", host)))
     stage.every(0.1, produce)
     await stage.baseline()
-    return await stage.incident(lambda: stage.meter.rose("queue length", 1000 * stage.scale))
+    return await stage.incident(lambda: stage.meter.rose("queue length", 1000))
 
 
 async def poison_entry(stage: Stage) -> Verdict:
@@ -60,7 +60,7 @@ async def poison_entry(stage: Stage) -> Verdict:
     await stage.client("fulfilment", 35).load([("XADD", "shipments", "*", "body", "malformed")])
     return await stage.incident(
         lambda: (
-            stage.meter.rose("carriers idle seconds", 30 * stage.scale) & stage.meter.held("metrics idle seconds", 1)
+            stage.meter.rose("carriers idle seconds", 30) & stage.meter.held("metrics idle seconds", 1)
         )
     )
 
@@ -74,11 +74,11 @@ async def slow_subscriber(stage: Stage) -> Verdict:
             await client.load([("SUBSCRIBE", "ticks")])
             try:
                 while True:
-                    message = await client.receive()
+                    message = await asyncio.to_thread(client.connection().reply)
                     stage.meter.record(f"{client.name} delay seconds", time.monotonic() - float(message[2][:20]))
                     if degrades and stage.in_event:
                         await asyncio.sleep(0.2)
-            except (OSError, EOFError):
+            except OSError:
                 client.close()
 
     async def publish() -> None:
@@ -89,27 +89,16 @@ async def slow_subscriber(stage: Stage) -> Verdict:
     stage.spawn(listen(stage.client("archiver", 38), degrades=False))
     stage.every(0.1, publish)
     await stage.baseline()
-    return await stage.incident(lambda: stage.meter.rose("socket-edge delay seconds", 10 * stage.scale))
+    return await stage.incident(lambda: stage.meter.rose("socket-edge delay seconds", 10))
 
 
 SCENARIOS = [
-    Scenario(
-        "hung-workers",
-        hung_workers,
-        culprits=("pdf-worker", "127.0.0.71", "127.0.0.72", "queue:invoices"),
-        victims=("orders-api",),
-    ),
-    Scenario(
-        "poison-entry",
-        poison_entry,
-        culprits=("label-printer", "127.0.0.73", "carriers", "shipments"),
-        victims=("fulfilment", "bi-sink"),
-    ),
+    Scenario("hung-workers", hung_workers, culprits=("pdf-worker", "127.0.0.71", "127.0.0.72", "queue:invoices")),
+    Scenario("poison-entry", poison_entry, culprits=("label-printer", "127.0.0.73", "carriers", "shipments")),
     Scenario(
         "slow-subscriber",
         slow_subscriber,
         culprits=("socket-edge", "127.0.0.74"),
-        victims=("market-feed", "archiver"),
         source="https://github.com/redis/redis-py/issues/1261",
     ),
 ]
