@@ -84,16 +84,19 @@ class HyperCache:
         cluster.wait_until_whole()
         self.leader = wait_until(cluster.unsharded_leader, "the store has a leader")
         self.address: str = self.leader.resp
-        (self.replica,) = (node for node in cluster.nodes if node is not self.leader and self.has_in_sync(node.name))
+        (self.replica,) = (node for node in cluster.nodes if node is not self.leader and node.name in self.in_sync())
+        self.is_empty = False
 
-    def has_in_sync(self, name: str) -> bool:
+    def in_sync(self) -> list[str]:
         (partition,) = self.leader.api.get("/api/cluster")["partitions"]
-        return name in partition["in_sync"]
+        return partition["in_sync"]
 
     def is_in_sync(self) -> bool:
-        return self.has_in_sync(self.replica.name)
+        # An empty node joins as a new member, so the cluster may place the new replica on the third node instead.
+        return len(self.in_sync()) == 2 if self.is_empty else self.replica.name in self.in_sync()
 
     def kill(self, loses_files: bool) -> None:
+        self.is_empty = loses_files
         self.replica.kill()
         if loses_files:
             shutil.rmtree(self.replica.folder / "data")
