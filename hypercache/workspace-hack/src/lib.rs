@@ -1,3 +1,4 @@
-//! Has no code. Its manifest gives dependencies the same features in every Cargo command, so that all share one build.
+//! Has no code. Its manifest gives dependencies the same features in every `cargo test` command, so that all share one
+//! build. `cargo hakari generate` writes it.
 //!
-//! The programs depend on it, and every other crate has it as a dev-dependency.
+//! It must be only a dev-dependency: it includes features for tests, such as tokio's `test-util`.
