@@ -120,7 +120,7 @@ def tour(watch, stage):
     began = time.time()
     distrust(stage.nodes[0])
     targets = [f"--http-target={node.http_address}" for node in stage.nodes]
-    status = load(stage, stage.nodes, "--scenario=tour", *targets, "--rate=1500", "--duration=45s").process.wait()
+    status = load(stage, stage.nodes, "--scenario=tour", *targets, "--rate=1500", "--duration=45s").process.wait(2 * PATIENCE)
     watch.prometheus.next_scrapes()
     prometheus = check_dashboards.Prometheus(f"http://{watch.prometheus.address}", window_seconds=int(time.time() - began), start=began, step=1)
     panels = check_dashboards.run(prometheus, ROOT / "grafana/dashboards", with_rules=True, verbose=False)
@@ -240,7 +240,7 @@ async def run(stage):
     stage.diagnose = watch.read
     steady = load(stage, stage.nodes, "--rate=200", "--duration=15s", "--keys=1000", "--max-errors=0")
     await stage.baseline(20)
-    verdict = Verdict(steady.process.wait() == 0, "the steady load must succeed") & tour(watch, stage)
+    verdict = Verdict(steady.process.wait(PATIENCE) == 0, "the steady load must succeed") & tour(watch, stage)
     faults(watch, stage)
     await stage.event(PATIENCE, [f"^{alert} {about}:" for about, alerts in CALLED.items() for alert in alerts])
     return verdict & exemplars(watch) & log_queries(stage)
