@@ -4,6 +4,7 @@ pub mod builder;
 mod copies;
 mod faults;
 pub mod status;
+mod turn;
 
 use std::fs;
 use std::hash::{BuildHasher as _, RandomState};
@@ -18,6 +19,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use self::turn::Turn;
 use crate::faults::network::Network;
 use crate::faults::shim::Shim;
 use crate::program::inherited_variables;
@@ -30,6 +32,8 @@ pub struct Cluster {
     slots: Vec<Slot>,
     /// Previous ports of nodes, which their peers may still contact.
     retired_ports: Vec<Port>,
+    /// The last field, so that the nodes have ended when the next cluster starts.
+    _turn: Option<Turn>,
 }
 
 /// What belongs to one node.
@@ -61,8 +65,13 @@ impl Cluster {
     }
 
     fn new(options: ClusterBuilder) -> Self {
-        let mut cluster =
-            Self { options, network: Network::default(), slots: Vec::new(), retired_ports: Vec::new() };
+        let mut cluster = Self {
+            _turn: (!options.is_standalone).then(Turn::take),
+            options,
+            network: Network::default(),
+            slots: Vec::new(),
+            retired_ports: Vec::new(),
+        };
         for _ in 0..cluster.options.size {
             cluster.add();
         }

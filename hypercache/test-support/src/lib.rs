@@ -33,23 +33,12 @@
 //!
 //! [`ClusterBuilder::standalone`] gives a standalone node the same faults, and stable ports across restarts.
 //!
-//! # Tiers
-//!
-//! A test's module path selects its tier. The first tier skips these modules:
-//!
-//! | Module | For tests that need |
-//! | --- | --- |
-//! | `against_redis`, `against_redis_8`, `against_valkey` | Redis 7.0, Redis 8.8, Valkey 9.1 |
-//! | `with_tools` | A program other than `cc`, `sh` and coreutils (see [`tool`]), or a non-loopback address |
-//! | `privileged` | Root or cgroups |
-//! | `slow` | More than about 10 seconds in a debug build |
-//! | `cluster`, in the `node` binary | A cluster |
-//!
 //! # Environment
 //!
 //! | Variable | Meaning |
 //! | --- | --- |
 //! | `BINARY` | The server to test, absolute or relative to the repository. Default: the one that Cargo built. |
+//! | `CONCURRENT_CLUSTERS` | How many tests of a process run a [`Cluster`] concurrently. Default: 1. |
 //! | `LOADGEN` | The load generator. Default: the one beside the server. |
 //! | `REDIS_SERVER`, `REDIS8_SERVER`, `VALKEY_SERVER` | The paths of those servers |
 //! | `HYPERCACHE_DEBUG_FORCE_COMPRESSION` | Passed on to the nodes, which then compress every value |

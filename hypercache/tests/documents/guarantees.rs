@@ -55,8 +55,14 @@ fn tests_in(file: &Path, children: &Path, module: &str) -> Vec<String> {
 
 #[test]
 fn every_guarantee_names_a_test_that_exists() {
-    let directory = repository().join("hypercache/tests/node");
-    let mut tests = tests_in(&directory.join("main.rs"), &directory, "::");
+    let mut tests = Vec::new();
+    for entry in fs::read_dir(repository().join("hypercache/tests")).unwrap() {
+        let directory = entry.unwrap().path();
+        if directory.join("main.rs").is_file() {
+            let target = format!("::{}::", directory.file_name().unwrap().display());
+            tests.extend(tests_in(&directory.join("main.rs"), &directory, &target));
+        }
+    }
     let in_process = repository().join("hypercache/crates/node/src/cluster_tests");
     tests.extend(tests_in(&in_process.with_extension("rs"), &in_process, "::cluster_tests::"));
     let exists = |name: &String| {

@@ -6,7 +6,7 @@ use hypercache::resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 use rustix::process::{Resource, Rlimit};
 
-use crate::telemetry_support::value_of;
+use crate::support::telemetry::value_of;
 
 /// The client's line in `CLIENT LIST`. Empty once it has disconnected.
 fn listed(observer: &mut Client, id: &str) -> String {

@@ -16,7 +16,7 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
-use crate::telemetry_support::{Collector, attribute};
+use crate::support::telemetry::{Collector, attribute};
 
 /// An in-process transport to one other node.
 #[derive(Default)]

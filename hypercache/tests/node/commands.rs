@@ -2,7 +2,7 @@
 
 use hypercache_test_support::{Client, TestNode, text, wait_until};
 
-use crate::counting::Metrics;
+use crate::support::counting::Metrics;
 
 #[test]
 fn stores_are_isolated_and_have_their_own_settings() {

@@ -2,52 +2,11 @@
 
 use std::process::Command;
 
-use hypercache_test_support::{Client, TestNode, hypercache, temp_dir, text, wait_for, wire};
+use hypercache_test_support::{TestNode, hypercache, temp_dir, text, wait_for, wire};
+
+use crate::support::databases::{expect, setting, use_through_every_command};
 
 const OUT_OF_RANGE: &str = "ERR DB index is out of range";
-
-/// Runs each command and compares its reply.
-#[track_caller]
-pub fn expect(client: &mut Client, rows: &[(&str, &str)]) {
-    for (command, reply) in rows {
-        assert_eq!(client.text(command), *reply, "{command}");
-    }
-}
-
-/// One field of `STORE INFO`.
-pub fn setting(node: &TestNode, store: &str, name: &str) -> String {
-    let mut client = node.client();
-    let hypercache::resp::frame::Frame::Array(fields) = client.run(&format!("STORE INFO {store}")) else {
-        panic!("there is no store {store}");
-    };
-    fields.chunks(2).find(|pair| text(&pair[0]) == name).map(|pair| text(&pair[1])).unwrap()
-}
-
-/// Uses unused databases from 2 to 9 through every command that can name one.
-pub fn use_through_every_command(node: &TestNode) {
-    let mut client = node.client();
-    expect(
-        &mut client,
-        &[("SET k 0", "OK"), ("COPY k k DB 2", "1"), ("MOVE k 3", "1"), ("SWAPDB 3 4", "OK")],
-    );
-    expect(&mut client, &[("SELECT 2", "OK"), ("GET k", "0"), ("SELECT 3", "OK"), ("GET k", "(nil)")]);
-    expect(&mut client, &[("SELECT 4", "OK"), ("GET k", "0")]);
-
-    expect(&mut client, &[("MULTI", "OK"), ("MOVE k 5", "QUEUED")]);
-    client.run("EXEC");
-    expect(&mut client, &[("SELECT 5", "OK"), ("GET k", "0")]);
-
-    let script = "redis.call('SET', KEYS[1], 'a') redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], 'b')";
-    assert_eq!(text(&client.command(&["EVAL", script, "1", "k", "6"])), "OK");
-    expect(&mut client, &[("GET k", "a"), ("SELECT 6", "OK"), ("GET k", "b"), ("MULTI", "OK")]);
-    assert_eq!(text(&client.command(&["EVAL", script, "1", "k", "7"])), "QUEUED");
-    client.run("EXEC");
-    expect(&mut client, &[("GET k", "a"), ("SELECT 7", "OK"), ("GET k", "b")]);
-
-    node.request("PUT", "/api/cache/k?store=8").body("text/plain", "web").send();
-    node.request("PUT", "/api/stores/9/strings/k").body("text/plain", "web").send();
-    expect(&mut client, &[("SELECT 8", "OK"), ("GET k", "web"), ("SELECT 9", "OK"), ("GET k", "web")]);
-}
 
 fn with(arguments: &[&str]) -> impl FnOnce(&mut Command) {
     move |command| {

@@ -2,7 +2,7 @@
 
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 
-use crate::counting::Metrics;
+use crate::support::counting::Metrics;
 
 fn info(client: &mut Client, field: &str) -> String {
     let page = client.text("INFO everything");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hypercache_test_support::{StopOnDrop, TestNode, text, wait_until, wire};
 
-use crate::telemetry_support::value_of;
+use crate::support::telemetry::value_of;
 
 /// Counts open file descriptors, except log files, which open whenever their first line is written.
 fn descriptors(node: &TestNode) -> usize {
@@ -179,7 +179,7 @@ fn overload_sheds_some_commands_and_serves_the_rest() {
     // `PING` is never shed.
     overload(new_client, || assert_eq!(observer.text("PING"), "PONG"));
     wait_until("requests are served again", || observer.text("LLEN list") == "40000");
-    assert!(crate::counting::Metrics::of(&node).sum("errors_total", &["BUSY", "server"]) > 0.0);
+    assert!(crate::support::counting::Metrics::of(&node).sum("errors_total", &["BUSY", "server"]) > 0.0);
     let page = node.metrics();
     assert!(value_of(&page, "hypercache_limit_refusals_total{limit=\"queue_delay\"}") > 0.0);
     wait_until("the end of the overload is logged", || {
@@ -213,26 +213,4 @@ fn overload_sheds_http_requests_too() {
     wait_until("requests are served again", || {
         node.request("POST", "/api/command").json(body).send().text().contains("result")
     });
-}
-
-mod slow {
-    use super::*;
-
-    #[test]
-    fn endless_http_headers_time_out() {
-        let node = TestNode::start();
-        let mut slow = TcpStream::connect(node.http).unwrap();
-        slow.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n").unwrap();
-        let began = std::time::Instant::now();
-        // One header per second: each arrives promptly, but together they exceed the timeout.
-        while slow.write_all(b"x: y\r\n").is_ok() {
-            assert!(began.elapsed() < Duration::from_secs(50), "the node never closes the connection");
-            assert_eq!(node.get("/health").status, 200);
-            std::thread::sleep(Duration::from_secs(1));
-        }
-        let page = node.metrics();
-        assert!(
-            value_of(&page, "hypercache_connections_closed_total{proto=\"http\",reason=\"idle\"}") >= 1.0
-        );
-    }
 }

@@ -3,7 +3,7 @@
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::{TestNode, text, wait_for, wait_until, wire};
 
-use crate::telemetry_support::value_of;
+use crate::support::telemetry::value_of;
 
 #[test]
 fn a_client_over_the_connection_limit_is_rejected_until_another_leaves() {

@@ -1,21 +1,18 @@
-//! Every test that starts a process or opens a socket. `hypercache_test_support` describes the harness and the tiers.
+//! Real nodes, the data of every release, and a few clusters. `cargo test` runs these tests, so each must be quick and
+//! need only Rust and the C tools. `hypercache_test_support` describes the harness.
 
 #![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test that called it")]
 
+#[path = "../support/mod.rs"]
+pub mod support;
+
 mod acl;
-mod against_redis;
-mod against_redis_8;
-mod against_valkey;
 mod bad_clients;
 mod blocking;
 mod bulk;
-mod catalogue_coverage;
 mod causes;
 mod client_rules;
-#[cfg(target_os = "linux")]
-mod client_tables;
 mod clock;
-mod cluster;
 mod cluster_trace;
 mod command_telemetry;
 mod commands;
@@ -25,7 +22,6 @@ mod compression_reports;
 mod config_cli;
 mod costs;
 mod counting;
-mod crashes;
 #[cfg(target_os = "linux")]
 mod culprits;
 mod data_directories;
@@ -40,9 +36,9 @@ mod harness;
 mod history;
 mod hostile;
 mod http_transactions;
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod huge_pages;
 mod import;
-mod incidents;
 mod inputs;
 mod invalidation_order;
 mod key_privacy;
@@ -54,14 +50,12 @@ mod otlp;
 mod persistence;
 mod protected_prefixes;
 mod protocol;
-mod public_traces;
 mod pubsub;
 mod queues;
 mod redis_conf;
 mod redis_replication;
 mod redis_rs;
 mod released;
-mod remedies;
 mod renamed_commands;
 mod repair;
 #[cfg(target_os = "linux")]
@@ -82,7 +76,6 @@ mod stores;
 mod streams;
 mod telemetry;
 mod telemetry_export;
-mod telemetry_support;
 mod terminal;
 mod text_files;
 mod text_replies;
@@ -90,10 +83,6 @@ mod three_nodes;
 mod top;
 mod tracking;
 mod transactions;
-mod upgrade;
 mod version;
 mod why;
-mod with_tools;
 mod zones;
-
-use hypercache_fixtures::certificates;

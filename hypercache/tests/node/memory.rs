@@ -1,58 +1,9 @@
 //! Process memory: accounting, and the response to memory pressure.
 
-#[cfg(target_os = "linux")]
-mod fragmentation;
-#[cfg(target_os = "linux")]
-mod full_size;
-#[cfg(target_os = "linux")]
-mod privileged;
-#[cfg(target_os = "linux")]
-mod transfers;
-
-use std::fmt::Write;
-use std::sync::LazyLock;
-
-use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
+use hypercache_test_support::{TestNode, wait_for, wait_until};
 use serde_json::Value;
 
-/// The percentage of allocated memory that may be unaccounted for.
-const UNEXPLAINED_PERCENT: u64 = 10;
-
-fn limited(size: &str) -> TestNode {
-    TestNode::start_with(|command| {
-        command.args(["--memory-limit", size]).env("HYPERCACHE_VALUE_COMPRESSION", "no");
-    })
-}
-
-/// The resident memory of a node without data. Most of it is code, so it depends on the build. That includes the
-/// code of the background diagnosis, which first runs after a few seconds.
-pub static IDLE_BYTES: LazyLock<u64> = LazyLock::new(|| {
-    let node = TestNode::start();
-    wait_for_diagnosis(&node);
-    // The kernel may have paged out code since, which the node still counts.
-    node.resident_bytes_max()
-});
-
-/// Waits until the background diagnosis has run, and so has its code and tables resident.
-pub fn wait_for_diagnosis(node: &TestNode) {
-    wait_until("the history has two samples", || {
-        let history = node.get("/api/history?since=1m").json();
-        let values = history["series"][0]["values"].as_array().into_iter().flatten();
-        values.filter(|value| !value.is_null()).count() >= 2
-    });
-}
-
-/// A limit that leaves at least half for data.
-fn small_limit() -> u64 {
-    (2 * *IDLE_BYTES).max(96 << 20)
-}
-
-/// A field of `INFO memory`.
-fn line(client: &mut Client, key: &str) -> String {
-    let info = client.text("INFO memory");
-    let found = info.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':').map(str::to_owned));
-    found.unwrap_or_else(|| panic!("no {key} in {info}"))
-}
+use crate::support::memory::{fill, limited, line, small_limit};
 
 /// The logged memory pressure changes, in order: action, old level and new level.
 fn changes(node: &TestNode) -> Vec<(String, String, String)> {
@@ -68,33 +19,6 @@ fn changes(node: &TestNode) -> Vec<(String, String, String)> {
             )
         })
         .collect()
-}
-
-/// Writes until a write is refused. Returns the pressure levels that it saw, and the error.
-fn fill(client: &mut Client) -> (Vec<String>, String) {
-    let (mut levels, mut number) = (Vec::new(), 0);
-    let value = "v".repeat(4000);
-    let limit: u64 = line(client, "process_memory_limit").parse().unwrap();
-    loop {
-        // The level follows a periodic measurement. Writes that outran it could skip a level.
-        let level = wait_for("the level has followed the resident memory", || {
-            let percent = line(client, "used_memory_rss").parse::<u64>().unwrap() * 100 / limit;
-            let level = line(client, "memory_pressure");
-            let is_behind = level == "normal" && percent >= 78 || level == "elevated" && percent >= 88;
-            (!is_behind).then_some(level)
-        });
-        if levels.last() != Some(&level) {
-            levels.push(level);
-        }
-        for _ in 0..32 {
-            number += 1;
-            let reply = text(&client.command(&["SET", &format!("k{number}"), &value]));
-            if reply != "OK" {
-                return (levels, reply);
-            }
-        }
-        assert!(number < 100_000, "nothing was refused: {levels:?}");
-    }
 }
 
 #[test]
@@ -155,79 +79,6 @@ fn memory_pressure_rises_by_levels_refuses_writes_and_recovers() {
     );
 }
 
-/// Sends the commands as one pipeline, and returns how many were refused.
-fn refused(client: &mut Client, commands: &[Vec<String>]) -> usize {
-    client.send(commands.iter().flat_map(|words| wire(words)).collect::<Vec<u8>>());
-    commands.iter().filter(|_| text(&client.reply()).starts_with("OOM ")).count()
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn defragmentation_allows_writes_after_scattered_deletes() {
-    let node = limited(&small_limit().to_string());
-    let mut client = node.client();
-    let (empty, text) = (node.resident_bytes(), "v".repeat(400));
-    let (mut batches, key) = (0, |batch: usize, number: usize| format!("key:{batch}:{number}"));
-    // The values span many size classes, so freed space in one cannot serve another.
-    while refused(
-        &mut client,
-        &(0..1000)
-            .map(|number| {
-                ["SET".to_owned(), key(batches, number), text[number * 7 % 400..].to_owned()].into()
-            })
-            .collect::<Vec<_>>(),
-    ) < 900
-    {
-        batches += 1;
-    }
-    let before = node.resident_bytes();
-    for batch in 0..batches {
-        let gone = (0..1000).filter(|number| (number * 31 + batch * 17) % 100 >= 25);
-        refused(
-            &mut client,
-            &gone.map(|number| ["DEL".to_owned(), key(batch, number)].into()).collect::<Vec<_>>(),
-        );
-    }
-    let left: u64 = client.text("DBSIZE").parse().unwrap();
-    // In a debug build, the program's own pages take half of the limit and cannot be released.
-    wait_until("memory is released", || node.resident_bytes() < empty.midpoint(before));
-    wait_until("writes are accepted again", || client.text("SET a 1") == "OK");
-    // The first pass may run when only a few keys have been deleted.
-    wait_for("the defragmentation is logged", || {
-        node.lines("node").into_iter().find(|line| {
-            line["event.action"] == "memory-defragmented" && line["hypercache.keys"].as_u64() > Some(1000)
-        })
-    });
-    let stats = client.text("INFO stats");
-    assert!(stats.contains("active_defrag_hits:") && !stats.contains("active_defrag_hits:0"), "{stats}");
-    assert_eq!(client.text("DBSIZE"), (left + 1).to_string(), "no other key is lost");
-    assert_eq!(client.text("GET key:0:10"), text[70..]);
-    let metrics = node.metrics();
-    assert!(!metrics.contains("\nhypercache_memory_defragmented_bytes_total 0\n"));
-}
-
-#[test]
-fn clients_with_large_buffers_are_evicted_first() {
-    let node = limited(&small_limit().to_string());
-    let mut hoarder = node.client();
-    // At high pressure, clients may use an eighth of the limit. This incomplete request holds more.
-    let held = small_limit() / 7;
-    hoarder.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nh\r\n${}\r\n", held + 300_000));
-    hoarder.send(vec![b'x'; held as usize]);
-    let mut client = node.client();
-    wait_until("the request is buffered", || {
-        line(&mut client, "mem_clients_normal").parse::<u64>().unwrap() > held
-    });
-    fill(&mut client);
-    assert!(hoarder.has_ended());
-    let closed = "hypercache_connections_closed_total{proto=\"resp\",reason=\"evicted\"} 1";
-    wait_until("the disconnect is counted", || node.metrics().contains(closed));
-    let shed = wait_for("the eviction is logged", || {
-        node.lines("node").into_iter().find(|line| line["event.action"] == "memory-clients-shed")
-    });
-    assert_eq!(shed["hypercache.connections"], 1);
-}
-
 /// A table or queue that is allocated at its full capacity would show here.
 #[test]
 fn an_empty_node_allocates_little() {
@@ -238,69 +89,4 @@ fn an_empty_node_allocates_little() {
     // The pages of the miss history are not resident until keys are removed.
     let [tables, caches] = ["tables", "thread_caches"].map(|name| memory["areas"][name].as_u64().unwrap());
     assert!(memory["allocated_bytes"].as_u64().unwrap() < tables + caches + (5 << 19), "{memory}");
-}
-
-#[test]
-fn memory_areas_add_up_to_the_allocated_bytes() {
-    let node = limited("0");
-    let mut client = node.client();
-    // The node measures this area once, shortly after it starts.
-    wait_until("the program's memory is measured", || line(&mut client, "mem_program") != "0");
-    let others: Vec<_> = (0..100).map(|_| node.client()).collect();
-    // Write keys of several sizes and types.
-    for batch in 0..200 {
-        let mut text = Vec::new();
-        for number in batch * 100..(batch + 1) * 100 {
-            let key = format!("key:{number:012}");
-            text.extend(wire(&["SET", &key, &"v".repeat(number % 400)]));
-            text.extend(wire(&["HSET", &format!("h{key}"), "a", "1", "b", &key, "c", "3"]));
-        }
-        client.send(text);
-        (0..200).for_each(|_| drop(client.reply()));
-    }
-    for number in 0..50 {
-        client.command(&["EVAL", &format!("return {number}"), "0"]);
-        client.command(&["SUBSCRIBE", &format!("channel:{number}")]);
-        client.command(&["UNSUBSCRIBE"]);
-    }
-    let stats: Value = node.get("/stats").json();
-    let memory = &stats["memory"];
-    let area = |name: &str| memory["areas"][name].as_u64().unwrap();
-    let mut shown = String::new();
-    for (name, bytes) in memory["areas"].as_object().unwrap() {
-        write!(shown, "{name} {bytes}, ").unwrap();
-    }
-    let allocated = memory["allocated_bytes"].as_u64().unwrap();
-    let explained: u64 =
-        memory["areas"].as_object().unwrap().values().map(|bytes| bytes.as_u64().unwrap()).sum::<u64>()
-            - area("unexplained");
-    let difference = allocated.abs_diff(explained);
-    assert!(
-        difference * 100 <= allocated * UNEXPLAINED_PERCENT,
-        "{difference} of {allocated} bytes: {shown}"
-    );
-    assert!(area("data") > 5 << 20 && area("tables") > 0 && area("scripts") > 0, "{shown}");
-    assert!(area("clients") > 101 * 500 && area("telemetry") > 16 << 10 && area("program") > 0, "{shown}");
-    assert_eq!(memory["process"]["limit_source"], "none");
-    assert_eq!(memory["allocator"]["allocated"].as_u64().unwrap().abs_diff(allocated) >> 20, 0);
-    let metrics = node.metrics();
-    for name in [
-        "data",
-        "tables",
-        "clients",
-        "scripts",
-        "tracking",
-        "pubsub",
-        "replication",
-        "sync_buffers",
-        "wal_buffers",
-        "captures",
-        "telemetry",
-        "thread_caches",
-        "program",
-        "unexplained",
-    ] {
-        assert!(metrics.contains(&format!("hypercache_memory_area_bytes{{area=\"{name}\"}} ")), "{name}");
-    }
-    drop(others);
 }

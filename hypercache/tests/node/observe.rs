@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 
-/// A field of `INFO`.
-fn info(client: &mut Client, field: &str) -> String {
-    let page = client.text("INFO everything");
-    let value = page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')).map(str::to_owned);
-    value.unwrap_or_else(|| panic!("{field} is not in {page}"))
-}
+use crate::support::observe::info;
 
 /// Polls `CLIENT LIST` until a line satisfies `wanted`.
 fn listed(client: &mut Client, what: &str, wanted: impl Fn(&str) -> bool) -> String {
@@ -168,22 +163,4 @@ fn slow_commands_reach_the_slow_log_and_the_latency_monitor() {
     assert_eq!(client.text("DBSIZE"), "1");
     client.run("DEBUG SET-ACTIVE-EXPIRE 1");
     wait_until("the key is gone", || client.text("DBSIZE") == "0");
-}
-
-#[test]
-fn memory_is_purged() {
-    let node = TestNode::start();
-    let mut client = node.client();
-    // Freeing this much wakes the allocator's background thread, so some purges race with it.
-    for round in 0..30 {
-        for key in 0..64 {
-            client.run(&format!("SETRANGE k{key} 999999 x"));
-        }
-        let before: u64 = info(&mut client, "allocator_resident").parse().unwrap();
-        client.run("FLUSHALL SYNC");
-        assert_eq!(client.text("MEMORY PURGE"), "OK");
-        let after: u64 = info(&mut client, "allocator_resident").parse().unwrap();
-        assert!(before > after + (50 << 20), "round {round}: {before} before, {after} after");
-    }
-    assert!(client.text("MEMORY MALLOC-STATS").starts_with("Allocator: jemalloc\nallocated: "));
 }

@@ -1,46 +1,22 @@
 //! OTLP export of traces, metrics and logs, and the links between log lines and spans.
 
 mod attributes;
-mod receiver;
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use hypercache::telemetry::catalogue;
+use hypercache_fixtures::certificates::Authority;
 use hypercache_test_support::{TestNode, temp_dir, wait_for, wait_until};
-use opentelemetry_proto::tonic::common::v1::KeyValue;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
-use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
-use rustix::process::{Resource, Rlimit, Signal};
+use rustix::process::{Resource, Rlimit};
 
-use crate::certificates::Authority;
-use crate::otlp::receiver::Receiver;
-use crate::telemetry_support::{Collector, value_of};
+use crate::support::otlp::receiver::Receiver;
+use crate::support::otlp::{PROTOCOLS, export_all, has};
+use crate::support::telemetry::{Collector, value_of};
 
-const PROTOCOLS: [&str; 2] = ["grpc", "http/protobuf"];
 const SIGNALS: [&str; 3] = ["traces", "metrics", "logs"];
-
-fn export_all(command: &mut Command, receiver: &Receiver) {
-    command.envs([
-        ("OTEL_EXPORTER_OTLP_ENDPOINT", receiver.endpoint.as_str()),
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", receiver.protocol),
-        ("OTEL_METRICS_EXPORTER", "otlp"),
-        ("OTEL_LOGS_EXPORTER", "otlp"),
-        ("OTEL_METRIC_EXPORT_INTERVAL", "300"),
-        ("OTEL_BSP_SCHEDULE_DELAY", "20"),
-    ]);
-}
-
-fn has(attributes: &[KeyValue], key: &str, text: &str) -> bool {
-    let wanted = Some(Value::StringValue(text.to_owned()));
-    attributes
-        .iter()
-        .any(|attribute| attribute.key == key && attribute.value.as_ref().unwrap().value == wanted)
-}
 
 fn items(node: &TestNode, signal: &str, result: &str) -> f64 {
     let series = format!("hypercache_telemetry_otlp_items_total{{signal=\"{signal}\",result=\"{result}\"}}");
@@ -70,47 +46,6 @@ fn assert_span(receiver: &Receiver, action: &str, name: &str) {
     }
     let is_error = span.status.is_some_and(|status| status.code() == StatusCode::Error);
     assert_eq!((span.name.as_str(), is_error), (name, action.ends_with("failed")), "{action}");
-}
-
-#[test]
-fn one_endpoint_receives_every_signal_up_to_shutdown() {
-    for protocol in PROTOCOLS {
-        let receiver = Receiver::start(protocol, None);
-        let mut node = TestNode::start_with(|command| {
-            export_all(command, &receiver);
-            command.env("OTEL_METRIC_EXPORT_INTERVAL", "3600000").args(["--command-log", "all"]);
-        });
-        let mut client = node.client();
-        (0..25).for_each(|_| assert_eq!(client.text("SET key value"), "OK"));
-        let is_set = |span: &&Span| has(&span.attributes, "db.operation.name", "SET");
-        let span =
-            wait_for("a span arrives", || receiver.got.spans.lock().items.iter().find(is_set).cloned());
-        let page = node.metrics();
-        node.signal(Signal::TERM);
-        assert!(node.wait_for_exit().success());
-
-        let records = receiver.got.logs.lock().items.clone();
-        let lines = ["node", "command", "audit"].into_iter().flat_map(|stream| node.lines(stream));
-        assert_eq!(records.len(), lines.filter(|line| line["event.action"] != "log-opened").count());
-        let record = records.iter().find(|record| record.span_id == span.span_id).unwrap();
-        assert!(has(&record.attributes, "db.operation.name", "SET") && record.time_unix_nano > 0);
-        assert!(records.iter().any(|record| record.severity_number == 9 && record.severity_text == "INFO"));
-
-        let metrics = receiver.got.metrics.lock().items.clone();
-        let names: BTreeSet<_> = metrics.iter().map(|metric| metric.name.as_str()).collect();
-        for info in catalogue::CATALOGUE.iter().filter(|info| info.replacement().is_none()) {
-            let is_scraped =
-                [" ", "{", "_bucket{"].iter().any(|end| page.contains(&format!("\n{}{end}", info.name)));
-            assert!(!is_scraped || names.contains(info.name), "{}", info.name);
-        }
-        let durations = metrics.iter().filter(|metric| metric.name == "hypercache_command_duration_seconds");
-        let points = durations.flat_map(|metric| match &metric.data {
-            Some(Data::Histogram(histogram)) => &histogram.data_points,
-            other => panic!("{other:?}"),
-        });
-        let sets = points.filter(|point| has(&point.attributes, "command", "SET"));
-        assert_eq!(sets.flat_map(|point| &point.bucket_counts).sum::<u64>(), 25);
-    }
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! Persisted data survives crashes and shutdowns.
 
+mod point_in_time;
+mod set_aside;
+
 use std::process::Command;
 use std::sync::Arc;
 
@@ -7,7 +10,7 @@ use hypercache_test_support::{TestNode, node_command, temp_dir, text, wire};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::crashes::{End, survives};
+use crate::support::crashes::{End, survives};
 
 fn with_persistence(mode: &str, fsync: &str) -> impl FnOnce(&mut Command) {
     let arguments =
@@ -96,6 +99,3 @@ fn a_corrupt_wal_is_reported_before_anything_is_changed() {
     });
     assert_eq!(node.client().text("DBSIZE"), "19");
 }
-
-pub mod point_in_time;
-mod set_aside;

@@ -1,38 +1,22 @@
 //! Real nodes, started like `redis-server`.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 
 use hypercache_test_support::{
-    Client, FREE_PORTS, Outcome, Port, Process, REDIS_7, Redis, TestNode, hypercache, temp_dir, wait_until,
+    Client, FREE_PORTS, Outcome, Port, Process, TestNode, hypercache, temp_dir, wait_until,
 };
 use rustix::process::Signal;
-use tempfile::TempDir;
+
+use crate::support::redis_conf::{check, server};
 
 const RDB: &[u8] = include_bytes!("../golden/redis-6.0.rdb");
-
-/// The program with these space-separated arguments, on free ports.
-fn server(directory: &Path, arguments: &str) -> Command {
-    let mut command = hypercache(directory);
-    command.args(arguments.split(' ')).args(FREE_PORTS);
-    command
-}
 
 /// The standard error of a start that must fail.
 fn refusal(command: &mut Command) -> String {
     TestNode::try_spawn(command).err().unwrap()
-}
-
-/// The exit code, standard output and standard error of `check-config`.
-fn check(directory: &Path, arguments: &str) -> (i32, String, String) {
-    let output = hypercache(directory).arg("check-config").args(arguments.split(' ')).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
 /// An append-only file of these space-separated commands.
@@ -252,91 +236,4 @@ fn data_that_appears_after_the_first_start_stops_the_start() {
     fs::File::open(&file).unwrap().set_modified(later).unwrap();
     let errors = refusal(&mut server(directory.path(), "--appendonly yes"));
     assert!(errors.contains("appendonly.aof was written after this node last ran"), "{errors}");
-}
-
-/// These tests need Redis 7.0, from `REDIS_SERVER` or the `PATH`.
-mod against_redis {
-    use super::*;
-
-    /// Runs commands on a Redis server in `directory`, which then saves and exits. Returns the replies.
-    fn redis(directory: &Arc<TempDir>, arguments: &str, commands: &str) -> String {
-        let mut server = Redis::start_in(REDIS_7, directory, &arguments.split(' ').collect::<Vec<_>>());
-        let mut client = server.client();
-        let replies: Vec<String> = commands.split(';').map(|command| client.query(command)).collect();
-        server.stop();
-        replies.join("\n")
-    }
-
-    /// The content of Redis's files.
-    fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-        let parts = fs::read_dir(directory.join("appendonlydir")).into_iter().flatten();
-        let paths = parts.map(|entry| entry.unwrap().path()).chain([directory.join("dump.rdb")]);
-        paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
-    }
-
-    #[test]
-    fn the_data_of_redis_is_imported_once_and_left_untouched() {
-        for (arguments, is_persistent) in
-            [("--save 60 1", true), ("--appendonly yes", true), ("--save ", false)]
-        {
-            let directory = temp_dir();
-            redis(&directory, arguments, "SET a 1;SET b 2 EX 86400;SELECT 5; RPUSH list x y");
-            let before = files(directory.path());
-            let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
-            assert_eq!(
-                (node.query("MGET a b"), node.query("SELECT 5; LRANGE list 0 -1")),
-                ("1\n2".into(), "x\ny".into())
-            );
-            assert!(node.query("TTL b").parse::<u32>().unwrap() > 80_000);
-            assert_eq!((node.query("DEL a"), node.query("SELECT 5; LPOP list")), ("1".into(), "x".into()));
-            assert!(node.stop().stdout.contains("Redis data imported"));
-
-            let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
-            let expected = if is_persistent { ["1", "0", "y"] } else { ["2", "1", "x\ny"] };
-            assert_eq!(
-                ["DBSIZE", "EXISTS a", "SELECT 5; LRANGE list 0 -1"].map(|line| node.query(line)),
-                expected,
-                "{arguments}"
-            );
-            let Outcome { stdout, stderr, .. } = node.stop();
-            assert!(
-                !stdout.contains("Redis data imported") && !stdout.contains("is not imported"),
-                "{stdout}"
-            );
-            assert_eq!(stderr.contains("a restart can lose the keys"), !is_persistent, "{stderr}");
-            assert_eq!(files(directory.path()), before);
-        }
-    }
-
-    #[test]
-    fn every_parameter_of_redis_is_accepted_with_its_default() {
-        let directory = temp_dir();
-        let replies = redis(&directory, "--save ", "PING;CONFIG GET *;PING");
-        let mut lines: Vec<&str> = replies.lines().skip(1).collect();
-        lines.pop();
-        let directive = |pair: &[&str]| format!("{} {:?}\n", pair[0], pair.get(1).unwrap_or(&""));
-        let is_unset = |pair: &&[&str]| ["replicaof", "slaveof"].contains(&pair[0]);
-        let text: String = lines.chunks(2).filter(|pair| !is_unset(pair)).map(directive).collect();
-        assert!(text.lines().count() > 150, "{text}");
-        fs::write(directory.path().join("redis.conf"), text).unwrap();
-        let (code, _, errors) = check(directory.path(), "redis.conf --port 7000");
-        assert_eq!(code, 0, "{errors}");
-    }
-
-    /// Only root and the redis user may read the file.
-    mod privileged {
-        use super::*;
-
-        #[test]
-        fn the_stock_file_of_debian_starts_a_node() {
-            const STOCK: &str = "/etc/redis/redis.conf";
-            fs::read(STOCK).expect("this test needs to read /etc/redis/redis.conf of Debian's redis-server");
-            let directory = temp_dir();
-            let mut node =
-                TestNode::spawn(server(directory.path(), STOCK).arg("--dir").arg(directory.path()));
-            assert_eq!(node.query("CONFIG GET hash-max-listpack-entries"), "hash-max-listpack-entries\n512");
-            assert!(directory.path().join("hypercache-data/manifest.json").exists());
-            assert_eq!(node.stop().stderr.matches("these directives have no effect here").count(), 1);
-        }
-    }
 }

@@ -144,12 +144,14 @@ fn configuration_file_loads() {
 
 /// Asserts that `exists` holds for each name in one section of every `interface.json`.
 fn assert_nothing_removed(section: &str, mut exists: impl FnMut(&str) -> bool) {
+    let mut checked = BTreeSet::new();
     for release in releases() {
         let interface = read_json(&release.join("interface.json"));
         let names = interface[section].as_array().unwrap();
         assert!(!names.is_empty(), "{} lists no {section}", release.display());
+        let names = names.iter().map(|name| name.as_str().unwrap());
         let removed: Vec<&str> =
-            names.iter().map(|name| name.as_str().unwrap()).filter(|name| !exists(name)).collect();
+            names.filter(|name| checked.insert(name.to_string()) && !exists(name)).collect();
         assert!(removed.is_empty(), "{section} of {} no longer exist: {removed:#?}", release.display());
     }
 }
@@ -196,8 +198,9 @@ fn no_flag_is_removed() {
     let help = String::from_utf8(output.stdout).unwrap();
     // Only lines that define a flag count, not descriptions that mention one.
     let definitions = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
-    let flags: BTreeSet<&str> =
+    let mut flags: BTreeSet<&str> =
         definitions.filter_map(|line| line.split_whitespace().find(|word| word.starts_with("--"))).collect();
+    flags.extend(help.lines().filter_map(|line| line.trim().strip_prefix("[alias: ")?.strip_suffix(']')));
     // The help has only examples of the flags of redis-server, such as `--port`.
     let directory = temp_dir();
     let is_accepted = |flag: &str| {
@@ -207,7 +210,7 @@ fn no_flag_is_removed() {
     assert_nothing_removed("flags", |flag| flags.contains(flag) || is_accepted(flag));
 }
 
-/// `catalogue_coverage` checks that nodes export what the catalogue lists.
+/// `tests/catalogue` checks that nodes export what the catalogue lists.
 #[test]
 fn no_metric_is_removed() {
     assert_nothing_removed("metrics", |name| CATALOGUE.iter().any(|metric| metric.name == name));

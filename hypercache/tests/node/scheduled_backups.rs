@@ -1,53 +1,18 @@
 //! Scheduled backups of a standalone node to a directory. `cluster::transfer` has those of clusters, and buckets.
 
-use std::collections::BTreeSet;
+mod checksums;
+
 use std::fs;
 use std::io::Read as _;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use hypercache_test_support::{Client, Outcome, TestNode, hypercache, temp_dir, wait_for, wait_until};
+use hypercache_test_support::{Outcome, TestNode, hypercache, temp_dir, wait_for, wait_until};
 use serde_json::Value;
 
-use crate::telemetry_support::value_of;
-
-pub fn schedule(command: &mut Command, schedule: &str, destination: impl AsRef<Path>) {
-    command
-        .env("HYPERCACHE_BACKUP_SCHEDULE", schedule)
-        .env("HYPERCACHE_BACKUP_DESTINATION", destination.as_ref());
-}
-
-/// The lines of one of the `scheduled-backup-*` events.
-pub fn logged(node: &TestNode, event: &str) -> Vec<Value> {
-    let action = format!("scheduled-backup-{event}");
-    node.lines("node").into_iter().filter(|line| line["event.action"] == *action).collect()
-}
-
-/// Waits for a failure with this text, and returns its message.
-#[track_caller]
-pub fn wait_for_failure(node: &TestNode, text: &str) -> String {
-    wait_for(&format!("a backup has failed with {text:?}"), || {
-        let failures = logged(node, "failed");
-        let mut messages = failures.iter().filter_map(|line| line["error.message"].as_str());
-        messages.find(|message| message.contains(text)).map(str::to_owned)
-    })
-}
-
-/// The `backup_*` field of `INFO` with this name.
-pub fn info(client: &mut Client, name: &str) -> String {
-    let (page, prefix) = (client.text("INFO persistence"), format!("backup_{name}:"));
-    let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
-    value.unwrap_or_else(|| panic!("{prefix} is not in {page}")).to_owned()
-}
-
-pub fn files(directory: &Path) -> BTreeSet<String> {
-    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().display().to_string()).collect()
-}
-
-pub fn cli(directory: &Path, line: &str) -> Outcome {
-    Outcome::of(hypercache(directory).args(line.split(' ')))
-}
+use crate::support::scheduled_backups::{cli, files, info, logged, schedule, wait_for_failure};
+use crate::support::telemetry::value_of;
 
 /// The key counts of the verified archives, oldest first.
 fn verified_keys(directory: &Path) -> Vec<u64> {
@@ -161,8 +126,3 @@ fn a_bucket_needs_credentials_and_a_stalled_one_does_not_hold_up_a_shutdown() {
     node.stop();
     assert_eq!(logged(&node, "interrupted")[0]["event.reason"], "the node is stopping");
 }
-
-mod checksums;
-pub mod copies;
-#[cfg(target_os = "linux")]
-pub mod privileged;

@@ -9,17 +9,7 @@ use std::thread;
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 
-fn eval(client: &mut Client, script: &str, keys: &[&str], arguments: &[&str]) -> String {
-    text(&client.command(&call(script, keys, arguments)))
-}
-
-fn call<'a>(script: &'a str, keys: &[&'a str], arguments: &[&'a str]) -> Vec<&'a str> {
-    let counts = ["0", "1", "2", "3", "4"];
-    let mut parts = vec!["EVAL", script, counts[keys.len()]];
-    parts.extend(keys);
-    parts.extend(arguments);
-    parts
-}
+use crate::support::scripts::{call, eval};
 
 /// Starts an endless script on a new connection, and waits until the node replies `BUSY`.
 fn stuck(node: &TestNode, watcher: &mut Client, script: &str, keys: &[&str]) -> Client {
@@ -284,19 +274,4 @@ fn scripts_transactions_and_reads_never_deadlock() {
                return sum";
     let expected = (ACCOUNTS as i64 * EACH).to_string();
     assert_eq!(eval(&mut client, sum, &[], &[&ACCOUNTS.to_string()]), expected);
-}
-
-#[test]
-fn script_memory_is_limited() {
-    let node = TestNode::start();
-    let mut client = node.client();
-    let hungry = "local t = {} for i = 1, 1e9 do t[i] = ('x'):rep(1e6) .. i end";
-    let refused = eval(&mut client, hungry, &[], &[]);
-    assert!(
-        refused.starts_with("ERR Error running script ") && refused.ends_with(", not enough memory"),
-        "{refused}"
-    );
-    assert_eq!(eval(&mut client, "return 'well'", &[], &[]), "well");
-    let info = client.text("INFO memory");
-    assert!(info.contains("number_of_cached_scripts:2"), "{info}");
 }

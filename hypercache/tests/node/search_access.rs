@@ -1,45 +1,13 @@
 //! Permissions on search indexes, the privacy of queries, and `FT.DROPINDEX .. DD`.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
-
-use hypercache_test_support::{Client, TestNode, text, wait_for, wire};
+use hypercache_test_support::{TestNode, text, wait_for, wire};
 use serde_json::json;
 
-use crate::import::run_all;
-use crate::telemetry_support::Collector;
+use crate::support::import::run_all;
+use crate::support::search_access::{DENIED, app, create, fill, search_every_way, search_while_replaced};
+use crate::support::telemetry::Collector;
 
-const DENIED: &str = "NOPERM User does not have the required permissions to query the index";
 const NO_DELETION: &str = "NOPERM No permissions to delete the documents of the index";
-
-fn create(name: &str, prefixes: &str) -> String {
-    format!("FT.CREATE {name} PREFIX {} {prefixes} SCHEMA n NUMERIC", prefixes.split(' ').count())
-}
-
-/// A client of the user `app`, which gets these rules.
-fn app(node: &TestNode, rules: &str) -> Client {
-    let mut client = node.client();
-    run_all(&mut client, &[&format!("ACL SETUSER app reset on nopass {rules}"), "AUTH app x"]);
-    client
-}
-
-fn fill(client: &mut Client, prefix: &str, count: usize) {
-    for number in 0..count {
-        client.command_when_served(&["HSET", &format!("{prefix}{number}"), "n", "1"]);
-    }
-}
-
-/// The reply to a search for all keys, on each path that a command can take.
-fn search_every_way(node: &TestNode, client: &mut Client, index: &str) -> [String; 4] {
-    let words = ["FT.SEARCH", index, "*", "NOCONTENT"];
-    let direct = text(&client.command(&words));
-    let script =
-        text(&client.command(&[&["EVAL", "return redis.call(unpack(ARGV))", "0"], &words[..]].concat()));
-    client.run("MULTI");
-    let queued = text(&client.command(&words)) + &client.text("EXEC");
-    let request = node.request("POST", "/api/command").basic_auth("app", "x").json(&json!(words).to_string());
-    [direct, script, queued, request.send().text()]
-}
 
 #[test]
 fn one_selector_must_cover_every_prefix() {
@@ -122,27 +90,6 @@ fn an_index_that_is_created_again_is_checked_again() {
         assert!(reply.contains("permissions to query the index"), "{reply}");
     }
     search_while_replaced(&node, &mut admin, &mut client, 300);
-}
-
-/// The index `i` alternates between keys that the client may read and others.
-fn search_while_replaced(node: &TestNode, admin: &mut Client, client: &mut Client, rounds: usize) {
-    let is_done = AtomicBool::new(false);
-    std::thread::scope(|threads| {
-        threads.spawn(|| {
-            while !is_done.load(Relaxed) {
-                for reply in search_every_way(node, client, "i") {
-                    assert!(!reply.contains("secret"), "{reply}");
-                }
-            }
-        });
-        let replies = (0..rounds).flat_map(|round| {
-            [admin.text("FT.DROPINDEX i"), admin.text(&create("i", ["own:", "secret:"][round % 2]))]
-        });
-        // On a busy machine, a cluster refuses some of these changes.
-        let changes = replies.filter(|reply| reply == "OK").count();
-        is_done.store(true, Relaxed);
-        assert!(changes >= rounds, "{changes}");
-    });
 }
 
 #[test]
@@ -244,38 +191,4 @@ fn dd_that_does_not_finish_keeps_the_index() {
         [admin.query("FT._LIST"), client.text("FT.DROPINDEX i DD"), admin.text("DBSIZE")],
         ["i", "OK", "0"]
     );
-}
-
-mod cluster {
-    use hypercache_test_support::{Cluster, STABLE_LEADERS};
-
-    use super::*;
-
-    fn check(is_sharded: bool) {
-        let mut cluster = Cluster::builder().factor(3).sharded(is_sharded).yaml(STABLE_LEADERS).start();
-        cluster.wait_until_in_sync();
-        let other = (cluster.leader_of("default", 0) + 1) % 3;
-        let (node, mut admin) = (&cluster[other], cluster[(other + 1) % 3].client());
-        fill(&mut admin, "own:", 50);
-        fill(&mut admin, "secret:", 5);
-        run_all(&mut admin, &["SET own:schema x", &create("i", "secret:"), &create("mine", "own:")]);
-        let mut client = app(node, "+@all ~own:*");
-        assert_eq!([client.text("FT.SEARCH i *"), client.text("FT.DROPINDEX i DD")], [DENIED; 2]);
-        assert_eq!(client.query("FT.SEARCH mine * LIMIT 0 0"), "50");
-        search_while_replaced(node, &mut admin, &mut client, 4);
-
-        assert_eq!([client.text("FT.DROPINDEX mine DD"), admin.text("DBSIZE")], ["OK", "6"]);
-        cluster.fail_over((other + 2) % 3);
-        assert_eq!(cluster[other].client().text_when_served("DBSIZE"), "6");
-    }
-
-    #[test]
-    fn permissions_and_dd_hold_on_a_sharded_store() {
-        check(true);
-    }
-
-    #[test]
-    fn permissions_and_dd_hold_through_a_node_that_does_not_lead() {
-        check(false);
-    }
 }

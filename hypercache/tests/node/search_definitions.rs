@@ -3,68 +3,12 @@
 use hypercache::persistence::Manifest;
 use hypercache::persistence::disk::RealDisk;
 use hypercache::resp::frame::Frame;
-use hypercache_test_support::{Client, Cluster, TestNode, temp_dir, text, wait_until, wire};
+use hypercache_test_support::{Cluster, TestNode, temp_dir, text, wait_until};
 
-use crate::databases::expect;
-
-pub const EXISTS: &str = "Index already exists";
-pub const FLUSH_SCRIPT: &str = "EVAL return(redis.call('FLUSHDB')) 0";
-
-pub fn create(name: &str) -> String {
-    format!("FT.CREATE {name} ON HASH PREFIX 1 {name}: SCHEMA tag TAG")
-}
-
-/// Creates indexes, each given as `store/name`.
-#[track_caller]
-pub fn create_all(node: &TestNode, indexes: &str) {
-    for (store, name) in indexes.split(' ').map(|index| index.split_once('/').unwrap()) {
-        assert_eq!(node.query(&format!("SELECT {store};{}", create(name))), "OK", "{store}/{name}");
-    }
-}
-
-/// The indexes of these stores, in the form that `create_all` takes.
-#[track_caller]
-pub fn listed(node: &TestNode, stores: &str) -> String {
-    let of_store = |store: &str| {
-        let names = node.query(&format!("SELECT {store};FT._LIST"));
-        names.lines().map(|name| format!("{store}/{name}")).collect::<Vec<_>>()
-    };
-    stores.split(' ').flat_map(of_store).collect::<Vec<_>>().join(" ")
-}
-
-/// Sends the commands in one write, and checks their replies.
-#[track_caller]
-pub fn expect_pipelined(client: &mut Client, rows: &[(&str, &str)]) {
-    let commands = rows.iter().flat_map(|(line, _)| wire(&line.split(' ').collect::<Vec<_>>()));
-    client.send(commands.collect::<Vec<_>>());
-    for (line, expected) in rows {
-        let reply = match client.reply() {
-            Frame::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(" "),
-            other => text(&other),
-        };
-        assert_eq!(reply, *expected, "{line}");
-    }
-}
-
-/// Each way to flush the selected store drops its indexes before the next command, and a refused flush does not.
-#[track_caller]
-pub fn check_flushes(node: &TestNode, has_one_leader: bool) {
-    let (mut client, create) = (node.client(), create("a"));
-    let flushes: [&[(&str, &str)]; 4] = [
-        &[("FLUSHDB", "OK")],
-        &[("FLUSHALL ASYNC", "OK")],
-        &[("MULTI", "OK"), ("FLUSHDB", "QUEUED"), ("FT._LIST", "QUEUED"), ("EXEC", "OK Array([])")],
-        &[(FLUSH_SCRIPT, "OK")],
-    ];
-    for flush in &flushes[..if has_one_leader { 4 } else { 2 }] {
-        let before = [(&*create, "OK"), ("FLUSHDB LATER", "ERR syntax error"), ("FT._LIST", "a")];
-        expect_pipelined(&mut client, &[&before[..], flush, &[("FT._LIST", "")]].concat());
-    }
-    let commands = r#"[["FT.CREATE", "a", "SCHEMA", "tag", "TAG"], ["FT._LIST"], ["FLUSHDB"], ["FT._LIST"]]"#;
-    let results = node.request("POST", "/api/command").json(commands).send().json().to_string();
-    assert_eq!(results.matches(r#"["a"]"#).count(), 1, "{results}");
-    assert!(!results.contains("error"), "{results}");
-}
+use crate::support::databases::expect;
+use crate::support::search_definitions::{
+    EXISTS, check_flushes, create, create_all, expect_pipelined, listed,
+};
 
 fn persistent() -> Cluster {
     Cluster::builder()
@@ -207,25 +151,4 @@ fn a_restore_creates_the_indexes_of_its_stores() {
     let output = target.cli(&["restore", &file, "--replace"]).success();
     assert!(output.contains("search indexes: 3 new"), "{output}");
     assert_eq!(listed(&target, "0 pages 7"), "0/a pages/b 7/c");
-}
-
-mod against_redis {
-    use hypercache_test_support::{REDIS_7, Redis};
-
-    use super::*;
-
-    #[test]
-    fn indexes_outlast_the_flushes_of_a_followed_primary() {
-        let (primary, node) =
-            (Redis::start(REDIS_7, &["--repl-diskless-sync-delay", "0"]), TestNode::start());
-        create_all(&node, "0/before");
-        assert_eq!(primary.client().query("SET k 1"), "OK");
-        assert_eq!(node.query(&format!("REPLICAOF 127.0.0.1 {}", primary.address.port())), "OK");
-        wait_until("the full sync is complete", || node.query("GET k") == "1");
-        create_all(&node, "0/during");
-        assert!(node.query("FLUSHDB").starts_with("READONLY"));
-        assert_eq!(primary.client().query("FLUSHALL;SET k 2"), "OK");
-        wait_until("the flush has arrived", || node.query("GET k") == "2");
-        assert_eq!(listed(&node, "0"), "0/before 0/during");
-    }
 }

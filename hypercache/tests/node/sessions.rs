@@ -9,12 +9,12 @@ const STORES: &str = "stores:\n- name: default\n- name: sessions\n  eviction: se
 fn a_session_lives_while_it_is_used_and_expires_as_a_unit() {
     use hypercache_test_support::wait_until;
 
-    let clock = crate::clock::Clock::new();
+    let clock = crate::support::clock::Clock::new();
     let node = TestNode::start_with(|command| {
         std::fs::write(command.get_current_dir().unwrap().join("node.yaml"), STORES).unwrap();
         clock.attach(command.args(["--config", "node.yaml"]));
     });
-    let metric = |name, labels: &[&str]| crate::counting::Metrics::of(&node).sum(name, labels);
+    let metric = |name, labels: &[&str]| crate::support::counting::Metrics::of(&node).sum(name, labels);
     let mut client = node.client();
     assert_eq!(client.text("SELECT 1"), "OK");
     assert_eq!(client.text("MSET u1:a 1 u1:b 2 u2:a 3"), "OK");

@@ -3,9 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use hypercache_fixtures::certificates::Authority;
 use hypercache_test_support::{TestNode, node_command};
-
-use crate::certificates::Authority;
 
 #[track_caller]
 fn assert_refused(directory: &Path, flags: &str, [subject, advice]: [&str; 2]) {

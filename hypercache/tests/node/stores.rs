@@ -4,7 +4,7 @@ use hypercache::resp::frame::Frame;
 use hypercache_test_support::{TestNode, text, wait_for, wait_until};
 use serde_json::{Value, json};
 
-use crate::counting::Metrics;
+use crate::support::counting::Metrics;
 
 /// Sends a JSON request. Returns the status with any `Location` header, and the body.
 fn call(node: &TestNode, method: &str, path: &str, body: &str) -> (String, Value) {

@@ -1,10 +1,10 @@
 //! The logs, spans and metrics of a real node.
 
 use hypercache::telemetry::catalogue;
-use hypercache_test_support::{Port, Process, Request, TestNode, tool, wait_for, wait_until, wire};
+use hypercache_test_support::{Port, TestNode, wait_for, wait_until, wire};
 
-use crate::counting::Metrics;
-use crate::telemetry_support::{Collector, check_line, promtool};
+use crate::support::counting::Metrics;
+use crate::support::telemetry::{Collector, check_line};
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const PARENT: &str = "00f067aa0ba902b7";
@@ -319,37 +319,4 @@ fn span_export_uses_the_headers_and_compression_from_the_environment() {
         command.env("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip");
     });
     collector.wait_for_spans(1);
-}
-
-mod with_tools {
-    use super::*;
-
-    #[test]
-    fn a_real_prometheus_scrapes_the_node() {
-        let node = TestNode::start();
-        let mut client = node.client();
-        (0..100).for_each(|n| drop(client.run(&format!("SET k{n} v"))));
-        let page = node.metrics();
-        promtool(&page);
-
-        let directory = tempfile::tempdir().unwrap();
-        let config = format!(
-            "global: {{ scrape_interval: 1s }}\nscrape_configs:\n- job_name: hypercache\n  static_configs: [{{ targets: ['{}'] }}]\n",
-            node.http
-        );
-        std::fs::write(directory.path().join("prometheus.yml"), config).unwrap();
-        let port = Port::reserve();
-        let _prometheus = Process::spawn(
-            tool("prometheus")
-                .current_dir(directory.path())
-                .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data", "--log.level=error"])
-                .arg(format!("--web.listen-address={}", port.address())),
-        );
-        let query = "/api/v1/query?query=hypercache_command_duration_seconds_count%7Bcommand%3D%22SET%22%7D";
-        wait_until("Prometheus has the number", || {
-            Request::new(port.address(), "GET", query)
-                .try_send()
-                .is_ok_and(|response| response.text().contains("\"100\""))
-        });
-    }
 }

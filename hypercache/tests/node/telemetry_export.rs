@@ -9,16 +9,15 @@ use hypercache::telemetry::events::connection::ConnectionRefused;
 use hypercache::telemetry::events::lifecycle::NodeReady;
 use hypercache::telemetry::events::security::AuthenticationFailed;
 use hypercache::telemetry::{
-    CommandError, CommandSample, Event, Fault, HttpOutcome, HttpTarget, Peer, Proto, Reason, Sent, Telemetry,
-    TelemetryError, TraceContext, catalogue, operation,
+    CommandError, Event, Fault, HttpOutcome, HttpTarget, Peer, Proto, Reason, Sent, Telemetry,
+    TelemetryError, TraceContext, operation,
 };
 use hypercache_fixtures::certificates;
 use hypercache_test_support::{Port, assert_returns, in_own_process, wait_for, wait_until};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 
-use crate::telemetry_support;
-use crate::telemetry_support::{Collector, Node, attribute, check_line, client, record, value_of};
+use crate::support::telemetry::{Collector, Node, attribute, check_line, client, record, value_of};
 
 const PARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
@@ -491,7 +490,7 @@ fn repeated_warnings_are_suppressed_and_counted() {
 fn telemetry_starts_once_per_process_and_logs_panics() {
     in_own_process(|| {
         let dir = tempfile::tempdir().unwrap();
-        let (mut config, identity) = telemetry_support::settings(dir.path());
+        let (mut config, identity) = crate::support::telemetry::settings(dir.path());
         config.log.stdout = false;
         let start = || Telemetry::start(&config, &identity, vec!["GET".into()], vec!["default".into()]);
         let (telemetry, guard) = start().unwrap();
@@ -518,49 +517,10 @@ fn telemetry_starts_once_per_process_and_logs_panics() {
 #[test]
 fn an_invalid_endpoint_is_refused_at_startup() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut config, identity) = telemetry_support::settings(dir.path());
+    let (mut config, identity) = crate::support::telemetry::settings(dir.path());
     for endpoint in ["localhost:4317", "http://no host"] {
         config.tracing.endpoint = Some(endpoint.to_owned());
         let built = Telemetry::builder(&config, &identity, vec![], vec![]).build();
         assert!(matches!(built.map(drop), Err(TelemetryError::Endpoint { .. })), "{endpoint}");
-    }
-}
-
-mod with_tools {
-    use super::*;
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn the_page_passes_promtool_and_each_family_appears_once() {
-        let node = Node::start(|config| config.log.command_log = CommandLog::All);
-        let meters = node.telemetry.meters();
-        for (command, failed) in [(0, false), (1, true)] {
-            meters.command(CommandSample { command, store: 0, failed, service_ns: 1500, execution_ns: 900 });
-        }
-        meters.error(1, "WRONGTYPE", Fault::Client);
-        node.telemetry.on_scrape(Box::new(|| catalogue::STORE_KEYS.of(&["default", "all"]).set(7.0)));
-        node.telemetry.scope(|| operation::EXPIRY_CYCLE.start().succeed());
-        node.telemetry.render();
-        let page = node.telemetry.render();
-
-        let bucket =
-            "hypercache_command_duration_seconds_bucket{command=\"GET\",store=\"default\",outcome=\"ok\",le=";
-        for (le, count) in [("0.000001", 0.0), ("0.000002", 1.0), ("+Inf", 1.0)] {
-            assert_eq!(value_of(&page, &format!("{bucket}\"{le}\"}}")), count, "{le}");
-        }
-        assert_eq!(value_of(&page, "hypercache_store_keys{store=\"default\",kind=\"all\"}"), 7.0);
-        let errors = "hypercache_command_errors_total{command=\"SET\",error_type=\"WRONGTYPE\"}";
-        assert_eq!(value_of(&page, errors), 1.0);
-        assert!(value_of(&page, "process_resident_memory_bytes") > 1e6);
-        assert!(value_of(&page, "hypercache_telemetry_series") > 100.0);
-
-        let mut families = HashSet::new();
-        for line in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
-            let (name, kind) = line.split_once(' ').unwrap();
-            assert!(families.insert(name), "{name} is there twice");
-            let known = catalogue::CATALOGUE.iter().find(|metric| metric.name == name);
-            assert_eq!(known.map(|metric| metric.kind.as_str()), Some(kind), "{name}");
-        }
-        telemetry_support::promtool(&page);
     }
 }

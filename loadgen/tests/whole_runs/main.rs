@@ -1,6 +1,5 @@
 //! End-to-end tests of loadgen: its exit status, its report and the requests that servers receive.
 
-mod against_redis;
 mod cluster;
 mod history;
 mod http;

@@ -327,9 +327,11 @@ fn a_stopping_node_is_marked_down_long_before_its_lease_would_expire() {
 /// Needs its own process, so that nothing else consumes the seeded randomness.
 /// `SIMULATION_SEED=7 cargo test -p hypercache-cluster one_simulation -- --ignored` reproduces seed 7.
 #[test]
-#[ignore = "needs a seed and its own process"]
+#[ignore = "the other simulations start it in its own process"]
 fn one_simulation() {
-    let seed = seeded_random::seed().expect("SIMULATION_SEED has a number");
+    let Some(seed) = seeded_random::seed() else {
+        return println!("{}", run_alone(1, None).unwrap_or_else(|output| panic!("{output}")));
+    };
     if let Some(nodes) = size::nodes() {
         return println!("{SUMMARY}{}", size::measure(seed, nodes));
     }
@@ -367,9 +369,9 @@ fn run_with(seed: u64, (variable, value): (&str, String)) -> Result<String, Stri
     summary.filter(|_| ended.status.success()).ok_or_else(|| format!("SIMULATION_SEED={seed}\n{output}"))
 }
 
-/// The seeds in `SIMULATION_SEEDS`, such as `1-500`, or a few by default.
+/// The seeds in `SIMULATION_SEEDS`, such as `1-500`, or the first by default.
 fn seeds() -> std::ops::RangeInclusive<u64> {
-    let Ok(range) = std::env::var("SIMULATION_SEEDS") else { return 1..=4 };
+    let Ok(range) = std::env::var("SIMULATION_SEEDS") else { return 1..=1 };
     let (first, last) = range.split_once('-').expect("SIMULATION_SEEDS is FIRST-LAST");
     first.parse().expect("a number")..=last.parse().expect("a number")
 }
@@ -399,14 +401,17 @@ fn clusters_keep_their_guarantees_under_random_faults() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// A seed is reproducible only with getrandom(2).
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "a seed is reproducible only with getrandom(2)")]
+#[cfg(target_os = "linux")]
+#[ignore = "too slow for `cargo test`"]
 fn a_seed_is_reproducible() {
     assert_eq!(run_alone(1, None), run_alone(1, None));
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "a seed is reproducible only with getrandom(2)")]
+#[cfg(target_os = "linux")]
+#[ignore = "too slow for `cargo test`"]
 fn injected_bugs_are_detected() {
     for (flaw, found) in InjectedBug::ALL.into_iter().zip([
         "both serve",

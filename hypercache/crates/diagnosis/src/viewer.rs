@@ -1,6 +1,6 @@
 //! The check for every output that can name keys which the request did not name.
 //!
-//! `tests/node/key_privacy.rs` tries all commands and routes, and lists the outputs that show every key, as in Redis.
+//! `tests/support/key_privacy.rs` tries all commands and routes, and lists the outputs that show every key, as in Redis.
 
 mod telemetry;
 

@@ -1,18 +1,9 @@
 //! A value that has changed in memory is reported, and is neither returned nor silently left out.
 
-use hypercache_test_support::{temp_dir, wait_for};
+use hypercache_test_support::wait_until;
 
-use super::*;
-use crate::databases::expect;
-
-/// Waits for a log line that gives the damage as the reason for a failure.
-pub fn wait_for_failure(node: &TestNode, action: &str) {
-    let is_it = |line: &serde_json::Value| {
-        line["event.action"].as_str().is_some_and(|it| it.contains(action))
-            && line.to_string().contains("delete or overwrite")
-    };
-    wait_for(&format!("the {action} failure is logged"), || node.lines("node").into_iter().find(is_it));
-}
+use crate::support::compression::configured;
+use crate::support::databases::expect;
 
 #[test]
 fn commands_fail_until_the_key_is_deleted_or_overwritten() {
@@ -75,24 +66,4 @@ fn a_search_fails_while_a_key_of_its_index_is_damaged() {
     client.query("SWAPDB 0 1");
     add("doc:4 doc:5 doc:6");
     assert_eq!(count("earlier"), all);
-}
-
-#[test]
-fn a_snapshot_and_a_backup_fail_and_say_why() {
-    let (work, mut cluster) = (temp_dir(), standalone("").persistence("snapshot_only").start());
-    let node = &cluster[0];
-    node.query("DEBUG COMPRESSION FORCE");
-    write(node, order, 0..100);
-    assert_eq!(node.query("SAVE; DEBUG COMPRESSION DAMAGE order:7"), "OK");
-    write(node, order, 100..101);
-    assert!(node.query("SAVE").starts_with("ERR"));
-    wait_for_failure(node, "snapshot");
-    let output = cli(node, work.path(), "backup all.hcb").failure();
-    assert!(output.contains("damaged") && output.contains("delete or overwrite"), "{output}");
-    assert!(!work.path().join("all.hcb").exists());
-    assert_eq!(node.query("DEL order:7"), "1", "a failed snapshot must not prevent the repair");
-    cli(node, work.path(), "backup all.hcb").success();
-    cluster.restart(0);
-    cluster[0].wait_until_ready();
-    assert_eq!(read(&mut cluster[0].client(), order, 0..101), 100);
 }

@@ -1,7 +1,15 @@
 //! When values are compressed, and when their dictionaries are freed.
 
-use super::*;
-use crate::databases::expect;
+use hypercache_test_support::{TestNode, text, wait_until};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::is_compressed;
+use crate::support::compression::{
+    LIMIT, compressed_keys, configured, info, limited, order, page, read, try_write, used,
+    wait_for_compressed_keys, write,
+};
+use crate::support::databases::expect;
 
 const ALWAYS: &str = "cache: {value_compression: yes}";
 

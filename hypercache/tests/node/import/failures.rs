@@ -1,10 +1,12 @@
 //! Imports that fail must say why and change nothing.
 
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 
 use hypercache_test_support::{Outcome, TestNode, program, temp_dir, wire};
 
-use super::*;
+use crate::support::import::{aof, assert_exit, expect, import, import_command, import_into, run_all, start};
 
 const RDB: &[u8] = include_bytes!("../../golden/valkey-9.1.rdb");
 

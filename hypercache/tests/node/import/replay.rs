@@ -1,8 +1,9 @@
 //! Append-only files that need no server to write them.
 
 use hypercache_test_support::{TestNode, temp_dir, wire};
+use tempfile::TempDir;
 
-use super::*;
+use crate::support::import::{aof, assert_exit, expect, import, import_into, imported, run_all};
 
 fn write(directory: &TempDir, lines: &[&str]) -> std::path::PathBuf {
     let file = directory.path().join("appendonly.aof");

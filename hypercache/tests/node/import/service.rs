@@ -1,111 +1,21 @@
 //! A service that changes from Redis to a node with the same arguments, and back.
 
-mod real_servers;
 mod room;
 mod saving;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use hypercache::rdb::payload;
-use hypercache_test_support::{FREE_PORTS, program};
+use hypercache_test_support::{Outcome, TestNode, hypercache, program};
+use tempfile::TempDir;
 
-use super::*;
-
-const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
-
-/// A volume and the arguments of `redis-server`.
-struct Service {
-    volume: Arc<TempDir>,
-    arguments: Vec<&'static str>,
-}
-
-impl Service {
-    fn new(arguments: &'static str) -> Self {
-        Self { volume: temp_dir(), arguments: arguments.split_terminator('|').collect() }
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.volume.path().join(name)
-    }
-
-    /// Writes a file as a server would at this time, relative to now.
-    fn write(&self, name: &str, content: &[u8], seconds: i32) {
-        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
-        fs::write(self.path(name), content).unwrap();
-        let (now, offset) = (SystemTime::now(), Duration::from_secs(seconds.unsigned_abs().into()));
-        let time = if seconds < 0 { now - offset } else { now + offset };
-        fs::File::open(self.path(name)).unwrap().set_modified(time).unwrap();
-    }
-
-    fn command(&self) -> Command {
-        let mut command = hypercache(self.volume.path());
-        command.arg("redis-server").args(&self.arguments).args(FREE_PORTS);
-        command
-    }
-
-    fn start(&self) -> TestNode {
-        TestNode::spawn(&mut self.command())
-    }
-
-    /// Starts a node, runs commands and stops it. Returns the last reply.
-    fn query(&self, commands: &str) -> String {
-        let mut node = self.start();
-        let reply = node.query(commands);
-        node.stop();
-        reply
-    }
-
-    fn go_back(&self, request: &str) -> Outcome {
-        Outcome::of(self.command().env("HYPERCACHE_GO_BACK", request))
-    }
-
-    /// The standard error of a start that must fail and change nothing.
-    fn refusal(&self) -> String {
-        let before = files(self.volume.path());
-        let errors = TestNode::try_spawn(&mut self.command()).err().expect("the node has started");
-        assert!(files(self.volume.path()) == before, "the volume has changed: {errors}");
-        errors
-    }
-
-    /// Going back must have this result, and change no data.
-    #[track_caller]
-    fn assert_stays(&self, request: &str, code: i32, expected: &str) {
-        let data = || {
-            let mut files = files(self.volume.path());
-            files.retain(|path, _| !path.ends_with("node.lock"));
-            files
-        };
-        let before = data();
-        assert_exit(&self.go_back(request), code, expected);
-        assert!(data() == before, "the volume has changed");
-    }
-}
-
-/// A field of `INFO`.
-fn info(client: &mut Client, field: &str) -> String {
-    let text = client.text("INFO");
-    text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')).expect(field).to_owned()
-}
-
-/// Every file with its content, and every directory.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            found.extend(files(&path));
-        }
-        found.insert(path.clone(), fs::read(path).unwrap_or_default());
-    }
-    found
-}
-
-/// An RDB file with these items and the key `k`. A checksum of 0 is not verified.
-fn rdb(header: &str, items: &[u8], value: char) -> Vec<u8> {
-    [header.as_bytes(), b"\xfe\0", items, b"\0\x01k\x01", &[value as u8], b"\xff\0\0\0\0\0\0\0\0"].concat()
-}
+use crate::support::import::service::{MANIFEST, Service, files, rdb};
+use crate::support::import::{aof, assert_exit};
 
 fn old_rdb(value: char) -> Vec<u8> {
     rdb("REDIS0009", b"", value)
@@ -444,46 +354,4 @@ fn the_data_of_valkey_9_2_is_read_and_path_hashes_are_named() {
     assert_eq!(restore(b"\0\x012"), "OK");
     node.stop();
     assert_eq!(service.query("MGET k restored"), "1\n2");
-}
-
-mod slow {
-    use rand::{RngExt as _, SeedableRng as _};
-
-    use super::*;
-
-    #[test]
-    fn data_that_does_not_fit_is_refused_with_a_limit_that_suffices() {
-        const KEYS: u16 = 900;
-        let mut random = rand::rngs::SmallRng::seed_from_u64(1);
-        let mut items = Vec::new();
-        for key in 0..KEYS {
-            let mut value = vec![0_u8; 100_000];
-            random.fill(&mut value[..]);
-            items.extend([&b"\0\x02"[..], &key.to_be_bytes(), b"\x80\0\x01\x86\xa0", &value].concat());
-        }
-        let service = Service::new("--maxmemory-policy|allkeys-lru|--memory-limit|100MB");
-        service.write("dump.rdb", &rdb("REDIS0009", &items, '1'), -10);
-        let errors = service.refusal();
-        let (_, needed) = errors.split_once("it needs a limit of about ").expect(&errors);
-        let needed = needed.split('.').next().unwrap();
-        let service = Service { arguments: vec!["--maxmemory-policy", "allkeys-lru"], ..service };
-        let node = TestNode::spawn(service.command().args(["--memory-limit", needed]));
-        assert_eq!(node.query("SET new 1; DBSIZE"), (KEYS + 2).to_string());
-    }
-}
-
-#[cfg(target_os = "linux")]
-mod privileged {
-    use hypercache_test_support::MemoryCgroup;
-
-    use super::*;
-
-    #[test]
-    fn no_data_limit_is_derived_from_the_container() {
-        let (volume, cgroup) = (temp_dir(), MemoryCgroup::create());
-        cgroup.set_limit(512 << 20);
-        let mut command = cgroup.command(&program());
-        let node = TestNode::spawn(command.current_dir(volume.path()).arg("redis-server").args(FREE_PORTS));
-        assert_eq!(node.query("CONFIG GET maxmemory"), "maxmemory\n0");
-    }
 }

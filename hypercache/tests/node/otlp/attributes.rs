@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
+use hypercache_fixtures::certificates::{Authority, Files};
 use hypercache_test_support::{Client, TestNode, program, temp_dir, wait_for};
 use opentelemetry_proto::tonic::trace::v1::Span;
 
-use crate::certificates::{Authority, Files};
-use crate::telemetry_support::{Collector, attribute};
+use crate::support::telemetry::{Collector, attribute};
 
 fn traced_node(collector: &Collector, change: impl FnOnce(&mut Command)) -> TestNode {
     TestNode::start_with(|command| {

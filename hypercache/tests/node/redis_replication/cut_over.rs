@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use hypercache_test_support::{Cluster, Port, TestNode, temp_dir, wait_until};
+use hypercache_test_support::{Port, TestNode, temp_dir, wait_until};
 use tempfile::TempDir;
 
-use crate::import::run_all;
-use crate::redis_replication::info;
+use crate::support::import::run_all;
+use crate::support::redis_replication::cut_over::assert_declined;
+use crate::support::redis_replication::info;
 
 fn start(directory: &Arc<TempDir>, primary: &Port, flags: &[&str]) -> TestNode {
     let node = TestNode::start_in(directory, |command| {
@@ -14,12 +15,6 @@ fn start(directory: &Arc<TempDir>, primary: &Port, flags: &[&str]) -> TestNode {
     });
     wait_until("the data is loaded", || node.client().text("PING") == "PONG");
     node
-}
-
-#[track_caller]
-fn assert_declined(node: &TestNode) {
-    wait_until("the flag is declined", || node.metrics().contains("hypercache_primary_declined_total 1\n"));
-    assert_eq!(info(&mut node.client(), "role"), "master");
 }
 
 #[test]
@@ -58,21 +53,6 @@ fn data_without_a_recorded_cut_over_is_not_replaced() {
     });
 }
 
-mod cluster {
-    use super::*;
-
-    #[test]
-    fn a_node_that_joins_with_the_flag_does_not_make_the_cluster_follow() {
-        let (mut cluster, primary) = (Cluster::builder().size(1).factor(1).start(), Port::reserve());
-        assert_eq!(cluster[0].client().text_when_served("SET own 1"), "OK");
-        cluster.configure(|it| it.flags(&["--replicaof", &primary.address().to_string()]));
-        let joined = cluster.add();
-        cluster.start(joined);
-        assert_declined(&cluster[joined]);
-        assert_eq!(cluster[joined].client().text_when_served("INCR own"), "2");
-    }
-}
-
 #[test]
 fn a_restarted_replica_reports_that_it_has_forgotten_the_password() {
     let (primary, directory) = (TestNode::start(), temp_dir());
@@ -84,7 +64,7 @@ fn a_restarted_replica_reports_that_it_has_forgotten_the_password() {
     };
     let mut node = start();
     assert_eq!(node.query("CONFIG SET masterauth hunter2"), "OK");
-    super::replica_of(&mut node.client(), primary.resp);
+    crate::support::redis_replication::replica_of(&mut node.client(), primary.resp);
     wait_until("the link is up", || info(&mut node.client(), "master_link_status") == "up");
     node.stop();
     let node = start();

@@ -1,62 +1,13 @@
 //! A primary that sends damaged or unexpected data.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use hypercache::rdb::Format;
-use hypercache::rdb::file::{EntryRef, FileWriter};
-use hypercache::value::string::StrRef;
-use hypercache::value::view::ValueRef;
-use hypercache_test_support::{Client, TestNode, wait_for, wait_until, wire};
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
+use hypercache_test_support::{TestNode, wait_until};
 
-use crate::import::run_all;
-use crate::redis_replication::{info, replica_of, seed, stopped};
-
-/// A mock primary.
-pub struct Mock(TcpListener);
-
-impl Mock {
-    pub fn followed_by(client: &mut Client) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.set_nonblocking(true).unwrap();
-        replica_of(client, listener.local_addr().unwrap());
-        Self(listener)
-    }
-
-    /// Accepts the next link. Returns it with the arguments of its `PSYNC`.
-    pub fn accept(&self) -> (TcpStream, String) {
-        loop {
-            let (mut stream, _) = wait_for("the node connects", || self.0.accept().ok());
-            stream.set_nonblocking(false).unwrap();
-            let lines = BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok);
-            let mut words = lines.filter(|line| !line.starts_with(['*', '$']));
-            while let Some(word) = words.next().filter(|word| word != "INFO") {
-                match word.as_str() {
-                    "REPLCONF" => stream.write_all(b"+OK\r\n").unwrap(),
-                    "PSYNC" => return (stream, words.take(2).collect::<Vec<_>>().join(" ")),
-                    _ => {}
-                }
-            }
-        }
-    }
-}
-
-/// A full sync with the key `synced`, after which the stream begins at offset 100.
-fn full_sync() -> Vec<u8> {
-    let mut file = FileWriter::new(Vec::new(), Format::Redis7_0);
-    file.database(0, 1, 0).unwrap();
-    let value = ValueRef::Str(StrRef::Int(1));
-    file.entry(&EntryRef { key: b"synced", value, deadline: None, idle: None, frequency: None }).unwrap();
-    let file = file.finish().unwrap();
-    [format!("+FULLRESYNC abc 100\r\n${}\r\n", file.len()).into_bytes(), file].concat()
-}
-
-fn commands(lines: &[&str]) -> Vec<u8> {
-    lines.iter().flat_map(|line| wire(&line.split(' ').collect::<Vec<_>>())).collect()
-}
+use crate::support::import::run_all;
+use crate::support::redis_replication::hostile::{Mock, commands, full_sync};
+use crate::support::redis_replication::{info, stopped};
 
 #[test]
 fn an_interrupted_transfer_keeps_the_old_data_or_is_reported() {
@@ -155,45 +106,4 @@ fn every_kind_of_failure_backs_off() {
         }
         assert!(began.elapsed() >= Duration::from_millis(millis), "{:?}", began.elapsed());
     }
-}
-
-#[test]
-fn damaged_input_never_crashes_the_node_or_leaves_it_stuck() {
-    let (node, mut random) = (TestNode::start(), StdRng::seed_from_u64(seed()));
-    let mut client = node.client();
-    let lines = [
-        "SELECT 1",
-        "MULTI",
-        "SET a 1 PX 9",
-        "XADD s 1-1 f v",
-        "EXEC",
-        "XGROUP CREATE s g 0",
-        "XCLAIM s g c 0 1-1 FORCE",
-    ];
-    let valid =
-        [full_sync(), commands(&lines), commands(&["XDELEX s IDS 1 1-1", "REPLCONF GETACK *"])].concat();
-    for _ in 0..40 {
-        let mut bytes = valid.clone();
-        for _ in 0..random.random_range(1..4) {
-            let at = random.random_range(0..bytes.len());
-            bytes[at] =
-                if random.random_bool(0.5) { random.random() } else { random.random_range(b'0'..=b'9') };
-        }
-        let mock = Mock::followed_by(&mut client);
-        let (mut link, _) = mock.accept();
-        link.write_all(&bytes).unwrap();
-        link.shutdown(std::net::Shutdown::Write).unwrap();
-        wait_for("the link has ended", || {
-            Some(info(&mut client, "master_link_error")).filter(|it| !it.is_empty())
-        });
-        drop(mock);
-        client.run("REPLICAOF NO ONE");
-        assert_eq!(client.text("SET own 1"), "OK");
-    }
-    assert!(
-        !node
-            .lines("node")
-            .iter()
-            .any(|line| line["event.action"].as_str().is_some_and(|it| it.contains("panic")))
-    );
 }

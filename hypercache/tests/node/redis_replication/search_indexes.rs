@@ -5,10 +5,10 @@ use std::io::Write as _;
 use hypercache::rdb::module::type_id;
 use hypercache_test_support::{TestNode, temp_dir, wait_until};
 
-use crate::import::{aof, assert_exit, import, run_all};
-use crate::redis_replication::against_redis::migrate_tool::migrate;
-use crate::redis_replication::hostile::Mock;
-use crate::redis_replication::info;
+use crate::support::import::{aof, assert_exit, import, run_all};
+use crate::support::redis_replication::hostile::Mock;
+use crate::support::redis_replication::info;
+use crate::support::redis_replication::migrate_tool::migrate;
 
 /// What Redis 8.8 and Redis Stack propagate. It leaves the indexes `kept`, `new` and `stack`.
 const STREAM: [&str; 14] = [

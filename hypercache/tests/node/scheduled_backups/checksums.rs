@@ -8,7 +8,7 @@ use std::thread;
 
 use hypercache_test_support::{Outcome, TestNode, hypercache, temp_dir, wait_until};
 
-use super::schedule;
+use crate::support::scheduled_backups::schedule;
 
 /// Returns the error code and the message for a request that it refuses.
 type Policy = fn(&Request) -> Option<(&'static str, &'static str)>;

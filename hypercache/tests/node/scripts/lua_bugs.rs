@@ -1,9 +1,11 @@
 //! Regression tests for the bugs in `docs/design/scripting.md`. Each checks the script's reply, and that the node still
 //! runs scripts.
 
-use hypercache_test_support::{Client, TestNode, text};
+use hypercache_test_support::{TestNode, text};
 
-use super::{eval, stuck, with_one_thread};
+use super::{stuck, with_one_thread};
+use crate::support::scripts::eval;
+use crate::support::scripts::lua_bugs::{assert_healthy, check};
 
 /// Defines `nest(depth, f)`, which calls `f` inside `depth` nested C calls.
 const NEST: &str = "
@@ -33,23 +35,6 @@ const FILL: &str = "
             length = math.floor(length / 2)
         until length <= size / 2
     end";
-
-fn assert_healthy(client: &mut Client) {
-    let script = "return cjson.decode(redis.call('ECHO', '[7]'))[1]";
-    assert_eq!(eval(client, script, &[], &[]), "7");
-}
-
-/// Runs scripts on one node. Each reply must contain the text given with its script.
-fn check(cases: &[(&str, &str)]) -> TestNode {
-    let node = TestNode::start();
-    let mut client = node.client();
-    for (script, expected) in cases {
-        let reply = eval(&mut client, script, &[], &[]);
-        assert!(reply.contains(expected), "{script}\nexpected: {expected}\nreply: {reply}");
-        assert_healthy(&mut client);
-    }
-    node
-}
 
 #[test]
 fn unpack_rejects_ranges_that_overflow() {
@@ -322,23 +307,6 @@ fn overflowing_the_c_stack_in_a_coroutine_needs_no_memory() {
 fn iterators_over_read_only_tables_do_not_exhaust_handles() {
     let script = "local kept = {} for i = 1, 10000 do kept[i] = pairs(redis) end return 'done'";
     check(&[(script, "done")]);
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn caught_errors_do_not_accumulate() {
-    let setup = "local name, kept = ('x'):rep(2^22), {} local function fail() return _G[name] end";
-    let node = check(&[
-        (&format!("{setup} for i = 1, 200 do pcall(fail) end return 'done'"), "done"),
-        (
-            &format!(
-                "{setup} for i = 1, 200 do kept[i] = coroutine.create(fail) coroutine.resume(kept[i]) end return 'done'"
-            ),
-            "done",
-        ),
-    ]);
-    // The messages of either script add up to 800 MiB.
-    assert!(node.resident_bytes_max() < 400 << 20, "{}", node.resident_bytes_max());
 }
 
 #[test]

@@ -80,6 +80,7 @@ async fn errors_become_problem_documents() {
 }
 
 #[tokio::test]
+#[ignore = "too slow for `cargo test`"]
 async fn an_oversized_reply_becomes_an_error() {
     let fixture = Fixture::new();
     fixture.command(&["SETRANGE", "k", "40000000", "x"]);

@@ -77,6 +77,7 @@ pub(super) fn measure(seed: u64, nodes: usize) -> String {
 /// `SIMULATION_SIZES=3,5,9,17,33 cargo test -p hypercache-cluster clusters_of_many_nodes -- --nocapture` prints a
 /// table.
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn clusters_of_many_nodes_form_and_survive_a_failure() {
     let sizes = std::env::var("SIMULATION_SIZES").unwrap_or_else(|_| "5".to_owned());
     println!("| nodes | serve after, s | unavailable for, s | gossip, KB/s | requests, KB/s |");

@@ -71,6 +71,7 @@ fn the_culprit_of_a_generated_shift_comes_first() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn noise_deployments_cycles_and_scaling_out_are_not_findings() {
     let (mut alarms, mut listed) = (Vec::new(), 0);
     for seed in 100..200 {

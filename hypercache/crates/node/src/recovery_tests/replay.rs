@@ -262,6 +262,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "too slow for `cargo test`"]
     fn replay_reproduces_whole_sessions((stream, snapshot_at) in streams()) {
         check(Eviction::Session, stream, snapshot_at)?;
     }

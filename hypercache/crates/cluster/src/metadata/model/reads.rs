@@ -128,15 +128,12 @@ fn with_reads(nodes: usize, failures: u8, flaw: InjectedBug) -> Model {
     Model { nodes, failures, flaw, begins_alone: false, has_reads: true, may_unassign: false }
 }
 
-mod slow {
-    use super::*;
-
-    #[test]
-    fn no_order_of_events_lets_a_replica_serve_a_stale_read() {
-        let found = with_reads(2, 1, InjectedBug::None).search();
-        println!("{found:?} states");
-        assert!(found.is_ok_and(|states| states > 1000));
-    }
+#[test]
+#[ignore = "too slow for `cargo test`"]
+fn no_order_of_events_lets_a_replica_serve_a_stale_read() {
+    let found = with_reads(2, 1, InjectedBug::None).search();
+    println!("{found:?} states");
+    assert!(found.is_ok_and(|states| states > 1000));
 }
 
 /// Takes minutes and some gigabytes.

@@ -50,6 +50,7 @@ fn mean_error(trace: &[Reference], between_ticks: usize) -> f64 {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn curves_of_synthetic_traces_match_simulated_caches() {
     for (name, trace, most) in [
         ("zipf 0.8", traces::zipf(0.8, 40_000, 100_000, 1), 0.02),
@@ -73,6 +74,7 @@ fn the_curve_of_a_small_store_is_exact_up_to_its_bins() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn a_busy_store_samples_fewer_keys_and_stays_accurate() {
     let trace = traces::zipf(0.9, 5000, 250_000, 6);
     let curve = sampled(&trace, usize::MAX);

@@ -250,6 +250,7 @@ impl Pair {
 proptest! {
     /// Compares with a simple model, and checks the index against a recount.
     #[test]
+    #[ignore = "too slow for `cargo test`"]
     fn sessions_expire_and_are_evicted_atomically(steps in prop::collection::vec(step(), 1..400)) {
         let mut pair = Pair::new();
         for step in &steps {

@@ -489,15 +489,12 @@ fn one_burst_of_evictions_is_critical_unless_the_keys_are_a_cache() {
     assert!(judge(&world.nodes()).is_empty());
 }
 
-mod slow {
-    use super::*;
-
-    #[test]
-    fn job_libraries_and_sessions_stay_healthy_past_the_second_scale() {
-        let mut world = World::new();
-        world.pass(400, 10, |world| [bullmq, celery, django_session].iter().for_each(|step| step(world)));
-        world.expect(&[]);
-    }
+#[test]
+#[ignore = "too slow for `cargo test`"]
+fn job_libraries_and_sessions_stay_healthy_past_the_second_scale() {
+    let mut world = World::new();
+    world.pass(400, 10, |world| [bullmq, celery, django_session].iter().for_each(|step| step(world)));
+    world.expect(&[]);
 }
 
 #[test]

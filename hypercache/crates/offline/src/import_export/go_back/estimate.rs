@@ -1,7 +1,7 @@
 //! Estimates the `used_memory` that a key takes in Redis after it is loaded from an RDB file.
 //!
 //! The sizes follow the data structures of Redis 7.0, Redis 8.8 and Valkey 9.1 with jemalloc, and are rounded up. The
-//! tests in `tests/node/import/service/room.rs` compare them with those servers.
+//! tests in `tests/peers_slow/import/service/room.rs` compare them with those servers.
 
 use std::collections::BTreeMap;
 

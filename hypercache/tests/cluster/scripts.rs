@@ -1,0 +1,3 @@
+//! Scripts and functions, over real connections.
+
+mod shutdown;

@@ -1,0 +1,10 @@
+//! Backup, restore, import and export between clusters and standalone nodes.
+
+mod failures;
+mod large;
+#[cfg(target_os = "linux")]
+mod merge;
+mod offline;
+mod redis_8;
+mod room;
+mod scheduled;

@@ -1,0 +1,3 @@
+//! The Sentinel protocol. `tests/clients/sentinel` runs real client libraries.
+
+mod port;

@@ -1,0 +1,3 @@
+//! Value compression together with limits, restarts, replication and backups.
+
+mod against_redis;

@@ -1,0 +1,4 @@
+//! Comparisons that go through a cluster.
+
+mod transfer;
+mod unsharded;

@@ -1,0 +1,34 @@
+//! Tests of real nodes that take too long for `cargo test`.
+
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test that called it")]
+
+#[path = "../support/mod.rs"]
+pub mod support;
+
+#[cfg(target_os = "linux")]
+mod client_tables;
+mod command_telemetry;
+mod comparison;
+mod compression;
+mod compression_reports;
+mod crashes;
+#[cfg(target_os = "linux")]
+mod culprits;
+mod history;
+mod hostile;
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+mod huge_pages;
+mod import;
+mod incidents;
+mod key_privacy;
+mod memory;
+mod observe;
+mod otlp;
+mod protected_prefixes;
+mod queues;
+mod redis_replication;
+mod remedies;
+mod scheduled_backups;
+mod scripts;
+#[cfg(target_os = "linux")]
+mod search_aggregations;

@@ -1,0 +1,3 @@
+//! Replication from and to real Redis and Valkey servers, `MIGRATE`, and `hypercache migrate`.
+
+mod hostile;
