@@ -50,7 +50,7 @@ for index in "${!directories[@]}"; do
 done
 
 environment=(PATH="$home/bin" HOME="$home" CARGO_HOME="$cargo_home" CARGO_NET_OFFLINE=true)
-for name in "${!CARGO_@}" "${!EMITTED_@}"; do
+for name in "${!CARGO_@}" "${!TEST_TIMES@}"; do
   environment+=("$name=${!name}")
 done
 exec "${as_user[@]}" env --ignore-environment --chdir "$PWD" "${environment[@]}" "$@"

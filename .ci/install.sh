@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Installs the missing programs of all suites, from Debian or conda-forge as scripts/ci/requirements.sh says.
+# Installs the missing programs among these needs, from Debian or conda-forge as scripts/ci/requirements.sh says.
 # Programs from conda-forge are linked into DIRECTORY/bin, which the caller puts first on the PATH.
 set -euo pipefail
-tools=$(realpath --canonicalize-missing "${1:?Usage: install.sh DIRECTORY}")
+tools=$(realpath --canonicalize-missing "${1:?Usage: install.sh DIRECTORY "NEED ..."}")
 mkdir -p "$tools/bin"
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-source scripts/ci/suites.sh
+source scripts/ci/requirements.sh
 
 # Each package has its own prefix, and only the named programs are linked: Valkey must not shadow redis-server.
 from_conda() { # package=version, program[:link] ...
@@ -22,15 +22,14 @@ from_conda() { # package=version, program[:link] ...
   hash -r
 }
 
-# shellcheck disable=SC2317 # each_suite calls it
-print_needs() { tr ' ' '\n' <<<"$5"; }
 packages=()
-for need in $(each_suite print_needs | sort --unique); do
+for need in $2; do
   ! is_available "$need" || continue
   read -r -a package <<<"$(package_of "$need")"
   case ${package[0]:-} in
     debian) packages+=("${package[1]}") ;;
     conda-forge) from_conda "${package[@]:1}" ;;
+    crates.io) cargo install --quiet --locked --debug --root "$tools" --target-dir "$tools/build" "${package[1]}" ;;
   esac
 done
 if [ ${#packages[@]} -gt 0 ]; then
@@ -40,5 +39,5 @@ if [ ${#packages[@]} -gt 0 ]; then
   DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
 fi
 # Debian 13 has a later version.
-is_available redis-7.0 || from_conda redis-server=7.0 redis-server
-is_available promtool-3 || scripts/ci/install-promtool.sh "$tools/bin/promtool"
+[[ $2 != *redis-7.0* ]] || is_available redis-7.0 || from_conda redis-server=7.0 redis-server
+[[ $2 != *promtool-3* ]] || is_available promtool-3 || scripts/ci/install-promtool.sh "$tools/bin/promtool"

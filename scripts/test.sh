@@ -5,32 +5,30 @@ scripts=$(dirname "${BASH_SOURCE[0]}")
 
 usage() {
   cat <<'HELP'
-Usage: test.sh [--quick | --repeat N [--busy] [GROUP ...] | --full [SUITE ...] | --list | --help]
+Usage: test.sh [--quick | --changed [COMMIT] | --full [SUITE ...] | --list | --help]
+       test.sh --repeat N [--busy] [ARGUMENT ...]
        test.sh TEST [--help] [ARGUMENT ...]
 
-Runs the unit, property, simulation and released-data tests, and tests a real node and a real
-cluster. That needs only Rust, a C compiler and make. Each test runs once, with fixed seeds (see
-test.sh rust-tests --help).
+Without arguments, checks the toolchain and runs `cargo test`.
 
   --quick             also run rustfmt and clippy
-  --repeat N [--busy] [GROUP ...]
-                      build, then run these groups of rust-tests N times (default: basic, the
-                      tests above). Lists the failed tests of each round, keeps the output of failed
-                      rounds in target/repeat, and fails if any round did. Do not edit the checkout
-                      meanwhile. --busy keeps every core busy beside the tests.
-  --full [SUITE ...]  run these suites instead (default: all). The name "ci" selects the suites that
-                      .ci/run adds. Missing programs are reported before anything runs, and a
-                      check that is skipped fails the run. Requires Linux.
-  --list              list the suites and what each needs, and the tests
-  TEST [ARGUMENT ...] run one test or drill with these arguments. Most suites run one of them with
-                      fixed arguments on a release build.
+  --changed [COMMIT]  list the suites that the changes since this commit need, uncommitted ones included.
+                      The default is where this branch left its upstream or main. If nothing has
+                      changed since then, the change is the last commit.
+  --full [SUITE ...]  run these suites (default: all), one command at a time. Missing programs are
+                      reported before anything runs, and a check that is skipped fails the run. The
+                      duration of each command and each Rust test is written to target/tmp/times.
+                      Requires Linux.
+  --list              list the suites with their needs and commands, and the tests
+  --repeat N [--busy] [ARGUMENT ...]
+                      run `cargo test` with these arguments N times. Lists the failed tests of each round,
+                      keeps the output of failed rounds in target/repeat, and fails if any round did. Do
+                      not edit the checkout meanwhile. --busy keeps every core busy beside the tests.
+  TEST [ARGUMENT ...] run one of the scripts that the suites use, with these arguments
 
-Environment, with --full:
-  BINARY, LOADGEN   the programs to test (default: one release build for all suites)
-  SUITE_JOBS        how many suites run concurrently (default: 2)
-
-Environment, with --repeat: that of rust-tests, and
-  BUSY_CORES        how many cores --busy keeps busy (default: all)
+Environment:
+  BINARY, LOADGEN     the programs to test (default, with --full: one release build for all suites)
+  BUSY_CORES          how many cores --busy keeps busy (default: all)
 HELP
 }
 
@@ -43,13 +41,16 @@ list_tests() {
   done
 }
 
+reject() { echo "test.sh: unknown argument $1 (see --help)" >&2; exit 2; }
+
 mode=${1:-}
 case $mode in
   --help | -h) usage; list_tests; exit 0 ;;
   --full | --repeat) shift ;;
-  '' | --quick | --list) [ $# -le 1 ] || { echo "test.sh: unknown argument $2 (see --help)" >&2; exit 2; } ;;
+  --changed) [ $# -le 2 ] || reject "$3"; exec "$scripts/ci/run-suites.sh" "$@" ;;
+  '' | --quick | --list) [ $# -le 1 ] || reject "$2" ;;
   *)
-    [[ $mode != */* && -f $scripts/test/$mode.sh ]] || { echo "test.sh: unknown argument $mode (see --help)" >&2; exit 2; }
+    [[ $mode != */* && -f $scripts/test/$mode.sh ]] || reject "$mode"
     shift
     # Some tests resolve paths against the caller's directory.
     exec "$scripts/test/$mode.sh" "$@"
@@ -69,5 +70,5 @@ case $mode in
   --repeat) exec scripts/ci/repeat-tests.sh "$@" ;;
   --quick) scripts/ci/rust-lint.sh ;;
 esac
-scripts/test/rust-tests.sh basic
-echo "PASSED in $SECONDS s. Further suites: scripts/test.sh --list"
+cargo test --locked --quiet --no-fail-fast
+echo "PASSED in $SECONDS s. The suites that your change also needs: scripts/test.sh --changed"

@@ -32,7 +32,7 @@ jobs:
           scripts/ci/release-notes.sh "$GITHUB_REF_NAME"
           echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
       - uses: ./.github/actions/rust
-      - run: scripts/test.sh
+      - run: cargo test --locked
 
   build:
     needs: verify

@@ -1,4 +1,4 @@
-# Pushes and pull requests run the first two test tiers. The weekly run and manual runs run every suite.
+# Pushes and pull requests run the gate. The weekly run and manual runs add every suite.
 name: Test
 
 on:
@@ -29,7 +29,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/rust
-      - run: PATH="$HOME/.cargo/bin:/usr/bin:/bin" scripts/test.sh
+      - run: PATH="$HOME/.cargo/bin:/usr/bin:/bin" cargo test --locked
 
   ci:
     runs-on: ubuntu-24.04
@@ -39,7 +39,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier releases.
+          # The upgrade tests build the last release.
           fetch-depth: 0
           persist-credentials: false
       - name: Free disk space
@@ -78,8 +78,8 @@ jobs:
           restore-keys: ci-${{ runner.arch }}-
       - name: Run .ci/run
         run: |
-          arguments=()
-          if [ "$FULL" = true ]; then arguments=(--full); fi
-          sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "BUILD_COMMIT=$BUILD_COMMIT" .ci/run "${arguments[@]}"
+          run=(sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "BUILD_COMMIT=$BUILD_COMMIT" .ci/run)
+          "${run[@]}"
+          if [ "$FULL" = true ]; then "${run[@]}" --full; fi
       - name: Make the files that root created readable for the cache
         run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/hypercache-ci ~/.cargo .

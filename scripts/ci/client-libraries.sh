@@ -4,38 +4,29 @@
 
 root=$PWD
 source "$root/scripts/lib/programs.sh"
-source "$root/scripts/lib/await-node.sh"
 source "$root/scripts/lib/own-processes.sh"
 source "$root/scripts/ci/install-libraries.sh"
+source "$root/scripts/ci/requirements.sh"
 home=$target/compat
 # The suites that have their own virtual environment also import scripts/harness.
 export PYTHONPATH=$root/scripts PYTHONDONTWRITEBYTECODE=1
 
-missing() { # command ...: the first that is not there
-  local tool
-  for tool in "$@"; do
-    command -v "$tool" >/dev/null 2>&1 || { echo "$tool is not installed"; return; }
+# Waits until a node is ready; where it listens is in `resp` and `http` then. Ends the script where it does not start.
+resp='' http=''
+await_node() { # binary, process, file of its standard error, what to call it
+  local line='' deadline=$((SECONDS + 60))
+  while [ -z "$line" ] || ! "$1" healthcheck --url "http://$http/health/ready" >/dev/null 2>&1; do
+    if ! kill -0 "$2" 2>/dev/null || [ "$SECONDS" -ge "$deadline" ]; then
+      echo "error: $4 did not start:" >&2
+      cat "$3" >&2
+      exit 1
+    fi
+    sleep 0.05
+    line=$(grep -m 1 'RESP on .*, HTTP on ' "$3" || true)
+    http=${line##*HTTP on }
+    resp=${line##*RESP on }
+    resp=${resp%%,*}
   done
-}
-
-lack_of() { # runtime: what keeps it from being used here
-  local lack=''
-  case $1 in
-    python)
-      lack=$(missing python3)
-      [ -n "$lack" ] || python3 -c 'import ensurepip, venv' 2>/dev/null || lack='python3 has no venv module'
-      ;;
-    node)
-      lack=$(missing node npm)
-      if [ -z "$lack" ] && [ "$(node -p 'process.versions.node.split(".")[0]')" -lt 26 ]; then
-        lack="node is $(node --version), but 26 or later is required"
-      fi
-      ;;
-    ruby) lack=$(missing ruby sidekiq) ;;
-    go) lack=$(missing go) ;;
-    java) lack=$(missing javac java mvn) ;;
-  esac
-  echo "$lack"
 }
 
 # Starts a node; where it listens is in `resp` and `http` then.
@@ -119,15 +110,15 @@ java_here() { # folder that was built, class and its arguments
   java -cp "$1/target/classes:$1/target/libraries/*" "${@:2}"
 }
 
-# Runs suites: for each there are `prepare_…` and `run_…`, and `absent` tells what it lacks. Each suite runs once.
+# Runs suites: for each there are `prepare_…` and `run_…`, and `needs` lists its programs. Each suite runs once.
 # The script fails if any suite fails. Failures are printed last, because a long log is cut to its last lines.
 title='' closing=() failures=()
 suite() { # name
   local name=$1 lack code log=$folder/$1.log began=$SECONDS
-  lack=$(absent "$name")
+  lack=$(missing_of "$(needs "$name")")
   if [ -n "$lack" ]; then
     if [ "${CI:-}" = true ]; then
-      failures+=("FAIL  $title: $name: $lack, and CI requires it")
+      failures+=("FAIL  $title: $name: $lack")
     else
       closing+=("skipped: $title: $name: $lack")
     fi

@@ -224,8 +224,7 @@ class Others(Service):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="run only the most common cases")
     parser.add_argument("--image", help="test this image instead of building one")
     options = parser.parse_args()
     Service.image = options.image or build()
-    unittest.main(defaultTest=["Common"] if options.quick else ["Common", "Others"], argv=sys.argv[:1], verbosity=2)
+    unittest.main(defaultTest=["Common", "Others"], argv=sys.argv[:1], verbosity=2)

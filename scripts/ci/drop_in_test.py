@@ -530,12 +530,11 @@ def build() -> str:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="run only the most common services")
     parser.add_argument("--image", help="test this image instead of building one")
     parser.add_argument("group", nargs="*", help="run only these classes of tests")
     options = parser.parse_args()
     Services.image = options.image or build()
-    groups = [CommonServices] if options.quick else Services.__subclasses__()
-    assert options.quick or {name for group in groups for name in group.names} == set(SERVICES)
-    tests = [group.__name__ for group in groups] + ([] if options.quick else [Replication.__name__])
+    groups = Services.__subclasses__()
+    assert {name for group in groups for name in group.names} == set(SERVICES)
+    tests = [group.__name__ for group in groups] + [Replication.__name__]
     unittest.main(defaultTest=options.group or tests, argv=sys.argv[:1], verbosity=2)

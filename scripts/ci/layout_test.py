@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import tomllib
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -56,6 +57,22 @@ class Layout(unittest.TestCase):
     def test_the_suites_and_the_manual_name_tests_that_exist(self):
         named = {name for file in files("scripts/ci/suites.sh", "*.md") for name in TEST_NAME.findall(file.read_text())}
         self.assertEqual(named, {file.stem for file in files("scripts/test/*.sh")})
+
+    def test_every_test_target_and_python_test_is_run(self):
+        runners = files(".ci/run", "scripts/ci/suites.sh", "scripts/ci/helm-test.sh", "scripts/test/*.sh")
+        commands = "".join(file.read_text() for file in runners)
+        manifests = [tomllib.loads(file.read_text()) for file in files("hypercache/Cargo.toml", "loadgen/Cargo.toml")]
+        targets = {target["name"] for manifest in manifests for target in manifest["test"]}
+        # run-suites.sh adds the catalogue.
+        self.assertEqual(targets - set(re.findall(r"--test (\w+)", commands)), {"catalogue"})
+        self.assertEqual([file.name for file in files("scripts/ci/*_test.py") if file.name not in commands], [])
+
+    def test_every_path_of_a_suite_matches_a_file(self):
+        script = 'source scripts/ci/suites.sh; show() { printf "%s\\n" "${paths[@]#:!}"; }; each_suite show'
+        paths = subprocess.check_output(["bash", "-c", script], cwd=ROOT, text=True).split()
+        self.assertIn("Cargo.lock", paths)
+        for path in set(paths):
+            files(path)
 
     def test_every_test_is_listed_and_receives_its_arguments(self):
         listed = self.run_elsewhere(ROOT / "scripts/test.sh", "--list").split("\nTEST ")[1]

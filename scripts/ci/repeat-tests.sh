@@ -7,25 +7,19 @@ usage_error() { echo "test.sh: $1 (see --help)" >&2; exit 2; }
 is_count() { [[ $1 =~ ^[1-9][0-9]{0,5}$ ]]; }
 
 case ${1:-} in
-  --help | -h) echo "Usage: repeat-tests.sh ROUNDS [--busy] [GROUP ...]    See scripts/test.sh --help."; exit 0 ;;
+  --help | -h) echo "Usage: repeat-tests.sh ROUNDS [--busy] [ARGUMENT ...]    See scripts/test.sh --help."; exit 0 ;;
 esac
 rounds=${1:-}
 is_count "$rounds" || usage_error "--repeat needs a number of rounds from 1 to 999999, not '$rounds'"
 shift
-busy_cores=0 groups=()
-for argument in "$@"; do
-  case $argument in
-    --busy)
-      busy_cores=${BUSY_CORES:-$(getconf _NPROCESSORS_ONLN)}
-      is_count "$busy_cores" || usage_error "BUSY_CORES must be a positive number, not '$busy_cores'"
-      ;;
-    -*) usage_error "unknown argument $argument" ;;
-    *) groups+=("$argument") ;;
-  esac
-done
-[ ${#groups[@]} != 0 ] || groups=(basic)
+busy_cores=0
+if [ "${1:-}" = --busy ]; then
+  shift
+  busy_cores=${BUSY_CORES:-$(getconf _NPROCESSORS_ONLN)}
+  is_count "$busy_cores" || usage_error "BUSY_CORES must be a positive number, not '$busy_cores'"
+fi
 
-scripts/test.sh rust-tests --no-run "${groups[@]}"
+cargo test --locked --no-run "$@"
 mkdir -p "${CARGO_TARGET_DIR:-target}/repeat"
 logs=$(mktemp -d "${CARGO_TARGET_DIR:-target}/repeat/$(date +%Y%m%d-%H%M%S).XXXXXX")
 finished=0 failed=0 failures='' busy_loops=''
@@ -59,13 +53,13 @@ done
 
 for ((round = 1; round <= rounds; round++)); do
   log=$logs/round-$round.log began=$SECONDS
-  if scripts/test.sh rust-tests "${groups[@]}" >"$log" 2>&1; then
+  if cargo test --locked --quiet --no-fail-fast "$@" >"$log" 2>&1 && grep -q '^test result: ok\. [1-9]' "$log"; then
     echo "round $round of $rounds passed in $((SECONDS - began)) s"
     rm "$log"
   else
     echo "round $round of $rounds FAILED in $((SECONDS - began)) s: $log"
     names=$(failed_tests "$log")
-    while read -r name; do failures+="round $round: $name"$'\n'; done <<<"${names:-failed without naming a test}"
+    while read -r name; do failures+="round $round: $name"$'\n'; done <<<"${names:-a test program crashed, or no test ran}"
     failed=$((failed + 1))
   fi
   finished=$round

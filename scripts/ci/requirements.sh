@@ -36,7 +36,8 @@ is_available() { # need
   esac >/dev/null 2>&1
 }
 
-# Prints "debian PACKAGE", "conda-forge PACKAGE PROGRAM[:LINK] ...", or nothing if no package provides the need.
+# Prints "debian PACKAGE", "conda-forge PACKAGE PROGRAM[:LINK] ...", "crates.io CRATE", or nothing if no package provides
+# the need.
 package_of() { # need
   case $1 in
     release | image | compose | root | micromamba | apt-get | promtool-3 | mvn) ;;
@@ -50,6 +51,7 @@ package_of() { # need
     weed) echo conda-forge seaweedfs=4.18 weed ;;
     helm) echo conda-forge kubernetes-helm=4 helm ;;
     actionlint) echo conda-forge actionlint actionlint ;;
+    cargo-hakari) echo crates.io cargo-hakari ;;
     redis-7.0) echo debian redis-server ;;
     redis-cli | redis-benchmark) echo debian redis-tools ;;
     perf) echo debian linux-perf ;;
@@ -79,4 +81,10 @@ how_to_get() { # need
     redis-8.8) echo "Redis 8.8 ($origin: $package), as redis-server-8.8 or in REDIS8_SERVER" ;;
     *) echo "$1${origin:+ ($origin: $package)}" ;;
   esac
+}
+
+# Prints a line for each of these needs that is not met.
+missing_of() { # "need ..."
+  local need
+  for need in $1; do is_available "$need" || echo "missing: $(how_to_get "$need")"; done
 }

@@ -1,74 +1,82 @@
 #!/usr/bin/env bash
-# Implements `scripts/test.sh --full`: runs the suites that suites.sh defines.
+# Implements --full, --list and --changed of scripts/test.sh, for the suites that suites.sh defines.
 # shellcheck disable=SC2317 # each_suite calls these functions
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-source scripts/ci/checks.sh
 source scripts/ci/suites.sh
-
-print_suite() { printf '%-19s %-5s %s\n%26s%s\n' "$1" "$2" "$6" '' "needs: ${5:-nothing more}"; }
-case ${1:-} in
-  --help | -h) echo "Usage: run-suites.sh [--list | SUITE ...]    See scripts/test.sh --help."; exit 0 ;;
-  --list) printf '%-19s %-5s %s\n' SUITE TIER CONTENT; each_suite print_suite; exit 0 ;;
-esac
 
 contains() { [[ " $1 " == *" $2 "* ]]; } # list, word
 
-selected='' needs=''
-select_suite() {
-  case $name/$2 in all/* | ci/2 | "$1"/*) is_known=true ;; *) return 0 ;; esac
-  if [ "${CI_SKIP_SMOKE:-}" = 1 ] && [ "$name" != "$1" ] && contains "$5" image; then
-    echo "CI_SKIP_SMOKE=1 deselects the suite $1"
-  elif ! contains "$selected" "$1"; then
-    selected+=" $1" needs+=" $5"
-  fi
+print_suite() {
+  printf '%-14s %s\n' "$suite" "$about"
+  printf '%17s%s\n' '' "needs: $needs" | fmt --width=120
+  printf '                 $ %s\n' "${commands[@]}"
 }
-for name in "${@:-all}"; do
-  is_known=false
-  each_suite select_suite
-  $is_known || { echo "error: there is no suite $name (see scripts/test.sh --list)" >&2; exit 2; }
-done
-if contains "$selected" catalogue; then
-  for name in $RUST_SUITES; do
-    # A caller that sets the directory has recorded tier 1 in it.
-    [[ $name == basic && -n ${EMITTED_TELEMETRY_DIR:-} ]] || each_suite select_suite
-  done
-  [ -n "${EMITTED_TELEMETRY_DIR:-}" ] || record_emitted_telemetry
-fi
 
-missing=$(for name in $selected; do missing_for "$name"; done)
+print_if_changed() {
+  local files
+  [ ${#paths[@]} -gt 0 ] || return 0
+  files=$(git diff --name-only --no-renames "$base" -- "${paths[@]}" && git ls-files --others --exclude-standard -- "${paths[@]}")
+  [ -n "$files" ] || return 0
+  printf '%-14s %s\n' "$suite" "$(awk 'NR == 1 { first = $0 } END { print first (NR > 1 ? " and " NR - 1 " more" : "") }' <<<"$files")"
+  selected+=" $suite"
+}
+
+list_changed() { # [commit]
+  if [ $# = 1 ]; then
+    base=$(git merge-base HEAD "$1" 2>/dev/null) || { echo "error: $1 is not a commit of this branch's history" >&2; exit 2; }
+  else
+    base=$(git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD main 2>/dev/null || git rev-parse HEAD)
+    # With nothing pending, the change is the last commit.
+    [[ $base != $(git rev-parse HEAD) || -n $(git status --porcelain) ]] || base=$(git rev-parse HEAD~)
+  fi
+  git --no-pager log -1 --format='Changes since %h (%s):' "$base"
+  each_suite print_if_changed
+  if [ -n "$selected" ]; then echo "Run .ci/run, and: scripts/test.sh --full$selected"; else echo "Run .ci/run. No other suite is needed."; fi
+}
+
+selected=''
+case ${1:-} in
+  --help | -h) echo "Usage: run-suites.sh [--list | --changed [COMMIT] | SUITE ...]    See scripts/test.sh --help."; exit 0 ;;
+  --list) each_suite print_suite; exit 0 ;;
+  --changed) list_changed "${@:2}"; exit 0 ;;
+esac
+
+wanted=$(needs_of "$@")
+missing=$(missing_of "$wanted")
 if [ -n "$missing" ]; then
   printf '%s\n' "$missing" "error: nothing was run. As root on Debian, .ci/run --full [SUITE ...] installs the programs first." >&2
   exit 1
 fi
-jobs=${SUITE_JOBS:-2}
-[[ $jobs =~ ^[1-9][0-9]*$ ]] || { echo "error: SUITE_JOBS must be a positive integer" >&2; exit 2; }
 
-# A check that is skipped fails.
-export CI=true
-list_skips_at_exit
-
-target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+source scripts/ci/checks.sh
+begin_checks
 programs=$target/release
-if contains "$needs" image; then
-  step "release build, in the image"
+if contains "$wanted" image; then
   programs=$target/image
-  scripts/ci/build-image.sh "$programs"
-elif contains "$needs" release && [[ -z ${BINARY:-} || -z ${LOADGEN:-} ]]; then
-  step "release build"
-  cargo build --release --locked --bin hypercache --bin loadgen
+  check build 70m "scripts/ci/build-image.sh ${programs@Q}"
+elif contains "$wanted" release && [[ -z ${BINARY:-} || -z ${LOADGEN:-} ]]; then
+  check build 70m 'cargo build --release --locked --bin hypercache --bin loadgen'
 fi
-end_step
-BINARY=$(realpath --canonicalize-missing "${BINARY:-$programs/hypercache}")
-LOADGEN=$(realpath --canonicalize-missing "${LOADGEN:-$programs/loadgen}")
-export BINARY LOADGEN
+[ -z "$failures" ] || end_checks
+release_node=$(realpath --canonicalize-missing "${BINARY:-$programs/hypercache}")
+release_loadgen=$(realpath --canonicalize-missing "${LOADGEN:-$programs/loadgen}")
 
-start_suite() {
-  contains "$selected" "$1" || return 0
-  if [ "$3" = alone ]; then await_at_most 0; else await_at_most $((jobs - 1)); fi
-  echo "started at $SECONDS s: $1"
-  in_background "$1" "$4" bash -euo pipefail -c "$7"
-  [ "$3" != alone ] || await_at_most 0
+# What an earlier run recorded must not count for the catalogue.
+emitted=$target/tmp/emitted-telemetry
+rm -rf "$emitted"
+
+run_suite() {
+  [ -z "$selected" ] || contains "$selected" "$suite" || return 0
+  unset BINARY LOADGEN EMITTED_TELEMETRY_DIR
+  if contains "$needs" release || contains "$needs" image; then export BINARY=$release_node LOADGEN=$release_loadgen; fi
+  if contains 'node cluster' "$suite"; then export EMITTED_TELEMETRY_DIR=$emitted; fi
+  check_suite
 }
-each_suite start_suite
-await_background
+selected=$*
+each_suite run_suite
+# Only both suites together emit everything.
+if [ -z "$selected" ] || { contains "$selected" node && contains "$selected" cluster; }; then
+  EMITTED_TELEMETRY_DIR=$emitted check cluster 20m 'cargo test --locked --test catalogue -- --show-output'
+fi
+end_checks

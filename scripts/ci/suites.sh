@@ -1,205 +1,217 @@
-# shellcheck shell=bash
-# To be sourced: the suites of `scripts/test.sh --full`, in the order in which they start.
-#
-# Tier 1 is scripts/test.sh, tier 2 is what .ci/run adds, and tier 3 runs only with --full. A "shared" suite runs beside
-# others. One that is "alone" compares times or rates, or needs the whole machine. requirements.sh defines the needs.
+# shellcheck shell=bash disable=SC2016,SC2034 # a command's own shell expands it, and the callers read the variables
+# To be sourced: the suites of `scripts/test.sh --full`, in the order in which they run.
 
 # shellcheck source=scripts/ci/requirements.sh
 source "$(dirname "${BASH_SOURCE[0]}")/requirements.sh"
 
-# The suites whose nodes record telemetry for the "catalogue" suite.
-# shellcheck disable=SC2034 # the callers use it
-RUST_SUITES='basic cluster differential tools privileged slow'
-
-# Calls a function for each suite, with: name, tier, mode, time limit, needs, description, command.
+# Calls a function for each suite, with these variables:
+#   suite, about   its name and its content
+#   needs          programs, as in requirements.sh. With "release" or "image", BINARY and LOADGEN are release builds.
+#   paths          Git pathspecs of the files whose change needs it
+#   limit          the time after which one of its commands counts as hung
+#   commands       they run in turn, also after a failure
 each_suite() {
-  local runtimes='python3 venv node npm go javac mvn'
-  $1 basic 1 shared 45m '' \
-    'Unit, property, simulation and released-data tests; a node and a cluster' \
-    'env -u BINARY scripts/test.sh rust-tests basic'
-  $1 cluster 2 shared 30m 'release' \
-    'Failover, recovery, migration and routing' \
-    'scripts/test.sh rust-tests cluster'
-  $1 differential 2 shared 30m 'release redis-7.0 redis-8.8 valkey-9.1 redis-cli python3' \
-    'Replies, files and replication against Redis and Valkey' \
-    'scripts/test.sh rust-tests differential'
-  $1 tools 2 shared 30m 'release redis-7.0 redis-cli curl openssl python3 prometheus promtool' \
-    'Rust tests that use other programs' \
-    'scripts/test.sh rust-tests tools'
-  $1 privileged 2 shared 30m 'release root' \
-    'Rust tests that need root' \
-    'scripts/test.sh rust-tests privileged'
-  $1 slow 2 shared 30m 'release' \
-    'Integration tests that are too slow for tier 1' \
-    'scripts/test.sh rust-tests slow'
-  $1 rust-lint 2 shared 30m '' \
-    'rustfmt and clippy' \
-    'nice scripts/ci/rust-lint.sh'
-  $1 clients 2 shared 30m "release $runtimes sidekiq chromium ip redis-7.0 redis-cli curl openssl" \
-    'Client libraries, applications and the console' \
-    'scripts/test.sh compat'
-  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny bsdtar perl promtool-3 amtool helm compose actionlint redis-7.0' \
-    'Licences; scripts, workflows, dashboards, alert rules, the Helm chart and compose files' \
-    'nice scripts/ci/static-checks.sh'
-  $1 upgrade 2 shared 30m 'release git' \
-    'A rolling upgrade from the last release' \
+  local suite about needs paths limit commands
+  local crates=hypercache/crates tests=hypercache/tests python=scripts/lib/python.sh
+  local peers='redis-7.0 redis-8.8 valkey-9.1' runtimes='python3 venv node npm go javac mvn'
+  local rust_tests=("$tests/support" hypercache/test-support Cargo.lock) python_tests=(scripts/{harness,lib})
+
+  suite=lint about='Formatting, linters, types and licences. .ci/run includes it.' limit=30m
+  needs='git python3 venv node npm shellcheck cargo-deny actionlint'
+  paths=()
+  commands=(
+    scripts/ci/rust-lint.sh
+    'scripts/test.sh lint'
+    'git ls-files "*.sh" .ci/run | xargs shellcheck --external-sources'
+    actionlint
+    'cargo deny --locked check --allow duplicate licenses bans sources'
+    'python3 scripts/generate/build_manual.py --check'
+    "$python scripts/ci/layout_test.py"
+  )
+  $1
+
+  suite=node about='One node: slow tests, tests with root or other programs, replication with Redis, backups to S3' limit=40m
+  needs="release root $peers redis-cli curl openssl python3 prometheus promtool weed"
+  paths=(
+    hypercache/{src,lua} "$crates" ":!$crates/"{cluster,replication,routing,transport} "${rust_tests[@]}"
+    "$tests"/{catalogue,peers_slow,privileged,s3,slow,tools} deploy/docker 'scripts/*-persistence.sh' scripts/rolling-restart.sh
+  )
+  commands=(
+    'cargo test --locked --no-fail-fast --lib --workspace --exclude hypercache-cluster -- --ignored'
+    'cargo test --locked --no-fail-fast --test node --test peers'
+    'cargo test --locked --no-fail-fast --test slow --test tools --test privileged'
+    'cargo test --locked --test peers_slow'
+    'cargo test --locked --test s3'
+  )
+  $1
+
+  suite=cluster about='Real clusters, and the rolling upgrade from the last release' limit=60m
+  needs='release git'
+  paths=(
+    "$crates"/{admin,backup,cluster,durability,engine,node,persistence,recovery,replication,routing,store,telemetry,transport}
+    "${rust_tests[@]}" "$tests"/{catalogue,cluster,upgrade} scripts/test/rolling-upgrade.sh
+  )
+  commands=(
+    # On a release build, these tests mostly wait.
+    'CONCURRENT_CLUSTERS=$(nproc) cargo test --locked --no-fail-fast --test cluster_smoke --test cluster'
     'scripts/test.sh rolling-upgrade'
-  $1 drop-in 2 shared 20m 'image compose root python3 openssl redis-7.0 redis-8.8 valkey-9.1' \
-    'The most common Redis services in the image that replaces Redis' \
-    'python3 scripts/ci/drop_in_test.py --quick
-     python3 scripts/ci/drop_in_data_test.py --quick --image hypercache:redis'
-  $1 drop-in-all 3 shared 30m 'image compose root git python3 openssl redis-7.0 redis-8.8 valkey-9.1' \
-    'The same with more shells, volume owners, capabilities and shared networks; what rebuilds the image' \
-    'python3 scripts/ci/drop_in_test.py
-     python3 scripts/ci/drop_in_data_test.py --image hypercache:redis
-     python3 scripts/ci/rebuild_test.py'
-  $1 documents 3 shared 20m 'release root git python3 ip jq curl redis-cli redis-7.0' \
-    'The commands in the documentation, and rustdoc' \
-    'RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet
-     python3 scripts/ci/documents_test.py'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 instructions 3 alone 20m 'release python3 valgrind' \
-    'Instruction budgets per command' \
-    'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 replication-counts 3 alone 10m 'release root python3 perf redis-benchmark' \
-    'Budgets for the wake-ups and system calls of a replicated write' \
-    'python3 scripts/bench/replication_counts.py --node "$BINARY" --check'
-  $1 slow-unit 3 shared 60m '' \
-    'Unit tests and simulations that are too slow for tier 1' \
-    'scripts/test.sh rust-tests slow-unit'
-  $1 full-size 3 alone 30m 'release root' \
-    'Full nodes in memory cgroups, at the sizes of the compose file' \
-    'RUST_TEST_THREADS=1 scripts/test.sh rust-tests full-size'
-  $1 operations 3 shared 15m 'release root python3 ip curl redis-cli bsdtar perl' \
-    'The start, backup, restore and clean scripts' \
-    'python3 scripts/ci/operations_test.py'
-  $1 examples 3 shared 20m "release $runtimes curl" \
-    'The example programs' \
-    'scripts/test.sh examples'
-  $1 console 3 shared 20m 'release python3 node npm chromium ip openssl' \
-    'A past leak is repaired in the console after a rolling restart, and an expensive client is limited' \
-    'scripts/test.sh compat console-drill'
-  $1 search-clients 3 shared 20m 'release python3 venv openssl' \
-    'RedisVL, LangChain, LangGraph and redis-om on a node, through a non-leader, after a failover and sharded' \
-    'scripts/test.sh compat search'
-  $1 roles 3 shared 20m 'release python3 venv javac mvn nginx nchan openssl' \
-    "Nchan, Valkey GLIDE and Redisson's replicated mode find the leader after a stop and a kill" \
-    'scripts/test.sh compat roles'
-  $1 deploy 3 shared 20m 'release root python3 venv helm openssl ip dpkg-deb systemd-analyze' \
-    'The Kubernetes manifests, the Helm chart and the Debian package' \
-    'scripts/test.sh deploy-test'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 redis-suite 3 shared 30m 'release python3 tclsh redis-cli apt-get' \
-    "The fast files of Redis 8.0's test suite, on a node and a cluster" \
-    'REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)}; export REDIS_SOURCE
-     scripts/test.sh redis-suite unit/{bitfield,bitops,geo,keyspace,pubsub,scan,sort} unit/type/{hash,incr,list,list-2,set,stream,string,zset}
-     scripts/test.sh redis-suite --cluster unit/{keyspace,multi,pubsub,tracking}'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 compressed 3 shared 45m 'release redis-7.0 redis-8.8 valkey-9.1 python3 tclsh redis-cli apt-get' \
-    "The command tests, the differential tests and part of Redis's suite, with every value compressed" \
-    'REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)}; export REDIS_SOURCE HYPERCACHE_DEBUG_FORCE_COMPRESSION=1
-     cargo test --workspace --locked --quiet --lib -- context:: families:: properties:: \
-       --skip memory_usage:: --skip top_keys:: --skip compression_has_no
-     env -u EMITTED_TELEMETRY_DIR scripts/test.sh rust-tests differential
-     scripts/test.sh redis-suite --compressed unit/{bitfield,bitops,keyspace,scan,sort} unit/type/{hash,incr,string}'
-  $1 migrate-failover 3 shared 30m 'release redis-8.8 valkey-9.1' \
-    'A failover of the source at each stage of a migration, into a node and both kinds of cluster' \
-    'cargo test --workspace --locked --quiet --test node -- migrate_failover:: --ignored --test-threads 2'
-  $1 restarts 3 shared 45m 'release' \
-    'Thirty random restarts of a whole cluster with damaged data directories' \
-    'cargo test --workspace --locked --quiet --test node -- restarts::random_sequences --ignored'
-  $1 s3 3 shared 30m 'release weed' \
-    'Backups to SeaweedFS: the loss of all nodes, failovers and failing uploads' \
-    'cargo test --workspace --locked --quiet --test node -- transfer::s3:: --ignored --test-threads 2'
-  $1 upgrade-first 3 shared 30m 'release git' \
-    'A rolling upgrade from the first release' \
-    'scripts/test.sh rolling-upgrade --from a467455'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 portable 3 shared 60m '' \
-    'A node and a cluster with the fallbacks for other Unix systems' \
-    'target=${CARGO_TARGET_DIR:-target}
-     env -u BINARY CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$target/portable" cargo test --workspace --locked --quiet \
-       --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
-  $1 models 3 shared 120m '' \
-    'The large model checks of the leadership rules' \
-    'cargo test --workspace --locked --quiet --lib -- --ignored metadata::model:: metadata::restarts::'
-  $1 public-traces 3 shared 60m 'pip' \
-    'Miss-ratio curves on public traces; downloads 80 MB' \
-    'scripts/test.sh public-traces'
-  $1 advisories 3 shared 10m 'cargo-deny git' \
-    'Security advisories of dependencies; downloads the RustSec database' \
-    'cargo deny --locked check advisories'
-  $1 catalogue 2 alone 10m '' \
-    'The nodes of the Rust tests emit every event, metric and operation' \
-    'scripts/test.sh rust-tests catalogue'
-  $1 telemetry 2 alone 15m 'release python3 venv node npm prometheus' \
-    "Metrics, logs and spans against a client's own measurements; the text of the dashboards" \
-    'scripts/test.sh telemetry-test'
-  # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 compose 2 alone 20m 'image compose python3 redis-cli curl openssl' \
-    'Three nodes and Prometheus in Docker, with load, backup and restore' \
-    'SMOKE_BUILD=false SMOKE_RATE=${SMOKE_RATE:-1000} SMOKE_DURATION=${SMOKE_DURATION:-20s} scripts/test.sh smoke-compose'
-  $1 generator 2 alone 20m 'release root git mkfs.ext4 redis-7.0' \
-    'Overlapping faults on a full cluster: the pinned cases and fixed seeds' \
-    'scripts/test.sh fault-generator --cases all --jobs 5
-     scripts/test.sh fault-generator --seeds 1-20 --jobs 5
-     scripts/test.sh fault-generator --size large --cases full-of-records,replayed-transaction,many-databases --jobs 3'
-  $1 generator-large 3 alone 120m 'release root git redis-7.0' \
-    'The fault generator where data outweighs overhead, in cgroups of 128 to 512 MB' \
-    'scripts/test.sh fault-generator --size large --cases all
-     scripts/test.sh fault-generator --size large --seeds 1-40'
-  $1 generator-long 3 alone 60m 'release root git redis-7.0' \
-    'The fault generator with 300 more seeds, and 50 with mistakes' \
-    'scripts/test.sh fault-generator --seeds 21-320,1000-1049'
-  $1 planted-faults 3 alone 30m 'root' \
-    'Two checks of the fault generator find planted bugs in replica reads' \
+  )
+  $1
+
+  suite=faults about='Overlapping faults on full nodes, and more seeds of the cluster simulation' limit=40m
+  needs='release root git mkfs.ext4 redis-7.0'
+  paths=(
+    "$crates"/{cluster,durability,engine,persistence,recovery,replication,routing,store,transport}
+    hypercache/test-support scripts/test/{fault-generator,planted-faults}.sh
+  )
+  commands=(
+    'SIMULATION_SEEDS=2-4 cargo test --locked -p hypercache-cluster -- --include-ignored simulation::'
+    'cargo test --locked -p hypercache-test-support'
+    'scripts/test.sh fault-generator --cases all'
+    'scripts/test.sh fault-generator --seeds 1-20'
+    'scripts/test.sh fault-generator --size large --cases full-of-records,replayed-transaction,many-databases'
     'scripts/test.sh planted-faults'
-  $1 generator-compose 3 alone 120m 'release root git redis-7.0' \
-    'The fault generator at the sizes of the compose file' \
-    'scripts/test.sh fault-generator --size compose --cases frozen-replica,restart-when-full,restore-during-snapshot
-     scripts/test.sh fault-generator --size compose --seeds 1-8'
-  $1 workers 3 alone 30m 'release python3 venv sidekiq' \
-    'The jobs of RQ, Celery and Sidekiq through 20 rolling restarts' \
-    'scripts/test.sh worker-drill'
-  $1 diagnosis 3 alone 30m 'release python3 venv node npm sidekiq prometheus javac mvn' \
-    'DIAGNOSE, the alerts and the dashboards against real applications and planted incidents' \
+  )
+  $1
+
+  suite=clients about='Client libraries, applications, the examples and the console' limit=40m
+  needs="release $runtimes sidekiq chromium nginx nchan ip redis-7.0 redis-cli curl openssl"
+  paths=(
+    "$crates"/{api,client,dispatch,http,protocol,routing,search,security,server,tls} "$tests/clients" deploy/hooks examples
+    "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/test/{compat,examples}.sh
+  )
+  commands=(
+    'scripts/test.sh compat'
+    'scripts/test.sh compat console-drill search roles'
+    'scripts/test.sh examples'
+  )
+  $1
+
+  suite=redis about="The fast files of Redis 8.0's test suite, and the command tests with every value compressed" limit=45m
+  needs="release $peers python3 tclsh redis-cli apt-get"
+  paths=("$crates"/{command,data,dispatch,engine,script} 'docs/dev/redis-suite*' 'scripts/*/redis[-_]suite*')
+  local redis_suite='REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)} scripts/test.sh redis-suite'
+  local compressed='HYPERCACHE_DEBUG_FORCE_COMPRESSION=1'
+  commands=(
+    'python3 scripts/ci/redis_suite_report_test.py'
+    "$redis_suite unit/{bitfield,bitops,geo,keyspace,pubsub,scan,sort} unit/type/{hash,incr,list,list-2,set,stream,string,zset}"
+    "$redis_suite --cluster unit/{keyspace,multi,pubsub,tracking}"
+    "$compressed $redis_suite --compressed unit/{bitfield,bitops,keyspace,scan,sort} unit/type/{hash,incr,string}"
+    # The skipped tests measure uncompressed sizes.
+    "$compressed cargo test --locked --lib -- context:: families:: properties:: --skip memory_usage:: --skip top_keys:: --skip compression_has_no"
+    "$compressed cargo test --locked --no-fail-fast --test peers --test peers_slow"
+  )
+  $1
+
+  suite=observability about='Dashboards, alert rules, telemetry against what clients measure, and planted incidents' limit=40m
+  needs='release python3 venv node npm sidekiq prometheus promtool-3 amtool javac mvn'
+  paths=(
+    "$crates"/{diagnosis,report-text,telemetry} elasticsearch grafana loadgen/src prometheus "$tests/clients/applications"
+    "${python_tests[@]}" scripts/ci/{alert,application,check_,dashboard,grafana,incident,local_prom,otlp,reconcile,search_node}'*'
+    scripts/test/{diagnosis-drill,telemetry-test}.sh
+  )
+  commands=(
+    "$python scripts/ci/check_dashboards_test.py"
+    "$python scripts/ci/check_log_fields_test.py"
+    "$python scripts/ci/dashboard_types_test.py"
+    "$python scripts/ci/dashboard_tiles_test.py"
+    'promtool check config --syntax-only prometheus/prometheus.yml'
+    'promtool check rules prometheus/rules/*.yml'
+    'promtool test rules prometheus/tests/*.yml'
+    'amtool check-config prometheus/alertmanager.yml'
+    'scripts/test.sh telemetry-test'
     'scripts/test.sh diagnosis-drill'
-  $1 hit-ratio 3 alone 20m 'release python3 redis-7.0 valkey-9.1' \
-    'Hit ratios against Redis' \
+  )
+  $1
+
+  suite=deployment about="The scripts, the manual's commands, the compose files, the Helm chart and the Debian package" limit=30m
+  needs='release root git python3 venv node npm compose helm promtool-3 ip jq curl openssl bsdtar perl redis-cli redis-7.0 dpkg-deb systemd-analyze'
+  paths=(
+    "$crates"/{cli,config} README.md ':(glob)docs/*.md' docs/reference configs deploy 'docker-compose*' .env.example filebeat.yml
+    elasticsearch tempo ':(glob)scripts/*.sh' ':(glob)scripts/ci/*.sh' "${python_tests[@]}" scripts/test/{deploy-test,lint}.sh
+    scripts/ci/{advice,compose,documents,helm,hosts,kubernetes_test,macos,multi_host,operations,start_system,storage}'*'
+  )
+  commands=(
+    scripts/ci/checks-test.sh
+    "$python scripts/ci/hosts_test.py"
+    "$python scripts/ci/advice_test.py"
+    'docker compose --profile load config --quiet && docker compose --file docker-compose.logging.yml config --quiet'
+    "$python scripts/ci/compose_test.py"
+    "$python scripts/ci/start_system_test.py"
+    "$python scripts/ci/storage_test.py"
+    scripts/ci/helm-test.sh
+    'scripts/test.sh deploy-test'
+    "$python scripts/ci/operations_test.py"
+    "$python scripts/ci/documents_test.py"
+  )
+  $1
+
+  suite=containers about='The compose stack, the image that replaces Redis, and a real Kubernetes' limit=40m
+  needs="image compose root git python3 venv $peers redis-cli curl openssl ip micromamba apt-get"
+  paths=(
+    Dockerfile .dockerignore docker-compose.yml deploy/{docker,helm,kubernetes} "$crates/offline"
+    scripts/ci/{drop,kubernetes/,rebuild,smoke}'*' scripts/test/{kubernetes-drill,smoke-compose}.sh
+  )
+  commands=(
+    'SMOKE_BUILD=false SMOKE_RATE=${SMOKE_RATE:-1000} SMOKE_DURATION=${SMOKE_DURATION:-20s} scripts/test.sh smoke-compose'
+    "$python scripts/ci/drop_in_test.py"
+    "$python scripts/ci/drop_in_data_test.py --image hypercache:redis"
+    "$python scripts/ci/rebuild_test.py"
+    .ci/kubernetes.sh
+  )
+  $1
+
+  suite=budgets about='Instructions and system calls per command, hit ratios, memory in cgroups, and one shared test build' limit=40m
+  needs='release root python3 venv valgrind perf redis-benchmark redis-7.0 valkey-9.1 cargo-hakari'
+  paths=(
+    "$crates"/{client,command,data,dispatch,durability,engine,protocol,replication,routing,server,store,system,telemetry}
+    '*Cargo.toml' Cargo.lock .config "$tests/full_size" 'scripts/bench*'
+  )
+  commands=(
+    'cargo hakari generate --diff'
+    'scripts/bench.sh instructions --keys 20000 --requests 20000 --check'
+    'scripts/bench.sh replication-counts --check'
     'scripts/bench.sh hit-ratio --smoke'
-  $1 kubernetes 3 alone 30m 'image root git micromamba apt-get ip' \
-    'Restarts, evictions, scaling, upgrades and the Helm chart in a real Kubernetes' \
-    '.ci/kubernetes.sh'
-  $1 demo 3 alone 30m 'release python3 venv node npm prometheus' \
-    'Twenty minutes of the demo: healthy except during its marked incidents' \
-    'scripts/test.sh telemetry-test --demo'
-  $1 soak 3 alone 30m 'release root' \
-    'Ten minutes of load and faults, checked for leaks' \
-    'scripts/test.sh fault-generator --cases soak'
-  $1 redis-suite-all 3 alone 120m 'release python3 tclsh redis-cli curl' \
-    "All applicable files of Redis 8.6's test suite; downloads it unless REDIS_SOURCE is set" \
+    'cargo test --locked --test full_size -- --test-threads 1'
+  )
+  $1
+
+  suite=endurance about='Hours of further seeds, sizes and model checks, for a release; downloads traces and Redis' limit=120m
+  needs="release root git $peers python3 venv pip node npm prometheus sidekiq tclsh redis-cli curl"
+  paths=()
+  commands=(
+    'RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet'
+    'env -u BINARY CARGO_BUILD_BUILD_DIR=${CARGO_TARGET_DIR:-target} CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/portable cargo test --locked --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
+    'cargo test --locked -p hypercache-cluster -- --ignored'
+    'cargo test --locked --no-fail-fast --test cluster --test peers_slow -- --ignored'
+    'scripts/test.sh public-traces'
     'scripts/test.sh redis-suite'
+    'scripts/test.sh worker-drill'
+    'scripts/test.sh telemetry-test --demo'
+    'scripts/test.sh fault-generator --cases soak'
+    'scripts/test.sh fault-generator --seeds 21-320,1000-1049'
+    'scripts/test.sh fault-generator --size large --cases all'
+    'scripts/test.sh fault-generator --size large --seeds 1-40'
+    'scripts/test.sh fault-generator --size compose --cases frozen-replica,restart-when-full,restore-during-snapshot'
+    'scripts/test.sh fault-generator --size compose --seeds 1-8'
+  )
+  $1
+
+  suite=advisories about='Security advisories of dependencies; downloads the RustSec database' limit=10m
+  needs='cargo-deny git'
+  paths=(Cargo.lock deny.toml)
+  commands=('cargo deny --locked check advisories')
+  $1
 }
 
-# Prints a line for each unmet need of a suite.
-missing_for() { # suite
-  local wanted=$1
-  each_suite print_missing
+# Prints the needs of these suites, or of all, on one line. Fails if there is no such suite.
+needs_of() { # suite ...
+  local table name
+  table=$(each_suite print_needs)
+  for name in "${@:-[a-z]*}"; do
+    [[ $# = 0 || $name =~ ^[a-z]+$ ]] && grep "^$name " <<<"$table" && continue
+    echo "error: there is no suite $name (see scripts/test.sh --list)" >&2
+    return 2
+  done | cut -d ' ' -f 2- | tr ' ' '\n' | sort --unique | paste --serial --delimiters ' '
 }
-print_missing() {
-  local need
-  [ "$1" = "$wanted" ] || return 0
-  for need in $5; do
-    is_available "$need" || echo "$1 needs $(how_to_get "$need")"
-  done
-}
-
-# Makes the Rust tests record their nodes' telemetry. What an earlier run recorded must not count.
-record_emitted_telemetry() {
-  local directory=${CARGO_TARGET_DIR:-target}/tmp/emitted-telemetry
-  rm -rf "$directory"
-  mkdir -p "$directory"
-  EMITTED_TELEMETRY_DIR=$(cd "$directory" && pwd)
-  export EMITTED_TELEMETRY_DIR
-}
+print_needs() { echo "$suite $needs"; }

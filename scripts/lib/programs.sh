@@ -10,7 +10,9 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 built=$target/${profile:-dev}
 [ "${profile:-dev}" != dev ] || built=$target/debug
 if [ -z "${BINARY:-}" ] || [ -z "${LOADGEN:-}" ]; then
-  cargo build --quiet --locked --profile "${profile:-dev}" --bin hypercache --bin loadgen
+  # An example brings in the dev-dependencies, so that a debug build is the one that `cargo test` makes.
+  [ "${profile:-dev}" != dev ] || with_example=yes
+  cargo build --quiet --locked --profile "${profile:-dev}" --bin hypercache --bin loadgen ${with_example:+--example=span_sink}
 fi
 # shellcheck disable=SC2034 # who sources this uses them
 node=${BINARY:-$built/hypercache} loadgen=${LOADGEN:-$built/loadgen}

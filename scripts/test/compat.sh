@@ -279,64 +279,24 @@ run_hooks() {
 }
 
 # shellcheck disable=SC2317 # run_suites calls it
-absent() { # suite: what it lacks
-  local lack runtime
+needs() { # suite
+  local python='python3 venv' node='node npm' java='javac mvn'
   case $1 in
-    redis-py | django | search) lack_of python ;;
-    ioredis | node-redis) lack_of node ;;
-    go) missing go python3 ;;
-    java) lack_of java ;;
-    redisson)
-      lack=$(lack_of java)
-      [ -n "$lack" ] || lack=$(missing python3)
-      echo "$lack"
-      ;;
-    roles)
-      lack=$(lack_of python)
-      [ -n "$lack" ] || lack=$(lack_of java)
-      [ -n "$lack" ] || lack=$(missing nginx)
-      [ -n "$lack" ] || [ -f /usr/lib/nginx/modules/ngx_nchan_module.so ] || lack='libnginx-mod-nchan is not installed'
-      echo "$lack"
-      ;;
-    sidekiq) lack_of ruby ;;
-    unsharded)
-      lack=$(absent applications)
-      [ -n "$lack" ] || lack=$(absent sidekiq)
-      echo "$lack"
-      ;;
-    applications | failover | protected)
-      lack=$(absent redis-py)
-      [ -n "$lack" ] || lack=$(absent ioredis)
-      echo "$lack"
-      ;;
-    sentinel)
-      for runtime in python node go java; do
-        lack=$(lack_of "$runtime")
-        [ -z "$lack" ] || break
-      done
-      echo "$lack"
-      ;;
-    migration)
-      lack=$(lack_of python)
-      [ -n "$lack" ] || lack=$(missing redis-server)
-      echo "$lack"
-      ;;
-    hooks)
-      lack=$(absent applications)
-      [ -n "$lack" ] || lack=$(missing redis-server)
-      echo "$lack"
-      ;;
-    cli) missing redis-cli redis-benchmark curl timeout stdbuf ;;
-    cluster)
-      lack=$(absent applications)
-      [ -n "$lack" ] || lack=$(missing redis-cli curl timeout)
-      echo "$lack"
-      ;;
-    console | console-drill)
-      lack=$(absent ioredis)
-      [ -n "$lack" ] || lack=$(missing chromium python3)
-      echo "$lack"
-      ;;
+    redis-py | django | search) echo "$python" ;;
+    ioredis | node-redis) echo "$node" ;;
+    go) echo go python3 ;;
+    java) echo "$java" ;;
+    redisson) echo "$java python3" ;;
+    roles) echo "$python $java nginx nchan" ;;
+    sidekiq) echo sidekiq ;;
+    unsharded) echo "$python $node sidekiq" ;;
+    applications | failover | protected) echo "$python $node" ;;
+    sentinel) echo "$python $node go $java" ;;
+    migration) echo "$python redis-server" ;;
+    hooks) echo "$python $node redis-server" ;;
+    cli) echo redis-cli redis-benchmark curl ;;
+    cluster) echo "$python $node redis-cli curl" ;;
+    console | console-drill) echo "$node chromium python3" ;;
   esac
 }
 
@@ -349,7 +309,7 @@ start_node guarded HYPERCACHE_REQUIREPASS="$COMPAT_PASSWORD" \
   HYPERCACHE_TLS_CERT_FILE="$folder/certs/guarded.crt" HYPERCACHE_TLS_KEY_FILE="$folder/certs/guarded.key"
 export COMPAT_GUARDED_RESP=$resp COMPAT_GUARDED_HTTP=$http
 # The Go suite uses it too.
-if [[ " ${wanted[*]} " =~ \ (cluster|go)\  ]] && [ -z "$(missing python3)" ]; then
+if [[ " ${wanted[*]} " =~ \ (cluster|go)\  ]] && is_available python3; then
   start_cluster cluster "$folder/node.yaml"
 fi
 

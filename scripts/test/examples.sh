@@ -133,11 +133,13 @@ run_shell() {
 }
 
 # shellcheck disable=SC2317 # run_suites calls it
-absent() { # language: what it lacks
+needs() { # language
   case $1 in
-    rust) ;;
-    shell) missing redis-cli curl ;;
-    *) lack_of "$1" ;;
+    shell) echo redis-cli curl ;;
+    python) echo python3 venv ;;
+    node) echo node npm ;;
+    go) echo go ;;
+    java) echo javac mvn ;;
   esac
 }
 

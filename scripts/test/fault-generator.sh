@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Runs seeded schedules of overlapping faults on real nodes.
 set -euo pipefail
-release=ed2112c
 
 usage() {
   cat <<'HELP'
@@ -45,14 +44,14 @@ target=$(cd "$root" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-targ
 
 # The generator does not link the server, so it builds in seconds.
 generator=$target/debug/fault-generator
-(cd "$root" && cargo build --quiet --locked --bin fault-generator)
+(cd "$root" && cargo build --quiet --locked -p hypercache-test-support --bin fault-generator)
 case " $* " in *" --list "* | *" --print "*) exec "$generator" "$@" ;; esac
 
 options=(--keep "$target/fault-generator")
 schedules=$("$generator" --print "$@")
 if [[ $schedules == *upgrade:* && " $*" != *" --old"* ]]; then
-  "$root/scripts/test.sh" rolling-upgrade --from "$release" --build-only
-  options+=(--old "$target/released/$release/hypercache")
+  old=$("$root/scripts/test.sh" rolling-upgrade --build-only)
+  options+=(--old "$old")
 fi
 if [ -z "${BINARY:-}" ]; then
   BINARY=$(cd "$root" && source scripts/lib/programs.sh && echo "$node")

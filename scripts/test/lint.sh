@@ -19,7 +19,6 @@ case ${1:-} in
   --help | -h) usage; exit 0 ;;
   *) echo "test.sh lint: unknown argument $1 (see --help)" >&2; exit 2 ;;
 esac
-source scripts/ci/checks.sh
 source scripts/ci/install-libraries.sh
 tools=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/lint")
 
@@ -37,16 +36,20 @@ while read -r file; do
 done <<<"$listed"
 echo "linting ${#python[@]} Python and ${#javascript[@]} JavaScript files"
 
-if [ ${#python[@]} -gt 0 ] && have python3 "ruff and mypy"; then
+if [ ${#python[@]} -gt 0 ]; then
   install_python scripts/lint/requirements.txt "$tools/python"
   "$tools/python/bin/ruff" check --quiet --no-cache --output-format concise "${python[@]}" || failed+=(ruff)
-  # One file at a time: scripts in different directories may have the same module name.
+  declare -A sources
   for file in "${python[@]}"; do
-    case /$file in */tests/* | *_test.py | */test_*.py | */conftest.py) continue ;; esac
-    "$tools/python/bin/mypy" --no-error-summary --cache-dir "$tools/mypy-cache" "$file" || failed+=("mypy ($file)")
+    case /$file in */tests/* | *_test.py | */test_*.py | */conftest.py) ;; *) sources[$(dirname "$file")]+=$file$'\n' ;; esac
+  done
+  # One directory at a time: scripts in different directories may have the same module name.
+  for directory in "${!sources[@]}"; do
+    mapfile -t files < <(printf %s "${sources[$directory]}")
+    "$tools/python/bin/mypy" --no-error-summary --cache-dir "$tools/mypy-cache" "${files[@]}" || failed+=("mypy ($directory)")
   done
 fi
-if [ ${#javascript[@]} -gt 0 ] && have npm eslint; then
+if [ ${#javascript[@]} -gt 0 ]; then
   install_node scripts/lint "$tools/node"
   NODE_PATH=$tools/node/node_modules "$tools/node/node_modules/.bin/eslint" \
     --config scripts/lint/eslint.config.js --max-warnings 0 "${javascript[@]}" || failed+=(eslint)

@@ -44,4 +44,4 @@ fi
 [ "$download_only" = false ] || exit 0
 cd "$root"
 HYPERCACHE_TRACES="$folder/cloudphysics.txt:$folder/twitter.txt" \
-  cargo test --workspace --locked --quiet --test node -- public_traces:: --ignored --nocapture
+  cargo test --locked --quiet --test public_traces -- --nocapture

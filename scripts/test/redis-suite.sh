@@ -57,48 +57,19 @@ for tool in tclsh python3 timeout redis-cli redis-benchmark; do
   command -v "$tool" >/dev/null 2>&1 || { echo "error: $tool is not installed" >&2; exit 1; }
 done
 
-root=$PWD
 version=${REDIS_VERSION:-8.6.3} seed=$((${TEST_SEED:-1}))
-source "$root/scripts/lib/programs.sh"
-source "$root/scripts/lib/await-node.sh"
+source scripts/ci/client-libraries.sh
 [ -z "$compressed" ] || export HYPERCACHE_DEBUG_FORCE_COMPRESSION=1
 home=$target/redis-suite${compressed:+-compressed}
 logs=$home/logs
 report=$root/scripts/ci/redis_suite_report.py
 page=$root/docs/dev/redis-suite.md
-folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-redis-suite.XXXXXX")
-process='' suite='' members=()
+own_folder redis-suite
 if [ -n "$cluster" ]; then
-  [ "${UPDATE_DOCS:-}" != 1 ] || { echo "test.sh redis-suite: UPDATE_DOCS applies only without --cluster" >&2; rmdir "$folder"; exit 2; }
+  [ "${UPDATE_DOCS:-}" != 1 ] || { echo "test.sh redis-suite: UPDATE_DOCS applies only without --cluster" >&2; exit 2; }
   page=$folder/redis-suite.md+redis-suite-cluster.md
   cat "$root"/docs/dev/{redis-suite,redis-suite-cluster}.md >"$page"
 fi
-
-stop() { # process
-  [ -n "$1" ] || return 0
-  kill "$1" 2>/dev/null || true
-  wait "$1" 2>/dev/null || true
-}
-stop_node() {
-  local member
-  # A graceful stop would first transfer the partitions.
-  for member in "${members[@]}"; do
-    kill -KILL "$member" 2>/dev/null || true
-    wait "$member" 2>/dev/null || true
-  done
-  [ -n "$cluster" ] || stop "$process"
-  process='' members=()
-}
-# shellcheck disable=SC2317 # the trap calls it
-finish() {
-  local code=$?
-  stop "$suite"
-  stop_node
-  rm -rf "$folder"
-  exit "$code"
-}
-trap finish EXIT
-trap 'exit 130' INT TERM
 
 # Puts the suite into $folder/suite: tests write beside themselves, so they get a copy.
 take_suite() {
@@ -159,63 +130,44 @@ write_configuration() {
     echo 'network: {io_threads: 1}'
     echo 'security: {enable_debug_command: "yes"}'
     # A stall of a loaded machine must not cause a failover.
-    [ -z "$cluster" ] || echo 'cluster: {election_timeout: 5s}'
+    [ -z "$cluster" ] || echo 'cluster: {election_timeout: 5s, sharded: false, replication_factor: 3}'
     # The tests of maxmemory fill it with repeated bytes.
     echo 'cache: {value_compression: no}'
     echo 'stores:'
     printf '  - name: %s\n' default db{1..15}
-    echo 'telemetry: {log: {stdout: false, level: warn, command_log: "off"}, tracing: {mode: "off"}}'
+    echo 'telemetry: {log: {stdout: false, command_log: "off"}, tracing: {mode: "off"}}'
   } >"$folder/node.yaml"
 }
 
-# Starts a node; where it listens is in `resp` then.
-started=0
-start_node() {
-  local told
-  started=$((started + 1))
-  told=$logs/node-$started.stderr
-  "$node" --config "$folder/node.yaml" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
-    --data-dir "$folder/node-$started/data" --log-dir "$folder/node-$started/logs" >/dev/null 2>"$told" &
-  process=$!
-  await_node "$node" "$process" "$told" "the node"
+# Starts a node or a cluster. `resp` and `process` are then those of the node, or of one that does not lead the databases.
+start_nodes() { # name
+  local index=0 addresses leader
+  if [ -n "$cluster" ]; then
+    start_cluster "$1" "$folder/node.yaml"
+    await_settled_cluster >/dev/null
+    IFS=, read -r -a addresses <<<"$COMPAT_NODES"
+    leader=$(redis-cli -p "${resp##*:}" sentinel get-master-addr-by-name mymaster | paste -sd:)
+    [[ ,$COMPAT_NODES, == *,$leader,* ]] || { echo "error: the cluster names no leader of the databases: $leader" >&2; exit 1; }
+    [ "$leader" != "${addresses[0]}" ] || index=1
+    export LEADER_PORT=${leader##*:}
+    resp=${addresses[index]}
+  else
+    start_node "$1"
+  fi
+  process=${processes[index]}
 }
-
-# Starts three nodes. `resp` and `process` are then those of one that does not lead the databases.
-start_cluster() {
-  local gossip index leader
-  started=$((started + 1))
-  read -ra gossip < <(python3 -c '
-import socket
-sockets = [socket.socket(type=socket.SOCK_DGRAM) for _ in range(3)]
-print(*("%s:%d" % (it.bind(("127.0.0.1", 0)) or it.getsockname()) for it in sockets))')
-  echo "the secret of the suite's cluster" >"$folder/secret"
-  for index in 0 1 2; do
-    "$node" --config "$folder/node.yaml" --node-id "node-$index" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
-      --cluster-enabled true --cluster-sharded false --replication-factor 3 --cluster-expect 3 --cluster-secret-file "$folder/secret" \
-      --cluster-addr 127.0.0.1:0 --rpc-addr 127.0.0.1:0 --gossip-addr "${gossip[index]}" --cluster-seeds "$(IFS=,; echo "${gossip[*]}")" \
-      --data-dir "$folder/node-$started-$index/data" --log-dir "$folder/node-$started-$index/logs" \
-      >/dev/null 2>"$logs/node-$started-$index.stderr" &
-    members+=($!)
-  done
-  local addresses=()
-  for index in 0 1 2; do
-    await_node "$node" "${members[index]}" "$logs/node-$started-$index.stderr" "node $index of the cluster"
-    addresses+=("$resp")
-  done
-  leader=$(redis-cli -p "${resp##*:}" sentinel get-master-addr-by-name mymaster | paste -sd:)
-  case $leader in
-    "${addresses[0]}") index=1 ;;
-    "${addresses[1]}" | "${addresses[2]}") index=0 ;;
-    *) echo "error: the cluster names no leader of the databases: $leader" >&2; exit 1 ;;
-  esac
-  export LEADER_PORT=${leader##*:}
-  resp=${addresses[index]} process=${members[index]}
+stop_nodes() {
+  # A graceful stop would first transfer the partitions.
+  kill -KILL "${processes[@]}" 2>/dev/null || true
+  wait "${processes[@]}" 2>/dev/null || true
+  processes=()
+  mv "$folder"/*.stderr "$logs"
 }
-alive() { [ -n "$process" ] && kill -0 "$process" 2>/dev/null && [ "$(timeout 5 redis-cli -p "${resp##*:}" ping)" = PONG ]; }
+alive() { kill -0 "$process" 2>/dev/null && [ "$(timeout 5 redis-cli -p "${resp##*:}" ping)" = PONG ]; }
 
 run_file() { # name
   local name=$1 log=$logs/${1//\//_}.log code=0 outcome options=()
-  if [ -n "$cluster" ]; then start_cluster; else start_node; fi
+  start_nodes "${name//\//-}"
   # Some test names end with a space, which a table cell cannot hold.
   python3 "$report" left-out --page "$page" --version "$version" --file "$name" | sed 'p; s/$/ /' >"$folder/left-out"
   # Names of encodings are those of 7.2, which has one more for lists and for sets than 7.0.
@@ -230,13 +182,13 @@ run_file() { # name
       --host 127.0.0.1 --port "${resp##*:}" --single "$name" --durable --timeout "${TEST_TIMEOUT:-240}" \
       --baseport "$((27000 + RANDOM % 5000))" --skipfile "$folder/left-out" --tags '-needs:repl -needs:save' "${options[@]}"
   ) >"$log" 2>&1 </dev/null &
-  suite=$!
-  wait "$suite" || code=$?
-  suite=''
+  processes+=($!)
+  wait $! || code=$?
+  unset 'processes[-1]'
   # The report would miss a timeout between two tests, which names no test.
   if grep -q 'TIMEOUT.*clients state report' "$log" && ! grep -q '(IN PROGRESS)' "$log"; then code=124; fi
   alive && outcome=running || outcome=gone
-  stop_node
+  stop_nodes
   python3 "$report" collect --log "$log" --file "$name" --exit-code "$code" --node "$outcome" >"$folder/results/${name//\//_}.json"
   python3 "$report" line "$folder/results/${name//\//_}.json"
 }

@@ -5,7 +5,7 @@ release=ed2112c
 
 usage() {
   cat <<HELP
-Usage: test.sh rolling-upgrade [--from COMMIT | --old PROGRAM] [--build-only] [--help]
+Usage: test.sh rolling-upgrade [--old PROGRAM] [--build-only] [--help]
 
 Starts three local nodes of the last release (commit $release) with replication factor 2, and
 upgrades them one at a time under write load. One node is rolled back and upgraded again before the
@@ -16,10 +16,9 @@ library. It also checks that the partitions keep their replicas, and that the fe
 the features that the release lacks are accepted only after the last upgrade. Scans that began on the
 release must be complete when they end on the new build.
 
-  --from COMMIT   start from this release instead; the first is a467455
   --old PROGRAM   a hypercache binary of the release. By default, the script builds one from Git
                   and caches it in target/released. The clone must contain the commit.
-  --build-only    build the release if it is not cached, and run no test
+  --build-only    build the release if it is not cached, print its path, and run no test
 
 Environment:
   BINARY   the hypercache binary to upgrade to (default: a debug build)
@@ -33,7 +32,6 @@ while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
     --build-only) build_only=true ;;
-    --from) release=${2:?--from needs a commit}; shift ;;
     --old=*) old=$(realpath --canonicalize-existing "${1#*=}") ;;
     --old)
       [ $# -gt 1 ] || { echo "test.sh rolling-upgrade: --old needs a value (see --help)" >&2; exit 2; }
@@ -55,7 +53,7 @@ build_release() { # target directory, cache directory
     echo "error: commit $release has the current version, so Cargo would confuse the two builds; use --old" >&2
     return 1
   fi
-  echo "building commit $release; later runs reuse the binary"
+  echo "building commit $release; later runs reuse the binary" >&2
   rm -rf "$cache"
   mkdir -p "$cache/source"
   # Cargo compares modification times, and two releases may have the same version.
@@ -63,8 +61,6 @@ build_release() { # target directory, cache directory
   # The profiles end the manifest. Other ones would compile every dependency again.
   sed -i '/^\[profile\./,$d' "$cache/source/Cargo.toml"
   sed -n '/^\[profile\.dev\]/,$p' Cargo.toml >>"$cache/source/Cargo.toml"
-  # Cargo also reads this checkout's configuration if the cache is inside it. Early releases need the default alignment.
-  grep -qs LG_QUANTUM "$cache/source/.cargo/config.toml" || local -x JEMALLOC_SYS_WITH_LG_QUANTUM=4
   (cd "$cache/source" && CARGO_BUILD_BUILD_DIR=$target CARGO_TARGET_DIR=target nice cargo build --quiet --locked --workspace --bins --examples) &&
     mv "$cache/source/target/debug/hypercache" "$cache/hypercache" || status=$?
   rm -rf "$cache/source"
@@ -82,9 +78,7 @@ if [ -z "$old" ]; then
     build_release "$target" "$(dirname "$old")"
   fi
 fi
-! $build_only || exit 0
+! $build_only || { echo "$old"; exit 0; }
 # The telemetry of the release must not count for the current catalogue.
 unset EMITTED_TELEMETRY_DIR
-# A filter that selects no test is an error.
-RELEASED_BINARY=$old cargo test --workspace --locked --quiet --test node -- --ignored --nocapture upgrade:: |
-  awk '{ print; fflush() } /^test result: ok\. 1 passed/ { passed = 1 } END { exit !passed }'
+RELEASED_BINARY=$old cargo test --locked --quiet --test upgrade -- --nocapture
