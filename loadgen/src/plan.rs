@@ -508,7 +508,7 @@ mod tests {
             ("--protocol http --user u --password x", "cannot be used"),
             ("--protocol http --password a\u{7}b", "control character"),
             ("--keys 5 --key-dist hot:9,0.5", "more hot keys"),
-            ("--value-size 512MB --pipeline 16", "lower --value-size"),
+            ("--value-size 8MB --pipeline 1024", "lower --value-size"),
             ("--value-file /no/such/file", "cannot read values from /no/such/file"),
             ("--timeout 0s", "greater than zero"),
             ("--scenario pubsub --protocol http", "is not available over HTTP"),

@@ -33,11 +33,12 @@ each_suite() {
   suite=node about='One node: slow tests, tests with root or other programs, replication with Redis, backups to S3' limit=40m
   needs="release root $peers redis-cli curl openssl python3 prometheus promtool weed"
   paths=(
-    hypercache/{src,lua} "$crates" ":!$crates/"{cluster,replication,routing,transport} "${rust_tests[@]}"
-    "$tests"/{catalogue,peers_slow,privileged,s3,slow,tools} deploy/docker 'scripts/*-persistence.sh' scripts/rolling-restart.sh
+    hypercache/{src,lua} "$crates" ":!$crates/cluster" "${rust_tests[@]}"
+    "$tests"/{allocator,catalogue,fuzz,peers_slow,privileged,s3,slow,tools} deploy/docker 'scripts/*-persistence.sh' scripts/rolling-restart.sh
   )
   commands=(
-    'cargo test --locked --no-fail-fast --lib --workspace --exclude hypercache-cluster -- --ignored'
+    'FUZZ_FACTOR=5 cargo test --locked --no-fail-fast --test allocator --test fuzz -- --include-ignored'
+    'PROPTEST_CASES=300 cargo test --locked --no-fail-fast --workspace --exclude hypercache-{cluster,node} --lib -- --include-ignored'
     'cargo test --locked --no-fail-fast --test node --test peers'
     'cargo test --locked --no-fail-fast --test slow --test tools --test privileged'
     'cargo test --locked --test peers_slow'
@@ -52,20 +53,21 @@ each_suite() {
     "${rust_tests[@]}" "$tests"/{catalogue,cluster,upgrade} scripts/test/rolling-upgrade.sh
   )
   commands=(
+    'PROPTEST_CASES=300 cargo test --locked -p hypercache-node -- --include-ignored'
     # On a release build, these tests mostly wait.
     'CONCURRENT_CLUSTERS=$(nproc) cargo test --locked --no-fail-fast --test cluster_smoke --test cluster'
     'scripts/test.sh rolling-upgrade'
   )
   $1
 
-  suite=faults about='Overlapping faults on full nodes, and more seeds of the cluster simulation' limit=40m
+  suite=faults about='Overlapping faults on full nodes, and the cluster simulation' limit=40m
   needs='release root git mkfs.ext4 redis-7.0'
   paths=(
     "$crates"/{cluster,durability,engine,persistence,recovery,replication,routing,store,transport}
     hypercache/test-support scripts/test/{fault-generator,planted-faults}.sh
   )
   commands=(
-    'SIMULATION_SEEDS=2-4 cargo test --locked -p hypercache-cluster -- --include-ignored simulation::'
+    'cargo test --locked -p hypercache-cluster -- --ignored simulation:: tests::'
     'cargo test --locked -p hypercache-test-support'
     'scripts/test.sh fault-generator --cases all'
     'scripts/test.sh fault-generator --seeds 1-20'
@@ -182,7 +184,7 @@ each_suite() {
   commands=(
     'RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet'
     'env -u BINARY CARGO_BUILD_BUILD_DIR=${CARGO_TARGET_DIR:-target} CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/portable cargo test --locked --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
-    'cargo test --locked -p hypercache-cluster -- --ignored'
+    'PROPTEST_CASES=3000 cargo test --locked -p hypercache-cluster -- --include-ignored metadata::'
     'cargo test --locked --no-fail-fast --test cluster --test peers_slow -- --ignored'
     'scripts/test.sh public-traces'
     'scripts/test.sh redis-suite'

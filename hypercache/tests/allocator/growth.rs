@@ -257,6 +257,7 @@ fn no_write_takes_a_full_node_beyond_its_limit() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn no_write_evicts_a_protected_key_or_takes_a_node_that_is_full_of_them_beyond_its_limit() {
     in_own_process(|| {
         let mut node = Node::new(Eviction::Lru);

@@ -45,6 +45,7 @@ mod recovery;
 mod recovery_of_stores;
 mod redis_replication;
 mod redis_rs;
+mod released;
 mod remedies;
 mod renamed_commands;
 #[cfg(target_os = "linux")]
@@ -65,6 +66,7 @@ mod sentinel;
 mod settings;
 mod split_commands;
 mod store_compression;
+mod text_replies;
 mod tips;
 mod transfer;
 mod unsharded;

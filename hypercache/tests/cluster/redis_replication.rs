@@ -2,3 +2,4 @@
 
 mod cut_over;
 mod dialects;
+mod search_indexes;

@@ -21,7 +21,7 @@ fn named_tests() -> Vec<String> {
     names
 }
 
-/// The paths of the tests in a module and its children, without ignored tests. Relies on rustfmt's layout.
+/// The paths of the tests in a module and its children. Relies on rustfmt's layout.
 fn tests_in(file: &Path, children: &Path, module: &str) -> Vec<String> {
     let source = fs::read_to_string(file).unwrap();
     let (mut tests, mut inline, mut attributes) = (Vec::new(), Vec::new(), String::new());
@@ -43,7 +43,6 @@ fn tests_in(file: &Path, children: &Path, module: &str) -> Vec<String> {
             }
         } else if let Some(signature) = item.strip_prefix("fn ")
             && (attributes.contains("test]") || attributes.contains("tokio::test("))
-            && !attributes.contains("#[ignore")
         {
             inline.truncate(depth);
             tests.push(format!("{module}{}{}", inline.concat(), signature.split('(').next().unwrap()));

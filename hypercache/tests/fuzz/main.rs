@@ -1,7 +1,7 @@
 //! Runs the fuzz targets of `hypercache/fuzz` on seeded random input.
 //!
 //! `FUZZ_ITERATIONS` sets the number of inputs per target, and `FUZZ_SEED` the first seed. A failure prints its seed,
-//! and `FUZZ_ITERATIONS=1 FUZZ_SEED=<seed>` reproduces it.
+//! and `FUZZ_ITERATIONS=1 FUZZ_SEED=<seed>` reproduces it. `FUZZ_FACTOR` multiplies the usual number of inputs.
 
 mod commands;
 mod dumped;
@@ -36,7 +36,9 @@ fn number(variable: &str) -> Option<u64> {
 /// Runs `body` on the input that `input` generates from each seed.
 fn on_seeds(iterations: u64, input: impl Fn(&mut SmallRng) -> Vec<u8>, body: impl Fn(&[u8])) {
     let first = number("FUZZ_SEED").unwrap_or(0);
-    for seed in first..first + number("FUZZ_ITERATIONS").unwrap_or(iterations) {
+    for seed in
+        first..first + number("FUZZ_ITERATIONS").unwrap_or(iterations * number("FUZZ_FACTOR").unwrap_or(1))
+    {
         let data = input(&mut SmallRng::seed_from_u64(seed));
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| body(&data))) {
             eprintln!("FUZZ_SEED={seed}: {} bytes", data.len());
@@ -91,7 +93,7 @@ fn requests_are_parsed_or_refused() {
         b"*1\r\n$4\r\nPING\r\n",
         b"*+1\r\n",
     ];
-    on_seeds(20_000, |random| pieces(random, &PIECES), requests::run);
+    on_seeds(4_000, |random| pieces(random, &PIECES), requests::run);
 }
 
 #[test]
@@ -133,7 +135,7 @@ fn frames_are_read_or_refused() {
         b"%2\r\n+a\r\n",
     ];
     on_seeds(
-        20_000,
+        4_000,
         |random| pieces(random, &PIECES),
         |data| {
             frames::run(data);
@@ -168,7 +170,7 @@ fn allocated() -> u64 {
 fn payloads_are_read_or_refused() {
     let mut values = dumped::values();
     values.extend(dumped::REDIS_8_8.map(<[u8]>::to_vec));
-    on_seeds(20_000, |random| mutated(random, &values), |data| payloads::run(data, allocated));
+    on_seeds(4_000, |random| mutated(random, &values), |data| payloads::run(data, allocated));
 }
 
 #[test]
@@ -190,18 +192,18 @@ fn files_are_read_or_refused() {
         include_bytes!("../golden/valkey-9.1.rdb").to_vec(),
         commands.concat().into_bytes(),
     ];
-    on_seeds(20_000, |random| mutated(random, &files), |data| files::run(data, allocated));
+    on_seeds(4_000, |random| mutated(random, &files), |data| files::run(data, allocated));
 }
 
 #[test]
 fn commands_of_other_servers_are_replayed_or_refused() {
-    on_seeds(300, translated::input, translated::run);
+    on_seeds(60, translated::input, translated::run);
 }
 
 #[test]
 fn command_sequences_stay_within_limits() {
     engine::on_deep_stack(|| {
-        on_seeds(150, |random| any_bytes(random, 6000), |data| engine::run(data, allocated));
+        on_seeds(30, |random| any_bytes(random, 6000), |data| engine::run(data, allocated));
     });
 }
 
@@ -220,7 +222,7 @@ fn persisted_data_is_read_or_refused() {
     for (kind, values) in &seeds {
         values.iter().for_each(|value| body(&[&[*kind], &value[..]].concat()));
     }
-    on_seeds(10_000, |random| mutated_with_kind(random, &seeds), body);
+    on_seeds(2_000, |random| mutated_with_kind(random, &seeds), body);
 }
 
 #[test]
@@ -229,13 +231,13 @@ fn node_messages_are_read_or_refused() {
     for (kind, values) in &seeds {
         values.iter().for_each(|value| nodes::run(&[&[*kind], &value[..]].concat()));
     }
-    on_seeds(20_000, |random| mutated_with_kind(random, &seeds), nodes::run);
+    on_seeds(4_000, |random| mutated_with_kind(random, &seeds), nodes::run);
 }
 
 #[test]
 fn filters_are_loaded_or_refused() {
     let seeds = seeds::filters(&allocated);
-    on_seeds(2_000, |random| mutated(random, &seeds), |data| filters::run(data, allocated));
+    on_seeds(400, |random| mutated(random, &seeds), |data| filters::run(data, allocated));
 }
 
 #[test]
@@ -249,12 +251,12 @@ fn searches_are_run_or_refused() {
         data.splice(at..at, other[from..].iter().copied().take(len));
         data
     };
-    on_seeds(3_000, spliced, |data| {
+    on_seeds(600, spliced, |data| {
         search::run(data);
     });
 }
 
 #[test]
 fn http_requests_never_cause_a_server_error() {
-    on_seeds(60, |random| any_bytes(random, 3000), http::run);
+    on_seeds(12, |random| any_bytes(random, 3000), http::run);
 }

@@ -36,8 +36,6 @@ mod harness;
 mod history;
 mod hostile;
 mod http_transactions;
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
-mod huge_pages;
 mod import;
 mod inputs;
 mod invalidation_order;

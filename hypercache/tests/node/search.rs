@@ -73,28 +73,6 @@ fn transactions_scripts_and_pipelines_see_their_own_writes() {
 }
 
 #[test]
-fn a_hit_matches_the_query_while_its_key_keeps_changing() {
-    let node = TestNode::start();
-    let client = &mut node.client();
-    assert_eq!(client.text(CREATE), "OK");
-    client.run("HSET doc:steady n 1 tag always");
-    std::thread::scope(|threads| {
-        let writer = threads.spawn(|| {
-            let client = &mut node.client();
-            for number in 0..3000 {
-                client.query(&format!("HSET doc:steady n {number}"));
-                client.query(&format!("HSET doc:flip tag t{}", number % 2));
-            }
-        });
-        while !writer.is_finished() {
-            let found = client.query("FT.SEARCH docs @tag:{t1} RETURN 1 tag TIMEOUT 0");
-            assert!(found == "0" || found == "1\ndoc:flip\ntag\nt1", "{found}");
-            assert_eq!(search(client, "@tag:{always}", ""), (1, vec!["doc:steady".to_owned()]));
-        }
-    });
-}
-
-#[test]
 fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
     let node = TestNode::configured("persistence: {mode: disabled}\nnetwork: {max_queue_delay: 0}");
     let client = &mut node.client();

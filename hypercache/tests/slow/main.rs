@@ -14,6 +14,7 @@ mod compression_reports;
 mod crashes;
 #[cfg(target_os = "linux")]
 mod culprits;
+mod diagnosis;
 mod history;
 mod hostile;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
@@ -21,6 +22,8 @@ mod huge_pages;
 mod import;
 mod incidents;
 mod key_privacy;
+mod lifecycle;
+mod limits;
 mod memory;
 mod observe;
 mod otlp;
@@ -30,5 +33,8 @@ mod redis_replication;
 mod remedies;
 mod scheduled_backups;
 mod scripts;
+mod search;
 #[cfg(target_os = "linux")]
 mod search_aggregations;
+mod stores;
+mod tracking;

@@ -5,13 +5,120 @@ mod fragmentation;
 
 use std::fmt::Write;
 
-use hypercache_test_support::{wait_for, wait_until, wire};
+use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 use serde_json::Value;
 
-use crate::support::memory::{fill, limited, line, refused, small_limit};
+use crate::support::memory::{line, refused, small_limit};
 
 /// The percentage of allocated memory that may be unaccounted for.
 const UNEXPLAINED_PERCENT: u64 = 10;
+
+fn limited(size: &str) -> TestNode {
+    TestNode::start_with(|command| {
+        command.args(["--memory-limit", size]).env("HYPERCACHE_VALUE_COMPRESSION", "no");
+    })
+}
+
+/// The logged memory pressure changes, in order: action, old level and new level.
+fn changes(node: &TestNode) -> Vec<(String, String, String)> {
+    let text = |line: &Value, key: &str| line[key].as_str().unwrap_or_default().to_owned();
+    let lines = node.lines("node").into_iter();
+    let pressure = lines.filter(|line| text(line, "event.action").starts_with("memory-pressure-"));
+    pressure
+        .map(|line| {
+            (
+                text(&line, "event.action"),
+                text(&line, "hypercache.level_before"),
+                text(&line, "hypercache.level"),
+            )
+        })
+        .collect()
+}
+
+/// Writes until a write is refused. Returns the pressure levels that it saw, and the error.
+fn fill(client: &mut Client) -> (Vec<String>, String) {
+    let (mut levels, mut number) = (Vec::new(), 0);
+    let value = "v".repeat(4000);
+    let limit: u64 = line(client, "process_memory_limit").parse().unwrap();
+    loop {
+        // The level follows a periodic measurement. Writes that outran it could skip a level.
+        let level = wait_for("the level has followed the resident memory", || {
+            let percent = line(client, "used_memory_rss").parse::<u64>().unwrap() * 100 / limit;
+            let level = line(client, "memory_pressure");
+            let is_behind = level == "normal" && percent >= 78 || level == "elevated" && percent >= 88;
+            (!is_behind).then_some(level)
+        });
+        if levels.last() != Some(&level) {
+            levels.push(level);
+        }
+        for _ in 0..32 {
+            number += 1;
+            let reply = text(&client.command(&["SET", &format!("k{number}"), &value]));
+            if reply != "OK" {
+                return (levels, reply);
+            }
+        }
+        assert!(number < 100_000, "nothing was refused: {levels:?}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn memory_pressure_rises_by_levels_refuses_writes_and_recovers() {
+    let node = limited(&small_limit().to_string());
+    let mut client = node.client();
+    assert_eq!(line(&mut client, "process_memory_limit"), small_limit().to_string());
+    assert_eq!(line(&mut client, "process_memory_limit_source"), "configured");
+    let (levels, refusal) = fill(&mut client);
+    assert!(refusal.starts_with("OOM "), "{refusal}");
+    // The last write may have been refused before the next memory measurement.
+    assert_eq!(levels[..3], ["normal", "elevated", "high"], "{levels:?}");
+    assert!(node.resident_bytes() < small_limit(), "{} bytes", node.resident_bytes());
+    // Commands that need no memory are served, and refusals are counted by reason.
+    assert_eq!(client.text("GET k1").len(), 4000);
+    assert_eq!(node.client().text("PING"), "PONG", "new clients can connect to free memory");
+    let metrics = node.metrics();
+    let refused = "hypercache_writes_refused_total{store=\"default\",reason=\"memory_pressure\"}";
+    assert!(metrics.contains(refused), "{refused} is not in {metrics}");
+    assert!(client.text("MEMORY DOCTOR").contains("memory limit"));
+    let level = |node: &TestNode| {
+        let metrics = node.metrics();
+        let sample = metrics.lines().find_map(|line| line.strip_prefix("hypercache_memory_pressure_level "));
+        sample.unwrap().to_owned()
+    };
+    wait_until("the level is critical", || level(&node) == "3");
+
+    // After memory is freed, writes may succeed before the level drops.
+    assert_eq!(client.text("FLUSHALL"), "OK");
+    wait_until("writes are accepted again", || client.text("SET a 1") == "OK");
+    wait_until("the level is normal", || level(&node) == "0");
+    let logged = wait_for("all level changes are logged", || {
+        Some(changes(&node)).filter(|logged| logged.last().is_some_and(|(_, _, to)| to == "normal"))
+    });
+    let rank =
+        |level: &str| ["normal", "elevated", "high", "critical"].iter().position(|known| *known == level);
+    let mut before = "normal".to_owned();
+    for (action, from, to) in &logged {
+        assert_eq!(*from, before, "{logged:?}");
+        let expected = match to.as_str() {
+            _ if rank(to) < rank(from) => "memory-pressure-eased",
+            "critical" => "memory-pressure-critical",
+            _ => "memory-pressure-raised",
+        };
+        assert_eq!(action, expected, "{logged:?}");
+        before.clone_from(to);
+    }
+    // A measurement during the flush may see an intermediate level.
+    assert!((3..=6).contains(&logged.len()), "the level rises stepwise and drops quickly: {logged:?}");
+    let metrics = node.metrics();
+    let purged = metrics.lines().find_map(|line| line.strip_prefix("hypercache_memory_purged_bytes_total "));
+    assert!(purged.unwrap().parse::<u64>().unwrap() > 10 << 20, "{purged:?}");
+    assert!(
+        metrics.contains(
+            "hypercache_operation_duration_seconds_count{operation=\"memory.purge\",outcome=\"ok\"}"
+        )
+    );
+}
 
 #[test]
 #[cfg(target_os = "linux")]

@@ -2,6 +2,7 @@
 
 pub mod damage;
 pub mod fitting;
+pub mod lifetime;
 
 use std::ops::Range;
 use std::path::Path;
@@ -34,15 +35,6 @@ pub fn order(number: u64) -> (String, String) {
         )
     });
     (format!("order:{number}"), format!("[{}]", items.collect::<Vec<_>>().join(",")))
-}
-
-pub fn page(number: u64) -> (String, String) {
-    let mut random = StdRng::seed_from_u64(!number);
-    let rows = (0..12).map(|_| {
-        let (id, votes): (u64, u16) = random.random();
-        format!("<li class=topic><a href=/forum/thread/{id}>Read the whole discussion</a><span class=votes>{votes}</span></li>")
-    });
-    (format!("page:{number}"), rows.collect())
 }
 
 pub fn limited(policy: &str, bytes: u64) -> String {

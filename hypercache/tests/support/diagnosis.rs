@@ -3,6 +3,12 @@
 use hypercache_test_support::{TestNode, text, wire};
 use serde_json::Value;
 
+/// The value of a series in `/metrics`.
+pub fn metric(node: &TestNode, series: &str) -> Option<f64> {
+    let page = node.metrics();
+    page.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
 pub fn json(node: &TestNode, path: &str) -> Value {
     node.get(path).json()
 }

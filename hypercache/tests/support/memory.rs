@@ -5,13 +5,7 @@ pub mod fragmentation;
 
 use std::sync::LazyLock;
 
-use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
-
-pub fn limited(size: &str) -> TestNode {
-    TestNode::start_with(|command| {
-        command.args(["--memory-limit", size]).env("HYPERCACHE_VALUE_COMPRESSION", "no");
-    })
-}
+use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 
 /// The resident memory of a node without data. Most of it is code, so it depends on the build. That includes the
 /// code of the background diagnosis, which first runs after a few seconds.
@@ -41,33 +35,6 @@ pub fn line(client: &mut Client, key: &str) -> String {
     let info = client.text("INFO memory");
     let found = info.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':').map(str::to_owned));
     found.unwrap_or_else(|| panic!("no {key} in {info}"))
-}
-
-/// Writes until a write is refused. Returns the pressure levels that it saw, and the error.
-pub fn fill(client: &mut Client) -> (Vec<String>, String) {
-    let (mut levels, mut number) = (Vec::new(), 0);
-    let value = "v".repeat(4000);
-    let limit: u64 = line(client, "process_memory_limit").parse().unwrap();
-    loop {
-        // The level follows a periodic measurement. Writes that outran it could skip a level.
-        let level = wait_for("the level has followed the resident memory", || {
-            let percent = line(client, "used_memory_rss").parse::<u64>().unwrap() * 100 / limit;
-            let level = line(client, "memory_pressure");
-            let is_behind = level == "normal" && percent >= 78 || level == "elevated" && percent >= 88;
-            (!is_behind).then_some(level)
-        });
-        if levels.last() != Some(&level) {
-            levels.push(level);
-        }
-        for _ in 0..32 {
-            number += 1;
-            let reply = text(&client.command(&["SET", &format!("k{number}"), &value]));
-            if reply != "OK" {
-                return (levels, reply);
-            }
-        }
-        assert!(number < 100_000, "nothing was refused: {levels:?}");
-    }
 }
 
 /// Sends the commands as one pipeline, and returns how many were refused.

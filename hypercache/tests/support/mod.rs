@@ -24,8 +24,6 @@ pub mod emitted;
 #[cfg(target_os = "linux")]
 pub mod faults;
 pub mod history;
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
-pub mod huge_pages;
 pub mod import;
 pub mod invalidation_order;
 pub mod key_privacy;
@@ -37,6 +35,7 @@ pub mod protected_prefixes;
 pub mod queues;
 pub mod redis_conf;
 pub mod redis_replication;
+pub mod released;
 pub mod remedies;
 pub mod renamed_commands;
 #[cfg(target_os = "linux")]
@@ -52,4 +51,6 @@ pub mod store_compression;
 pub mod streams;
 pub mod telemetry;
 pub mod terminal;
+pub mod text_replies;
+pub mod tracking;
 pub mod zones;

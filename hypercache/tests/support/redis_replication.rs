@@ -4,6 +4,7 @@ pub mod cut_over;
 pub mod dialects;
 pub mod hostile;
 pub mod migrate_tool;
+pub mod search_indexes;
 pub mod way_back;
 
 use std::net::SocketAddr;

@@ -369,14 +369,15 @@ fn run_with(seed: u64, (variable, value): (&str, String)) -> Result<String, Stri
     summary.filter(|_| ended.status.success()).ok_or_else(|| format!("SIMULATION_SEED={seed}\n{output}"))
 }
 
-/// The seeds in `SIMULATION_SEEDS`, such as `1-500`, or the first by default.
+/// The seeds in `SIMULATION_SEEDS`, such as `1-500`, or a few by default.
 fn seeds() -> std::ops::RangeInclusive<u64> {
-    let Ok(range) = std::env::var("SIMULATION_SEEDS") else { return 1..=1 };
+    let Ok(range) = std::env::var("SIMULATION_SEEDS") else { return 1..=4 };
     let (first, last) = range.split_once('-').expect("SIMULATION_SEEDS is FIRST-LAST");
     first.parse().expect("a number")..=last.parse().expect("a number")
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn clusters_keep_their_guarantees_under_random_faults() {
     let seeds = Mutex::new(seeds());
     let failures = Mutex::new(Vec::new());

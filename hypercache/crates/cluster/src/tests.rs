@@ -112,6 +112,7 @@ fn report_complete(node: &Cluster) {
 const SECRET: &str = "a secret of tests";
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn nodes_form_a_cluster_lose_one_and_get_it_back() {
     let sockets: Vec<Sockets> = (0..3).map(|_| Sockets::bind()).collect();
     let ports: Vec<[u16; 2]> = sockets.iter().map(Sockets::ports).collect();

@@ -49,7 +49,7 @@ fn reports_memory(words: &[String]) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(100))]
 
     /// No arguments make a handler panic, and one that fails has written and changed nothing.
     #[test]

@@ -494,6 +494,7 @@ fn oversized_and_non_utf8_files_are_rejected() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn exponential_alias_expansion_is_rejected() {
     let mut text = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
     for n in 1..9 {
@@ -504,6 +505,8 @@ fn exponential_alias_expansion_is_rejected() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn arbitrary_file_content_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         drop(File::bytes(&bytes).load());

@@ -170,7 +170,7 @@ async fn connections_report_their_incoming_cpu_and_swap_threads() {
 
 #[tokio::test]
 async fn nothing_is_lost_or_run_twice_while_connections_keep_moving() {
-    const REQUESTS: usize = 20_000;
+    const REQUESTS: usize = 5_000;
     let server = Server::start();
     let count = async |number: usize| {
         let (mut reader, mut writer) = tokio::io::split(server.connect(number >= 4).await);

@@ -4,8 +4,7 @@ use hypercache_test_support::{temp_dir, wait_until};
 
 use crate::support::compression::fitting::restart;
 use crate::support::compression::{
-    LIMIT, TWICE_THE_LIMIT, assert_fits, cli, compressed_keys, configured, info, limited, order, read,
-    standalone, used, wait_for_compressed_keys, write,
+    LIMIT, TWICE_THE_LIMIT, assert_fits, cli, configured, limited, order, read, standalone, used, write,
 };
 
 #[test]
@@ -42,23 +41,6 @@ fn repeated_reads_stay_within_the_limit() {
             assert_fits(&node);
         }
     }
-}
-
-#[test]
-fn turning_it_off_expands_only_what_fits() {
-    let node = configured(&limited("lru", LIMIT));
-    write(&node, order, 0..TWICE_THE_LIMIT);
-    wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
-    assert_eq!(node.query("CONFIG SET value-compression no"), "OK");
-    wait_until("values are expanded", || compressed_keys(&node) < TWICE_THE_LIMIT);
-    for _ in 0..4 {
-        assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
-        assert_fits(&node);
-    }
-    assert_eq!(node.query("CONFIG SET maxmemory 8mb"), "OK");
-    wait_for_compressed_keys(&node, 0);
-    assert_eq!(info(&node, "value_compression_dictionaries"), 0);
-    assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
 }
 
 #[test]

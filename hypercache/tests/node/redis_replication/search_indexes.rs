@@ -8,7 +8,7 @@ use hypercache_test_support::{TestNode, temp_dir, wait_until};
 use crate::support::import::{aof, assert_exit, import, run_all};
 use crate::support::redis_replication::hostile::Mock;
 use crate::support::redis_replication::info;
-use crate::support::redis_replication::migrate_tool::migrate;
+use crate::support::redis_replication::search_indexes::named;
 
 /// What Redis 8.8 and Redis Stack propagate. It leaves the indexes `kept`, `new` and `stack`.
 const STREAM: [&str; 14] = [
@@ -41,12 +41,6 @@ fn file(names: &[&str]) -> Vec<u8> {
     let indexes = Vec::from_iter(names.iter().flat_map(definition));
     let (id, count) = (type_id(b"ft_index0", 26).to_be_bytes(), numbers(&[1, names.len() as u8]));
     [&b"REDIS0014\xf7\x81"[..], &id, &count, &indexes, b"\0\xfe\0\0\x01k\x01v\xff", &[0; 8]].concat()
-}
-
-/// The indexes that a text names, and how often it mentions other module data.
-fn named(text: &str) -> (Vec<&str>, usize) {
-    let names = text.split("search index \"").skip(1).filter_map(|rest| rest.split('"').next());
-    (names.collect(), text.matches("module data").count())
 }
 
 #[test]
@@ -97,22 +91,4 @@ fn a_link_names_the_indexes_and_goes_on() {
     link.write_all(&sync("def", file(&["other"]))).unwrap();
     wait_until("the full sync is loaded", || info(&mut client, "master_replid") == "def");
     assert_eq!(named(&info(&mut client, "master_link_warnings")), (vec!["other"], 0));
-}
-
-/// The source is another node, because it has `FT._LIST`.
-#[test]
-fn migrate_names_the_indexes_that_the_target_lacks() {
-    let source = TestNode::start();
-    let lines = ["HSET doc:1 t a", "FT.CREATE one SCHEMA t TEXT", "FT.CREATE two SCHEMA t TEXT"];
-    run_all(&mut source.client(), &lines);
-    for method in ["psync", "scan"] {
-        let target = TestNode::start();
-        run_all(&mut target.client(), &[lines[1]]);
-        let (code, output) = migrate(source.resp, target.resp, &["--method", method]);
-        let verdict = output.lines().find(|line| line.starts_with("safe to switch")).unwrap_or_default();
-        assert_eq!((code, named(&output).0, named(verdict).0), (0, vec!["two"; 2], vec!["two"]), "{output}");
-    }
-    run_all(&mut source.client(), &["ACL SETUSER default -ft._list"]);
-    let (code, output) = migrate(source.resp, TestNode::start().resp, &[]);
-    assert!(code == 0 && output.contains("search indexes cannot be listed"), "{output}");
 }

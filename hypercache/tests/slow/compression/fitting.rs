@@ -2,10 +2,12 @@
 
 use hypercache_test_support::{TestNode, temp_dir, text, wait_until, wire};
 
+use super::page;
 use crate::support::compression::fitting::restart;
 use crate::support::compression::{
-    LIMIT, TOLERATED, TWICE_THE_LIMIT, WRITE_BYTES_MAX, assert_within, cli, configured, fill, for_tests,
-    info, keys, limited, order, page, pipelined, read, standalone, used, wait_for_compressed_keys, write,
+    LIMIT, TOLERATED, TWICE_THE_LIMIT, WRITE_BYTES_MAX, assert_fits, assert_within, cli, compressed_keys,
+    configured, fill, for_tests, info, keys, limited, order, pipelined, read, standalone, used,
+    wait_for_compressed_keys, write,
 };
 
 fn restart_when_full(mode: &str, policy: &str) {
@@ -63,6 +65,23 @@ fn a_full_store_is_restored_into_the_same_limit() {
 #[test]
 fn a_full_cache_is_restored_into_the_same_limit() {
     restore_when_full("lru");
+}
+
+#[test]
+fn turning_it_off_expands_only_what_fits() {
+    let node = configured(&limited("lru", LIMIT));
+    write(&node, order, 0..TWICE_THE_LIMIT);
+    wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
+    assert_eq!(node.query("CONFIG SET value-compression no"), "OK");
+    wait_until("values are expanded", || compressed_keys(&node) < TWICE_THE_LIMIT);
+    for _ in 0..4 {
+        assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
+        assert_fits(&node);
+    }
+    assert_eq!(node.query("CONFIG SET maxmemory 8mb"), "OK");
+    wait_for_compressed_keys(&node, 0);
+    assert_eq!(info(&node, "value_compression_dictionaries"), 0);
+    assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
 }
 
 /// These commands expand a value, and are never refused. With `no`, a store that evicts makes room that way.

@@ -12,8 +12,9 @@ use hypercache_test_support::{Cluster, Outcome, TestNode, text, wait_until, wire
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::page;
 use crate::support::compression::{
-    configured, for_tests, info, keys, page, pipelined, standalone, wait_for_compressed_keys,
+    configured, for_tests, info, keys, pipelined, standalone, wait_for_compressed_keys,
 };
 use crate::support::memory::IDLE_BYTES;
 

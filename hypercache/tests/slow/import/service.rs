@@ -1,5 +1,7 @@
 //! A service that changes from Redis to a node with the same arguments, and back.
 
+mod room;
+
 use hypercache_test_support::TestNode;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -3,8 +3,9 @@
 use hypercache_test_support::wire;
 use serde_json::Value;
 
+use super::limited;
 use crate::support::memory::fragmentation::{add_to_sorted_set, grow};
-use crate::support::memory::{limited, small_limit};
+use crate::support::memory::small_limit;
 
 #[test]
 fn a_node_that_cannot_defragment_yet_reports_the_cause() {

@@ -35,6 +35,7 @@ impl StoreBuilder<Types, RaftLog, StateMachine, ()> for Builder {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn the_openraft_storage_suite_passes() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(Suite::test_all(Builder)).unwrap();

@@ -122,6 +122,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Against a plain map: same content, and the byte count equals a recount.
     #[test]
     fn agrees_with_a_plain_map(steps in prop::collection::vec(step(), 1..300)) {

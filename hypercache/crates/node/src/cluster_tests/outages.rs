@@ -50,6 +50,7 @@ async fn a_flush_that_reaches_only_some_nodes_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_leader_that_keeps_failing_returns_more_and_more_slowly() {
     let group = Group::unsharded().await;
     for _ in 0..3 {

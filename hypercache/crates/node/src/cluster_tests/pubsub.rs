@@ -170,6 +170,7 @@ async fn a_node_that_missed_subscriptions_counts_them_when_it_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn the_subscribers_of_a_crashed_node_go_and_its_new_ones_count() {
     let mut group = Group::unsharded().await;
     let mut client = group.connect(0).await;

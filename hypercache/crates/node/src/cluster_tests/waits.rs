@@ -283,6 +283,7 @@ fn the_table_has_every_blocking_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn an_element_is_either_delivered_or_left_however_a_wait_ends() {
     use Ending::*;
     use Stage::*;

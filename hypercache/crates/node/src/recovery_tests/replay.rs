@@ -253,7 +253,7 @@ fn streams() -> impl Strategy<Value = (Vec<(Vec<String>, u64, usize)>, usize)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     /// Replay restores every write, from the beginning or from a snapshot.
     #[test]

@@ -380,6 +380,7 @@ fn write_until_the_end(disk: &FaultyDisk, synced_each: usize) -> usize {
 /// Crashes at every disk call, with each kind of torn write. The recovered data must be a prefix of the writes that
 /// includes all acknowledged ones, and writes after the restart must persist too.
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn no_acknowledged_write_is_lost_at_any_crash_point() {
     let tears = [Tear::All, Tear::Tails(1), Tear::Sectors(2), Tear::Tails(3), Tear::Nothing];
     let mut stops = 0;

@@ -71,6 +71,8 @@ fn rule() -> impl Strategy<Value = String> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn a_selector_allows_the_same_commands_as_the_model(rules in prop::collection::vec(rule(), 0..12)) {
         let (mut selector, mut model) = (Selector::new(false), Model::default());

@@ -260,6 +260,7 @@ fn a_command_leaves_most_of_the_work_after_a_new_dictionary_to_the_eviction_thre
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn full_syncs_of_partitions_replace_the_dictionary_once_when_they_have_ended() {
     let mut fixture = Fixture::new(ValueCompression::Yes, Eviction::None);
     (0..2 * FULL).for_each(|number| fixture.set(number));

@@ -352,6 +352,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn many_writers_stay_under_the_limit_and_leave_the_store_full() {
     const LIMIT: u64 = 4 << 20;
     let (registry, evictor, _) = registry(&[(Rule::Lru, LIMIT)], 0, 16);

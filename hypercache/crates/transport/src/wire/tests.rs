@@ -240,6 +240,7 @@ fn host(name: &str) -> Host {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_connection_moves_to_its_handler_thread_and_survives_its_stall() {
     let (one, two) = (node(1, "s"), node(2, "s"));
     one.wire.learn(TWO, two.endpoint.clone());
@@ -255,6 +256,7 @@ async fn a_connection_moves_to_its_handler_thread_and_survives_its_stall() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_stalled_caller_does_not_consider_its_peer_lost() {
     let (one, two, caller) = (node(1, "s"), node(2, "s"), host("caller"));
     one.wire.learn(TWO, two.endpoint.clone());

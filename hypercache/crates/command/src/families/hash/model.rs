@@ -176,7 +176,7 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(80))]
 
     #[test]
     fn hashes_behave_like_maps(stream in stream(line()), narrow in any::<bool>()) {

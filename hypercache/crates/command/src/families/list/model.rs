@@ -180,7 +180,7 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(80))]
 
     #[test]
     fn lists_behave_like_vectors(stream in stream(line()), narrow in any::<bool>()) {

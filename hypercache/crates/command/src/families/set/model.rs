@@ -107,7 +107,7 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(80))]
 
     #[test]
     fn sets_behave_like_sets(stream in stream(line()), narrow in any::<bool>()) {

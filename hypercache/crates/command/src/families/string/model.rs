@@ -216,7 +216,7 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
     fn strings_behave_like_a_map(stream in prop::collection::vec((line(), 0..20_u64), 1..120)) {

@@ -211,7 +211,7 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(80))]
 
     #[test]
     fn sorted_sets_behave_like_sorted_maps(stream in stream(line()), narrow in any::<bool>()) {

@@ -192,7 +192,7 @@ impl Stores {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(50))]
 
     #[test]
     fn a_capture_matches_the_state_at_its_start(

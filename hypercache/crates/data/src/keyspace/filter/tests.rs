@@ -272,7 +272,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
     fn has_no_false_negatives(steps in prop::collection::vec(step(), 1..14)) {

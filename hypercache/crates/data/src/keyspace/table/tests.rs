@@ -151,7 +151,7 @@ fn samples_cover_the_table() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(8))]
 
     /// Redis's guarantee: a key that exists throughout a scan is returned, however the table changes.
     #[test]

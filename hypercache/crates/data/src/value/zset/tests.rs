@@ -142,7 +142,7 @@ fn check(zset: &ZSet, model: &Model, bound: f64) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(40))]
 
     /// Matches a sorted vector in every encoding. The order is independent of the seed.
     #[test]

@@ -97,6 +97,7 @@ async fn until_confirmed(stream: &Stream) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn verification_does_not_resync_correct_replicas() {
     let group = Group::start(3, |_| {}).await;
     let positions = group.positions();

@@ -83,6 +83,7 @@ fn every_path_evicts_all_other_keys_and_no_protected_key() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn no_write_is_refused_while_a_hundredth_of_the_keys_is_unprotected() {
     for policy in POLICIES {
         let (registry, evictor, _) = registry(&[(policy, 0)], 0, 4);
