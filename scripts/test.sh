@@ -13,7 +13,7 @@ Without arguments, checks the toolchain and runs `cargo test`.
 
   --quick             also run rustfmt and clippy
   --changed [COMMIT]  list the suites that the changes since this commit need, uncommitted ones included.
-                      The default is where this branch left its upstream or main. If nothing has
+                      The default is where this branch left origin/main or main. If nothing has
                       changed since then, the change is the last commit.
   --full [SUITE ...]  run these suites (default: all), one command at a time. Missing programs are
                       reported before anything runs, and a check that is skipped fails the run. The
@@ -41,9 +41,10 @@ list_tests() {
   done
 }
 
-reject() { echo "test.sh: unknown argument $1 (see --help)" >&2; exit 2; }
+reject() { echo "test.sh: unknown argument $1 (see --help; a suite needs --full)" >&2; exit 2; }
 
 mode=${1:-}
+[[ $mode != --* || ${2:-} != --help ]] || mode=--help
 case $mode in
   --help | -h) usage; list_tests; exit 0 ;;
   --full | --repeat) shift ;;

@@ -91,6 +91,8 @@ expect "without pending changes, the last commit counts" 0 '*--full passes' scri
 git switch --quiet --create topic
 git mv a/new c && commit && touch d && commit
 expect "every commit of a branch counts, with both names of a moved file" 0 '*--full passes fails' scripts/test.sh --changed
+git branch --quiet pushed && git branch --quiet --set-upstream-to pushed
+expect "a pushed commit still counts" 0 '*--full passes fails' scripts/test.sh --changed
 expect "a commit can be named" 0 '*No other suite*' scripts/test.sh --changed HEAD~
 expect "an unknown commit is an error" 2 '*not a commit*' scripts/test.sh --changed other
 

@@ -26,9 +26,9 @@ list_changed() { # [commit]
   if [ $# = 1 ]; then
     base=$(git merge-base HEAD "$1" 2>/dev/null) || { echo "error: $1 is not a commit of this branch's history" >&2; exit 2; }
   else
-    base=$(git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD main 2>/dev/null || git rev-parse HEAD)
+    base=$(git merge-base HEAD origin/main 2>/dev/null || git merge-base HEAD main 2>/dev/null || git rev-parse HEAD)
     # With nothing pending, the change is the last commit.
-    [[ $base != $(git rev-parse HEAD) || -n $(git status --porcelain) ]] || base=$(git rev-parse HEAD~)
+    [[ $base != $(git rev-parse HEAD) || -n $(git status --porcelain) ]] || base=$(git rev-list --max-count=2 --first-parent HEAD | tail -n 1)
   fi
   git --no-pager log -1 --format='Changes since %h (%s):' "$base"
   each_suite print_if_changed

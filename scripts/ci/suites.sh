@@ -34,7 +34,8 @@ each_suite() {
   needs="release root $peers redis-cli curl openssl python3 prometheus promtool weed"
   paths=(
     hypercache/{src,lua} "$crates" ":!$crates/cluster" "${rust_tests[@]}"
-    "$tests"/{allocator,catalogue,fuzz,peers_slow,privileged,s3,slow,tools} deploy/docker 'scripts/*-persistence.sh' scripts/rolling-restart.sh
+    "$tests"/{'allocator*',catalogue,fuzz,peers_slow,privileged,s3,slow,tools} deploy/docker
+    scripts/{'*-persistence.sh',copy_from_redis.py,rolling-restart.sh}
   )
   commands=(
     'FUZZ_FACTOR=5 cargo test --locked --no-fail-fast --test allocator --test fuzz -- --include-ignored'
@@ -49,8 +50,9 @@ each_suite() {
   suite=cluster about='Real clusters, and the rolling upgrade from the last release' limit=60m
   needs='release git'
   paths=(
-    "$crates"/{admin,backup,cluster,durability,engine,node,persistence,recovery,replication,routing,store,telemetry,transport}
-    "${rust_tests[@]}" "$tests"/{catalogue,cluster,upgrade} scripts/test/rolling-upgrade.sh
+    "$crates"/{admin,backup,bulk,cluster,durability,engine,node,persistence,recovery,redis-replication,replication,routing}
+    "$crates"/{script,search,security,store,telemetry,transport} hypercache/lru
+    "${rust_tests[@]}" "$tests"/{catalogue,cluster,released,upgrade} scripts/test/rolling-upgrade.sh
   )
   commands=(
     'PROPTEST_CASES=300 cargo test --locked -p hypercache-node -- --include-ignored'
@@ -67,7 +69,7 @@ each_suite() {
     hypercache/test-support scripts/test/{fault-generator,planted-faults}.sh
   )
   commands=(
-    'cargo test --locked -p hypercache-cluster -- --ignored simulation:: tests::'
+    'cargo test --locked -p hypercache-cluster -- --ignored simulation:: tests:: no_order_of_events'
     'cargo test --locked -p hypercache-test-support'
     'scripts/test.sh fault-generator --cases all'
     'scripts/test.sh fault-generator --seeds 1-20'
@@ -80,7 +82,7 @@ each_suite() {
   needs="release $runtimes sidekiq chromium nginx nchan ip redis-7.0 redis-cli curl openssl"
   paths=(
     "$crates"/{api,client,dispatch,http,protocol,routing,search,security,server,tls} "$tests/clients" deploy/hooks examples
-    "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/test/{compat,examples}.sh
+    "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/copy_from_redis.py scripts/test/{compat,examples}.sh
   )
   commands=(
     'scripts/test.sh compat'
@@ -91,7 +93,7 @@ each_suite() {
 
   suite=redis about="The fast files of Redis 8.0's test suite, and the command tests with every value compressed" limit=45m
   needs="release $peers python3 tclsh redis-cli apt-get"
-  paths=("$crates"/{command,data,dispatch,engine,script} 'docs/dev/redis-suite*' 'scripts/*/redis[-_]suite*')
+  paths=("$crates"/{command,data,dispatch,engine,script} 'docs/dev/redis-suite*' 'scripts/*/redis[-_]suite*' .ci/fetch-redis-source.sh)
   local redis_suite='REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)} scripts/test.sh redis-suite'
   local compressed='HYPERCACHE_DEBUG_FORCE_COMPRESSION=1'
   commands=(
@@ -110,7 +112,7 @@ each_suite() {
   paths=(
     "$crates"/{diagnosis,report-text,telemetry} elasticsearch grafana loadgen/src prometheus "$tests/clients/applications"
     "${python_tests[@]}" scripts/ci/{alert,application,check_,dashboard,grafana,incident,local_prom,otlp,reconcile,search_node}'*'
-    scripts/test/{diagnosis-drill,telemetry-test}.sh
+    scripts/ci/{stalled_disk.py,telemetry} scripts/check_log_queries.py scripts/test/{diagnosis-drill,telemetry-test}.sh
   )
   commands=(
     "$python scripts/ci/check_dashboards_test.py"
@@ -130,7 +132,8 @@ each_suite() {
   needs='release root git python3 venv node npm compose helm promtool-3 ip jq curl openssl bsdtar perl redis-cli redis-7.0 dpkg-deb systemd-analyze'
   paths=(
     "$crates"/{cli,config} README.md ':(glob)docs/*.md' docs/reference configs deploy 'docker-compose*' .env.example filebeat.yml
-    elasticsearch tempo ':(glob)scripts/*.sh' ':(glob)scripts/ci/*.sh' "${python_tests[@]}" scripts/test/{deploy-test,lint}.sh
+    elasticsearch prometheus/rules tempo scripts/generate/kubernetes-manifests.sh
+    ':(glob)scripts/*.sh' ':(glob)scripts/ci/*.sh' "${python_tests[@]}" scripts/test/{deploy-test,lint}.sh
     scripts/ci/{advice,compose,documents,helm,hosts,kubernetes_test,macos,multi_host,operations,start_system,storage}'*'
   )
   commands=(
@@ -151,8 +154,8 @@ each_suite() {
   suite=containers about='The compose stack, the image that replaces Redis, and a real Kubernetes' limit=40m
   needs="image compose root git python3 venv $peers redis-cli curl openssl ip micromamba apt-get"
   paths=(
-    Dockerfile .dockerignore docker-compose.yml deploy/{docker,helm,kubernetes} "$crates/offline"
-    scripts/ci/{drop,kubernetes/,rebuild,smoke}'*' scripts/test/{kubernetes-drill,smoke-compose}.sh
+    Dockerfile .dockerignore docker-compose.yml deploy/{docker,helm,kubernetes} "$crates/offline" scripts/harness
+    .ci/{kubernetes,prepare-images}.sh scripts/ci/{build-image,drop,kubernetes/,rebuild,smoke}'*' scripts/test/{kubernetes-drill,smoke-compose}.sh
   )
   commands=(
     'SMOKE_BUILD=false SMOKE_RATE=${SMOKE_RATE:-1000} SMOKE_DURATION=${SMOKE_DURATION:-20s} scripts/test.sh smoke-compose'
@@ -167,7 +170,7 @@ each_suite() {
   needs='release root python3 venv valgrind perf redis-benchmark redis-7.0 valkey-9.1 cargo-hakari'
   paths=(
     "$crates"/{client,command,data,dispatch,durability,engine,protocol,replication,routing,server,store,system,telemetry}
-    '*Cargo.toml' Cargo.lock .config "$tests/full_size" 'scripts/bench*'
+    '*Cargo.toml' Cargo.lock .config "$tests/full_size" 'scripts/bench*' scripts/harness
   )
   commands=(
     'cargo hakari generate --diff'
@@ -180,11 +183,11 @@ each_suite() {
 
   suite=endurance about='Hours of further seeds, sizes and model checks, for a release; downloads traces and Redis' limit=120m
   needs="release root git $peers python3 venv pip node npm prometheus sidekiq tclsh redis-cli curl"
-  paths=()
+  paths=("$tests/public_traces" scripts/ci/{demo_check,worker_drill}.py scripts/test/{public-traces,worker-drill}.sh)
   commands=(
     'RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet'
     'env -u BINARY CARGO_BUILD_BUILD_DIR=${CARGO_TARGET_DIR:-target} CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/portable cargo test --locked --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
-    'PROPTEST_CASES=3000 cargo test --locked -p hypercache-cluster -- --include-ignored metadata::'
+    'PROPTEST_CASES=3000 cargo test --locked -p hypercache-cluster -- --include-ignored'
     'cargo test --locked --no-fail-fast --test cluster --test peers_slow -- --ignored'
     'scripts/test.sh public-traces'
     'scripts/test.sh redis-suite'
