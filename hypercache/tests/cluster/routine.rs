@@ -1,6 +1,5 @@
 //! Restarts, snapshots, restores and disk failures that overlap with each other and with writes.
 
-use std::io::Read as _;
 use std::time::Duration;
 
 use hypercache_test_support::{Cluster, Disk, STABLE_LEADERS, TestNode, wait_until};

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use hypercache::config::CommandLog;
-use hypercache::telemetry::{CommandSample, Event, Fault, catalogue, operation};
+use hypercache::telemetry::{CommandSample, Fault, catalogue, operation};
 
 use crate::support::telemetry::{Node, value_of};
 

@@ -1,6 +1,6 @@
 //! A primary that sends damaged or unexpected data.
 
-use std::io::{BufRead as _, Write as _};
+use std::io::Write as _;
 
 use hypercache_test_support::{TestNode, wait_for};
 use rand::rngs::StdRng;
