@@ -22,12 +22,12 @@ FORMER_PATHS = {f"scripts/{name}.sh" for name in ("compat", "redis-suite")}
 FROZEN = {*EXEMPT, ROOT / "docs/dev/redis-suite.md"}
 # PyYAML is installed only in the virtual environment of test.sh deploy-test.
 IMPORT = """
-import runpy, sys, types
+import importlib, sys, types
 sys.modules["yaml"] = types.ModuleType("yaml")
 sys.path[0] = sys.argv[1]
-runpy.run_path(sys.argv[2])
+for name in sys.argv[2:]:
+    importlib.import_module(name)
 """
-IMPORT_MODULE = "import importlib, sys; sys.path[0] = sys.argv[1]; importlib.import_module(sys.argv[2])"
 
 
 def files(*patterns):
@@ -88,14 +88,12 @@ class Layout(unittest.TestCase):
                 self.assertEqual((file.parent / parents).resolve(), ROOT, file)
 
     def test_every_python_file_imports(self):
+        modules = {}
         for file in files("scripts/*.py"):
-            with self.subTest(file.name):
-                if (file.parent / "__init__.py").is_file():
-                    home = next(it for it in file.parents if not (it / "__init__.py").is_file())
-                    module = ".".join(file.relative_to(home).with_suffix("").parts)
-                    self.run_elsewhere(sys.executable, "-B", "-c", IMPORT_MODULE, home, module)
-                else:
-                    self.run_elsewhere(sys.executable, "-c", IMPORT, file.parent, file)
+            home = next(it for it in file.parents if not (it / "__init__.py").is_file())
+            modules.setdefault(home, []).append(".".join(file.relative_to(home).with_suffix("").parts))
+        for home, names in modules.items():
+            self.run_elsewhere(sys.executable, "-B", "-c", IMPORT, home, *names)
 
     def test_every_executable_shell_script_prints_its_usage(self):
         for file in files("scripts/*.sh"):
