@@ -186,7 +186,7 @@ each_suite() {
   paths=("$tests/public_traces" scripts/ci/{demo_check,worker_drill}.py scripts/test/{public-traces,worker-drill}.sh)
   commands=(
     'RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet'
-    'env -u BINARY CARGO_BUILD_BUILD_DIR=${CARGO_TARGET_DIR:-target} CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/portable cargo test --locked --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
+    'env -u BINARY CARGO_BUILD_BUILD_DIR=${CARGO_TARGET_DIR:-target} CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/portable cargo test --locked --features hypercache/portable --test node -- cluster:: released:: persistence:: eviction:: pubsub::'
     'PROPTEST_CASES=3000 cargo test --locked -p hypercache-cluster -- --include-ignored'
     'cargo test --locked --no-fail-fast --test cluster --test peers_slow -- --ignored'
     'scripts/test.sh public-traces'

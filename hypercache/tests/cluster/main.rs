@@ -24,11 +24,11 @@ mod emitted;
 mod faults;
 mod founding;
 mod history;
-mod http_transactions;
 mod identity;
 mod invalidation_order;
 mod key_privacy;
 mod life_cycle;
+mod members;
 mod memory;
 mod migration;
 #[cfg(target_os = "linux")]
@@ -44,7 +44,6 @@ mod reachability;
 mod recovery;
 mod recovery_of_stores;
 mod redis_replication;
-mod redis_rs;
 mod released;
 mod remedies;
 mod renamed_commands;
@@ -64,15 +63,15 @@ mod search_aggregations;
 mod search_definitions;
 mod sentinel;
 mod settings;
-mod split_commands;
 mod store_compression;
+mod subscribers;
 mod text_replies;
-mod tips;
 mod transfer;
 mod unsharded;
 #[cfg(target_os = "linux")]
 mod unstable_leaders;
 mod users;
+mod version;
 mod views;
 #[cfg(target_os = "linux")]
 mod wait_aof;

@@ -1,11 +1,209 @@
 //! `STORE ALTER … SHARDED` and `REPLICAS` on a cluster with data.
 
-use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, text, wait_until, wire};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::JoinHandle;
+use std::time::Duration;
 
-use crate::support::cluster::migration::{
-    Writer, Written, alter, client, contents, fill, wait_until_halfway, wait_until_placed, written_keys,
-};
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, text, wait_for, wait_until, wire};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde_json::Value;
+
 use crate::support::databases::{expect, setting};
+
+/// A deadline in 2096.
+const LATER: u64 = 4_000_000_000_000;
+
+fn client(node: &TestNode, store: &str) -> Client {
+    let mut client = node.client();
+    expect(&mut client, &[(&format!("SELECT {store}"), "OK")]);
+    client
+}
+
+fn pipeline(client: &mut Client, commands: &[String]) -> Vec<Frame> {
+    let wires: Vec<_> = commands.iter().map(|line| wire(&line.split(' ').collect::<Vec<_>>())).collect();
+    client.send(wires.concat());
+    let replies: Vec<Frame> = commands.iter().map(|_| client.reply()).collect();
+    let error = replies.iter().zip(commands).find(|(reply, _)| matches!(reply, Frame::Error(_)));
+    assert!(error.is_none(), "{error:?}");
+    replies
+}
+
+/// Writes keys of every type, half of them with a TTL. At 1 KB per second they take more than a minute to copy.
+fn fill(node: &TestNode, store: &str) {
+    let commands = (0..60).flat_map(|at| {
+        [
+            format!("SET string:{at} {store}{}", format!("{at:x}-").repeat(10)),
+            format!(
+                "SET large:{at} {}",
+                (0..1500).map(|it| (it * (at + 7919)).to_string()).collect::<String>()
+            ),
+            format!("RPUSH list:{at} a b {at}"),
+            format!("HSET hash:{at} a 1 b {at}"),
+            format!("HPEXPIREAT hash:{at} {} FIELDS 1 a", LATER + at),
+            format!("SADD set:{at} 1 2 {at}"),
+            format!("ZADD zset:{at} 1 a {at} b"),
+            format!("XADD stream:{at} 1-{at} a b"),
+            format!("XGROUP CREATE stream:{at} readers 0"),
+            format!("BF.ADD bloom:{at} {at}"),
+            format!("PEXPIREAT {}:{at} {}", ["string", "list", "zset"][at as usize % 3], LATER + at),
+        ]
+    });
+    pipeline(&mut client(node, store), &commands.collect::<Vec<_>>());
+}
+
+/// The serialized value and the deadline of each key that matches.
+fn contents(node: &TestNode, store: &str, pattern: &str) -> BTreeMap<String, (Frame, String)> {
+    let mut client = client(node, store);
+    let Frame::Array(keys) = client.command(&["KEYS", pattern]) else { panic!("KEYS failed") };
+    let keys: Vec<String> = keys.iter().map(text).collect();
+    let mut all = |command: &str| {
+        pipeline(&mut client, &keys.iter().map(|key| format!("{command} {key}")).collect::<Vec<_>>())
+    };
+    let (values, deadlines) = (all("DUMP"), all("PEXPIRETIME"));
+    keys.iter().cloned().zip(values.into_iter().zip(deadlines.iter().map(text))).collect()
+}
+
+/// The value and the deadline of each of the writer's keys.
+type Written = BTreeMap<String, (String, String)>;
+
+/// A client that sets, deletes and reads the keys `w:*` of database 0, and checks each read.
+struct Writer {
+    stop: Arc<AtomicBool>,
+    thread: JoinHandle<(Written, Vec<String>)>,
+}
+
+impl Writer {
+    fn start(address: SocketAddr, mut written: Written, seed: u64) -> Self {
+        println!("seed {seed}");
+        let stop = Arc::<AtomicBool>::default();
+        let stopped = Arc::clone(&stop);
+        let thread = std::thread::spawn(move || {
+            let (mut random, mut client, mut errors) =
+                (StdRng::seed_from_u64(seed), Client::connect(address), Vec::new());
+            // A failover may leave a command without a result. All of these can be repeated.
+            let mut run = |line: String| {
+                wait_for("the command has a result", || {
+                    client.try_send(&wire(&line.split(' ').collect::<Vec<_>>()));
+                    match client.try_reply() {
+                        None => client = Client::connect(address),
+                        Some(error @ Frame::Error(_)) => errors.push(text(&error)),
+                        Some(reply) => return Some(text(&reply)),
+                    }
+                    None
+                })
+            };
+            while !stopped.load(Relaxed) {
+                let (key, value) = (format!("w:{}", random.random_range(0..100)), random.random::<u32>());
+                let known = written.get(&key).map_or("(nil)", |(value, _)| value);
+                assert_eq!(run(format!("GET {key}")), known, "{key}");
+                let deadline = LATER + u64::from(value);
+                let (command, deadline) = match value % 4 {
+                    0 => (format!("DEL {key}"), None),
+                    1 => (format!("SET {key} {value}"), Some("-1".to_owned())),
+                    _ => (format!("SET {key} {value} PXAT {deadline}"), Some(deadline.to_string())),
+                };
+                run(command);
+                written.remove(&key);
+                written.extend(deadline.map(|deadline| (key, (value.to_string(), deadline))));
+                std::thread::sleep(Duration::from_millis(2));
+            }
+            (written, errors)
+        });
+        Self { stop, thread }
+    }
+
+    /// What was acknowledged, and the error replies.
+    fn finish(self) -> (Written, Vec<String>) {
+        self.stop.store(true, Relaxed);
+        self.thread.join().unwrap()
+    }
+}
+
+fn written_keys(node: &TestNode) -> Written {
+    let mut client = node.client();
+    let keys = contents(node, "0", "w:*").into_iter();
+    keys.map(|(key, (_, deadline))| (key.clone(), (client.text(&format!("GET {key}")), deadline))).collect()
+}
+
+fn alter(node: &TestNode, options: &str) {
+    expect(&mut node.client(), &[(&format!("STORE ALTER {options}"), "OK")]);
+}
+
+/// Waits until the only migration has copied some keys, but not all.
+fn wait_until_halfway(node: &TestNode) -> Value {
+    wait_for("some keys are copied", || {
+        let migration = node.status()["migrations"][0].take();
+        let [copied, keys] = ["copied_keys", "keys"].map(|field| migration[field].as_u64().unwrap());
+        (copied > 0 && copied < keys).then_some(migration)
+    })
+}
+
+fn wait_until_placed(node: &TestNode, store: &str, placement: [&str; 2]) {
+    let mut last = String::new();
+    wait_until("the migration has finished", || {
+        let status = node.status();
+        let is_target = |it: &&Value| it["replication_factor"].as_u64() == placement[1].parse().ok();
+        let target = status["partitions"].as_array().unwrap().iter().find(is_target);
+        let progress = format!("{} {:?}", status["migrations"], target.map(Value::to_string));
+        if progress != last {
+            println!("{progress}");
+            last = progress;
+        }
+        let is_placed = ["sharded", "replication-factor"].map(|name| setting(node, store, name)) == placement;
+        is_placed && status["migrations"][0].is_null()
+    });
+}
+
+#[test]
+fn the_databases_keep_every_key_through_migrations_and_crashes() {
+    let mut cluster = Cluster::builder().factor(2).persistence("aof+snapshot").start();
+    ["0", "2"].iter().for_each(|store| fill(&cluster[0], store));
+    let fixed = |node: &TestNode| ["0", "2"].map(|store| contents(node, store, "[^w]*"));
+    let before = fixed(&cluster[0]);
+    assert_eq!(before.each_ref().map(BTreeMap::len), [480; 2]);
+
+    // A node dies during the copy, and returns after the switch with the old stores on its disk.
+    let writer = Writer::start(cluster[0].resp, Written::new(), 1);
+    alter(&cluster[1], "2 SHARDED NO REPLICAS 3 RATE 1kb");
+    assert_eq!(wait_until_halfway(&cluster[1])["stores"], serde_json::json!(["default", "db2"]));
+    cluster.fail_over(2);
+    alter(&cluster[1], "0 SHARDED NO REPLICAS 3 RATE 100mb");
+    wait_until_placed(&cluster[0], "2", ["no", "3"]);
+    cluster.start(2);
+    cluster.wait_until_in_sync();
+    let (written, _) = writer.finish();
+    assert_eq!(written_keys(&cluster[2]), written);
+    assert!(fixed(&cluster[2]) == before);
+    let mut later = client(&cluster[2], "5");
+    expect(&mut later, &[("MSETNX a 1 b 2 c 3 d 4", "1")]);
+
+    // On the way back, the only source leader restarts.
+    let leader = cluster.leader_of("default", 0);
+    let other = (leader + 1) % 3;
+    let writer = Writer::start(cluster[other].resp, written, 2);
+    alter(&cluster[other], "default SHARDED YES REPLICAS 2 RATE 1kb");
+    wait_until_halfway(&cluster[other]);
+    cluster.fail_over(leader);
+    cluster.start(leader);
+    alter(&cluster[other], "default SHARDED YES REPLICAS 2 RATE 100mb");
+    wait_until_placed(&cluster[other], "5", ["yes", "2"]);
+    cluster.wait_until_in_sync();
+    let (written, _) = writer.finish();
+
+    // What the nodes have on disk belongs to the new placement.
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.wait_until_in_sync();
+    assert_eq!(written_keys(&cluster[0]), written);
+    assert!(fixed(&cluster[1]) == before);
+    expect(&mut client(&cluster[2], "5"), &[("DBSIZE", "4"), ("GET d", "4")]);
+}
 
 #[test]
 fn clients_keep_working_during_a_migration() {

@@ -10,12 +10,13 @@ mod failover;
 #[cfg(target_os = "linux")]
 mod faults;
 mod founding;
+mod http_transactions;
 mod members;
-mod migration;
+mod redis_rs;
 mod sentinel;
-mod settings;
+mod split_commands;
 mod stops;
-mod subscribers;
+mod tips;
 mod tls;
 mod traces;
 mod transfer;

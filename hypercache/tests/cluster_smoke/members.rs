@@ -1,13 +1,9 @@
 //! Draining, rejoining and removing nodes.
 
-use hypercache_test_support::{Cluster, STABLE_LEADERS, TestNode, member_state, wait_for, wait_until};
+use hypercache_test_support::{Cluster, STABLE_LEADERS, member_state, wait_for, wait_until};
 use serde_json::Value;
 
-/// Runs `hypercache cluster …` against a node. Returns its output and whether it succeeded.
-fn cluster_cli(node: &TestNode, task: &[&str]) -> (String, bool) {
-    let outcome = node.cli(&[&["cluster"], task].concat());
-    (outcome.text(), outcome.is_success())
-}
+use crate::support::cluster::cluster_cli;
 
 /// The number of partitions that a node leads or replicates.
 fn partition_count(status: &Value, node: &str) -> usize {
@@ -51,36 +47,4 @@ fn a_node_drains_rejoins_and_leaves_without_losing_keys() {
     for action in ["cluster-member-changed", "cluster-member-change-refused"] {
         wait_until(action, || cluster[0].lines("audit").iter().any(|line| line["event.action"] == action));
     }
-}
-
-#[test]
-fn nodes_that_have_left_can_be_stopped_together() {
-    let mut cluster = Cluster::builder().founders(3).factor(3).sharded(false).yaml(STABLE_LEADERS).start();
-    cluster.wait_until_settled();
-    assert_eq!(cluster[0].client().text_when_served("SET key 1"), "OK");
-    let added = [(); 3].map(|()| cluster.add());
-    cluster.start_nodes(&added);
-    cluster.wait_until_healthy();
-    for name in ["node-1", "node-2", "node-3"] {
-        let (output, done) = cluster_cli(&cluster[3], &["leave", name]);
-        assert!(done && !output.contains("warning"), "{output}");
-    }
-    cluster.kill_nodes(&[0, 1, 2]);
-    cluster.wait_until_healthy();
-    assert_eq!(cluster[3].client().text_when_served("INCR key"), "2");
-}
-
-#[test]
-fn leave_warns_when_fewer_nodes_remain_than_the_factor() {
-    let mut cluster = Cluster::builder().factor(2).sharded(false).yaml(STABLE_LEADERS).start();
-    assert_eq!(cluster[0].client().text_when_served("SET key 1"), "OK");
-    let (output, done) = cluster_cli(&cluster[2], &["leave", "node-1"]);
-    assert!(done && !output.contains("warning"), "{output}");
-    let (output, done) = cluster_cli(&cluster[2], &["leave", "node-2"]);
-    assert!(done && output.contains("fewer nodes remain (1) than the replication factor (2)"), "{output}");
-    cluster.kill_nodes(&[0, 1]);
-    cluster.wait_until_healthy();
-    assert_eq!(cluster[2].client().text_when_served("INCR key"), "2");
-    let (output, done) = cluster_cli(&cluster[2], &["leave", "node-3", "--wait", "1ms"]);
-    assert!(!done, "{output}");
 }

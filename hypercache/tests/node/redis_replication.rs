@@ -1,7 +1,6 @@
 //! Replication from and to real Redis and Valkey servers, `MIGRATE`, and `hypercache migrate`.
 
 mod cut_over;
-mod dialects;
 mod hostile;
 mod search_indexes;
 mod way_back;

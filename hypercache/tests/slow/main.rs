@@ -5,12 +5,14 @@
 #[path = "../support/mod.rs"]
 pub mod support;
 
+mod bulk;
 #[cfg(target_os = "linux")]
 mod client_tables;
 mod command_telemetry;
 mod comparison;
 mod compression;
 mod compression_reports;
+mod costs;
 mod crashes;
 #[cfg(target_os = "linux")]
 mod culprits;
@@ -31,9 +33,13 @@ mod protected_prefixes;
 mod queues;
 mod redis_replication;
 mod remedies;
+mod repair;
+#[cfg(target_os = "linux")]
+mod reservations;
 mod scheduled_backups;
 mod scripts;
 mod search;
+mod search_access;
 #[cfg(target_os = "linux")]
 mod search_aggregations;
 mod stores;

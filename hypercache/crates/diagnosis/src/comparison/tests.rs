@@ -177,6 +177,7 @@ fn is_last_job_found(seed: u64, jobs: &[(u64, &str, f64)]) -> bool {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn a_job_that_ran_for_only_a_part_of_the_baseline_may_return_after_a_lull() {
     for seed in 0..6 {
         let between = 60 + 25 * seed;

@@ -352,6 +352,7 @@ const TOTALS: [Measure; 12] = {
 /// Every text has its greatest length and needs escaping, and no subject appears twice. Time advances in the largest
 /// steps that still fill every chunk.
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn a_flood_of_eight_days_stays_within_the_bounds() {
     use Measure::*;
     let (directory, history, end) =

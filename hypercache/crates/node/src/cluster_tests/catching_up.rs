@@ -21,6 +21,7 @@ async fn fill(group: &Group, node: u32, keys: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_replica_that_missed_more_than_the_backlog_catches_up_from_the_spool() {
     for (is_sharded, restarts) in [(false, true), (false, false), (true, true)] {
         let change = |config: &mut Config| {
@@ -83,6 +84,7 @@ fn staged_files(group: &Group) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_replica_has_its_old_data_or_the_new_if_its_leader_is_lost_during_a_full_sync() {
     let is_end = |request: &Request| matches!(Message::read(request.body.clone()), Ok(Message::SyncEnd(_)));
     for (point, keys) in

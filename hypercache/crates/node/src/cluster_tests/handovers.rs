@@ -17,6 +17,7 @@ async fn pause_transaction(group: &Group) -> (Pause, Connection, Connection) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn writes_succeed_while_a_long_transaction_delays_a_handover() {
     let group = Group::unsharded().await;
     let (transaction, mut client, mut writer) = pause_transaction(&group).await;
@@ -64,6 +65,7 @@ fn handovers_to(group: &Group, node: u32) -> usize {
 
 /// The node is still up and in sync in the map when its former partition is due to return.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn no_partition_returns_to_a_node_that_is_stopping_or_has_stopped() {
     for has_stopped in [false, true] {
         let mut group = Group::unsharded().await;

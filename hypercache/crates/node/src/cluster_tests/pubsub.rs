@@ -112,6 +112,7 @@ async fn a_subscription_is_not_counted_as_zero_by_a_leader_that_has_not_heard_of
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn a_pipeline_counts_its_own_subscription_and_confirms_it_first() {
     let group = Group::unsharded().await;
     for commands in [PUBLISH, "MULTI; PUBLISH c m; EXEC", "MULTI; SELECT 1; PUBLISH c m; EXEC"] {

@@ -64,6 +64,7 @@ async fn a_node_does_not_lead_by_a_map_that_is_older_than_its_last_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "too slow for `cargo test`"]
 async fn an_acknowledged_write_is_on_every_in_sync_replica() {
     for factor in [2, 3] {
         // One store also writes to the WAL, on the leader and on the replicas.

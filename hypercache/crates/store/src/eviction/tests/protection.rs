@@ -61,6 +61,7 @@ const PATHS: [(&str, Path); 5] = [
 ];
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn every_path_evicts_all_other_keys_and_no_protected_key() {
     for (policy, (name, path)) in POLICIES.into_iter().flat_map(|policy| PATHS.map(|path| (policy, path))) {
         for has_stale_pool in [false, true] {
