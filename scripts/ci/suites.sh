@@ -22,7 +22,7 @@ each_suite() {
   commands=(
     scripts/ci/rust-lint.sh
     'scripts/test.sh lint'
-    'git ls-files "*.sh" .ci/run | xargs shellcheck --external-sources'
+    'git ls-files "*.sh" .ci/run | xargs -P 2 -n 30 shellcheck --external-sources'
     actionlint
     'cargo deny --locked check --allow duplicate licenses bans sources'
     'python3 scripts/generate/build_manual.py --check'

@@ -1,7 +1,6 @@
 //! Value compression together with limits, restarts, replication and backups.
 
 mod damage;
-mod fitting;
 mod lifetime;
 
 use hypercache_test_support::Client;

@@ -3,4 +3,3 @@
 
 mod failures;
 mod replay;
-mod service;

@@ -42,5 +42,8 @@ mod search;
 mod search_access;
 #[cfg(target_os = "linux")]
 mod search_aggregations;
+mod store_compression;
 mod stores;
+mod telemetry_export;
+mod terminal;
 mod tracking;

@@ -2,10 +2,28 @@
 
 use std::fs;
 
-use hypercache_test_support::Outcome;
+use hypercache_test_support::{Outcome, text};
 
 use crate::support::import::assert_exit;
+use crate::support::import::service::Service;
 use crate::support::import::service::room::{filled, needs, with_arguments};
+
+#[test]
+fn a_save_warns_if_redis_could_not_hold_the_file() {
+    for (count, warns) in [(100, false), (1200, true)] {
+        let service = Service::new("--maxmemory|8mb");
+        let mut node = service.start();
+        let mut client = node.client();
+        for number in 0..count {
+            assert_eq!(
+                text(&client.command(&["SET", &format!("key:{number}"), &"text ".repeat(2000)])),
+                "OK"
+            );
+        }
+        assert_eq!(client.text("SAVE"), "OK");
+        assert_eq!(node.stop().stdout.contains("to load the RDB file, Redis needs about 1"), warns);
+    }
+}
 
 #[test]
 fn data_that_redis_cannot_hold_changes_nothing() {

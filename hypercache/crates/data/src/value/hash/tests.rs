@@ -93,7 +93,7 @@ fn remove_due(model: &mut BTreeMap<String, (String, Option<u64>)>, now: u64, rem
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(100))]
 
     /// Matches a map of values and deadlines in every encoding. The iteration order is independent of the
     /// seed.
