@@ -58,6 +58,7 @@ CARGO_TARGET_DIR=$PWD/target
 echo target >.gitignore
 # shellcheck disable=SC2317 # expect calls it
 checks() { env --default-signal bash -euc "source scripts/ci/checks.sh; begin_checks; $1; end_checks"; }
+expect "a filter that selects no test fails" 1 '*no test ran*' checks 'check a 1m "echo test result: ok. 0 passed"'
 expect "a check that hangs fails" 1 '*did not finish*FAILED after*' checks 'check a 0.1s "sleep 60"'
 # shellcheck disable=SC2016 # the inner shell expands it
 expect "a signal fails the run" 130 '*' checks 'check a 1m "flock held sh -c \"sleep 0.5; kill -TERM $$; sleep 600\""'

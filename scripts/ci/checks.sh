@@ -16,7 +16,7 @@ begin_checks() {
   export CI=true
 }
 
-# Runs a command once. It fails if it hangs, or if it prints a line that starts with "skipped: ". Later checks still run.
+# Runs a command once. It fails if it hangs, selects no Rust test, or prints a line that starts with "skipped: ".
 check() { # suite, time limit, command
   local began=$SECONDS log=$times/output pid code=0 result=passed
   printf '\n== %s: %s\n' "$1" "$3"
@@ -32,7 +32,10 @@ check() { # suite, time limit, command
   trap - HUP INT TERM
   wait $!
   case $code in
-    0) ! grep --quiet --text '^skipped: ' "$log" || result='FAILED: skipped a check' ;;
+    0)
+      ! grep -qa '^skipped: ' "$log" || result='FAILED: skipped a check'
+      ! grep -qa '^test result: ' "$log" || grep -qa '^test result: ok\. [1-9]' "$log" || result='FAILED: no test ran'
+      ;;
     124) result="FAILED: did not finish within $2" ;;
     *) result="FAILED: status $code" ;;
   esac

@@ -39,7 +39,7 @@ each_suite() {
   )
   commands=(
     'FUZZ_FACTOR=5 cargo test --locked --no-fail-fast --test allocator --test fuzz -- --include-ignored'
-    'PROPTEST_CASES=300 cargo test --locked --no-fail-fast --workspace --exclude hypercache-{cluster,node} --lib -- --include-ignored'
+    'PROPTEST_CASES=300 cargo test --locked --no-fail-fast --workspace --exclude=hypercache-{cluster,node} --lib -- --include-ignored'
     'cargo test --locked --no-fail-fast --test node --test peers'
     'cargo test --locked --no-fail-fast --test slow --test tools --test privileged'
     'cargo test --locked --test peers_slow'
