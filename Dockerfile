@@ -10,7 +10,7 @@ COPY . .
 
 # The workspace with empty sources. It changes only when a manifest or the Lua build does.
 FROM sources AS skeleton
-RUN libraries="hypercache/src hypercache/crates/*/src hypercache/fixtures/src hypercache/test-support/src" \
+RUN libraries="hypercache/src hypercache/crates/*/src hypercache/fixtures/src hypercache/test-support/src hypercache/workspace-hack/src" \
  && find $libraries hypercache/examples loadgen/src -mindepth 1 -delete \
  && rm -rf .git deploy \
  && sed -i '/^\[profile\.dev\]/,$d' Cargo.toml \
