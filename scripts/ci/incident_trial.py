@@ -47,7 +47,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="test.sh diagnosis-drill", usage="see --help", allow_abbrev=False)
     for path in ("--node", "--loadgen", "--libraries", "--output"):
         parser.add_argument(path, type=lambda text: Path(text).resolve(), required=True)
-    parser.add_argument("--jobs", type=int, default=14)
+    parser.add_argument("--jobs", type=int, default=8)
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument("--harm-only", action="store_true")
     modes.add_argument("--remedy", choices=("late", "early"))

@@ -10,7 +10,7 @@ Usage: test.sh diagnosis-drill [--jobs N] [--harm-only | --remedy WHEN] [--help]
 Plays these scenarios (default: all), each on its own nodes. Fails if a culprit is not named, or a healthy
 workload raises an alarm. docs/dev/testing.md lists them. The replies and logs stay in target/diagnosis-drill.
 
-  --jobs N        how many scenarios run concurrently (default: 14)
+  --jobs N        how many scenarios run concurrently (default: 8)
   --harm-only     verify the harm in the web shop's scenarios, and never call the diagnosis
   --remedy WHEN   apply the offered remedies with redis-cli, and count the shop's incidents that end;
                   WHEN is late (after the harm was measured) or early (as soon as offered)

@@ -32,12 +32,7 @@ while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
     --build-only) build_only=true ;;
-    --old=*) old=$(realpath --canonicalize-existing "${1#*=}") ;;
-    --old)
-      [ $# -gt 1 ] || { echo "test.sh rolling-upgrade: --old needs a value (see --help)" >&2; exit 2; }
-      old=$(realpath --canonicalize-existing "$2")
-      shift
-      ;;
+    --old) old=$(realpath --canonicalize-existing "${2:?--old needs a program}"); shift ;;
     *) echo "test.sh rolling-upgrade: unknown argument $1 (see --help)" >&2; exit 2 ;;
   esac
   shift

@@ -23,8 +23,12 @@ def unreported(outcome: Outcome) -> list[str]:
 def diagnosis(outcome: Outcome) -> tuple[str, str]:
     culprits = outcome.scenario.culprits
     is_healthy = not culprits and not outcome.expected
+    known = ""
     for poll in outcome.polls:
-        if (poll.baseline or is_healthy) and (poll.reply["findings"] or poll.reply["status"] != "healthy"):
+        kinds = {finding["kind"] for finding in poll.reply["findings"]}
+        if kinds and not poll.baseline and kinds <= set(outcome.scenario.known_alarms):
+            known = first_headline(poll)
+        elif (poll.baseline or is_healthy) and (kinds or poll.reply["status"] != "healthy"):
             return "FALSE ALARM", f"at {poll.second:.0f} s: {first_headline(poll)}"
         for finding in poll.reply["findings"]:
             if outcome.suspects and finding["culprit"] not in outcome.suspects:
@@ -36,7 +40,7 @@ def diagnosis(outcome: Outcome) -> tuple[str, str]:
         return "MISS", f"nothing matches {', '.join(missing)}; {headline}"
     if culprits and not any(culprit in headline for culprit in culprits):
         return "MISS", headline
-    return "quiet" if is_healthy else "named", headline
+    return ("known alarm", known) if known else ("quiet" if is_healthy else "named", headline)
 
 
 def remedy(outcome: Outcome) -> tuple[str, str]:

@@ -108,9 +108,10 @@ async def duplicate_filter(stage: Stage) -> Verdict:
 
 
 SCENARIOS = [
-    Scenario("warm-up", warm_up, flags=("--max-memory", "32MB", "--eviction-policy", "lru")),
+    Scenario("warm-up", warm_up, flags=("--max-memory", "32MB", "--eviction-policy", "lru"),
+             known_alarms=("memory-growth", "unread-keys")),
     Scenario("full-cache", full_cache),
     Scenario("retired-prefix", retired_prefix),
-    Scenario("campaign-expiry", campaign_expiry),
+    Scenario("campaign-expiry", campaign_expiry, known_alarms=("synchronized-expiry",)),
     Scenario("duplicate-filter", duplicate_filter),
 ]

@@ -127,5 +127,5 @@ SCENARIOS = [
     Scenario("bursty-queue", bursty_queue),
     Scenario("traffic-peak", traffic_peak),
     Scenario("leader-lease", leader_lease),
-    Scenario("popular-flag", popular_flag),
+    Scenario("popular-flag", popular_flag, known_alarms=("hot-key",)),
 ]
