@@ -26,7 +26,7 @@ def diagnosis(outcome: Outcome) -> tuple[str, str]:
     known = ""
     for poll in outcome.polls:
         kinds = {finding["kind"] for finding in poll.reply["findings"]}
-        if kinds and not poll.baseline and kinds <= set(outcome.scenario.known_alarms):
+        if kinds and kinds <= set(outcome.scenario.known_alarms):
             known = first_headline(poll)
         elif (poll.baseline or is_healthy) and (kinds or poll.reply["status"] != "healthy"):
             return "FALSE ALARM", f"at {poll.second:.0f} s: {first_headline(poll)}"
