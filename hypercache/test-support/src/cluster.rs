@@ -33,7 +33,7 @@ pub struct Cluster {
     /// Previous ports of nodes, which their peers may still contact.
     retired_ports: Vec<Port>,
     /// The last field, so that the nodes have ended when the next cluster starts.
-    _turn: Option<Turn>,
+    turn: Option<Arc<Turn>>,
 }
 
 /// What belongs to one node.
@@ -64,14 +64,9 @@ impl Cluster {
             .secret(&format!("the secret of test {:x}", RandomState::new().hash_one(0)))
     }
 
-    fn new(options: ClusterBuilder) -> Self {
-        let mut cluster = Self {
-            _turn: (!options.is_standalone).then(Turn::take),
-            options,
-            network: Network::default(),
-            slots: Vec::new(),
-            retired_ports: Vec::new(),
-        };
+    fn new(options: ClusterBuilder, turn: Option<Arc<Turn>>) -> Self {
+        let mut cluster =
+            Self { options, network: Network::default(), slots: Vec::new(), retired_ports: Vec::new(), turn };
         for _ in 0..cluster.options.size {
             cluster.add();
         }

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use hypercache_test_support::{Cluster, Outcome, Port, poll, wait_until};
+use hypercache_test_support::{Cluster, Outcome, Port, assert_returns, poll, wait_until};
 
 /// Makes a test play the part of the child process.
 const CHILD: &str = "HARNESS_TEST_CHILD";
@@ -47,6 +47,7 @@ fn a_cluster_waits_for_those_of_another_test() {
     }
     let [first, second] = [(); 2].map(|()| Cluster::builder().build());
     thread::spawn(|| drop(Cluster::builder().standalone().build())).join().unwrap();
+    let first = assert_returns("a lookalike in another thread", move || first.lookalike());
     let other = thread::spawn(|| drop(Cluster::builder().build()));
     drop(first);
     assert_eq!(poll(Duration::from_millis(300), || other.is_finished().then_some(())), None);

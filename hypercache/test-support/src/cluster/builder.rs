@@ -1,7 +1,9 @@
 //! The options that all nodes of a cluster share.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
+use super::turn::Turn;
 use crate::Cluster;
 
 /// A configuration in which a node that a loaded machine stalls for seconds is not marked down.
@@ -86,7 +88,8 @@ impl ClusterBuilder {
 
     /// Reserves the ports and creates the directories, but starts no node.
     pub fn build(self) -> Cluster {
-        Cluster::new(self)
+        let turn = (!self.is_standalone).then(|| Arc::new(Turn::take()));
+        Cluster::new(self, turn)
     }
 
     /// Starts all nodes, and waits until the cluster has settled.

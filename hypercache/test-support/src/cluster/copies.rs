@@ -11,7 +11,10 @@ impl Cluster {
     /// Nodes with the same names, options and secret, on their own ports and directories. None is started.
     pub fn lookalike(&self) -> Self {
         let founders = self.options.founders.or(Some(self.options.size));
-        ClusterBuilder { size: self.size(), founders, has_faults: false, ..self.options.clone() }.build()
+        let options =
+            ClusterBuilder { size: self.size(), founders, has_faults: false, ..self.options.clone() };
+        // Another thread of the same test would otherwise wait for this cluster to end.
+        Self::new(options, self.turn.clone())
     }
 
     /// Exchanges the gossip and RPC ports of a stopped node with those of its stopped namesake in another cluster.
