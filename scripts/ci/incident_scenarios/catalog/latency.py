@@ -78,10 +78,13 @@ async def script_without_limit(stage: Stage) -> Verdict:
 async def whole_hash_reads(stage: Stage) -> Verdict:
     """A new dashboard reads all of a large hash on each refresh, while a tracker updates single fields."""
     tracker = stage.client("tracker", 27)
-    for start in range(0, 100_000, 200):
+    # Large enough for HGETALL to stand out on a busy machine.
+    for start in range(0, 400_000, 200):
         pairs = [part for index in range(start, start + 200) for part in (f"u{index}", "1")]
         await tracker.load([("HSET", "visitcounts", *pairs)])
-    stage.every(0.05, lambda: request(stage, tracker, [("HINCRBY", "visitcounts", f"u{random.randrange(100_000)}", 1)]))
+    stage.every(0.05, lambda: request(stage, tracker, [("HINCRBY", "visitcounts", f"u{random.randrange(400_000)}", 1)]))
+    # The load's own traffic makes the hash a finding for some seconds.
+    await asyncio.sleep(30)
     await stage.baseline()
     stage.spawn(_send_bursts(stage.client("sales-dashboard", 53), lambda: ("HGETALL", "visitcounts")))
     return await stage.incident(lambda: stage.meter.slowed("latency ms"))
