@@ -24,6 +24,7 @@ ARG BUILD_COMMIT
 RUN mkdir -p .git/objects .git/refs \
  && echo "${BUILD_COMMIT:-$(git --git-dir=.git rev-parse --short=7 HEAD 2>/dev/null)}" > /commit
 
+# The programs must run on the oldest base below.
 FROM rust:1.100-bookworm AS build
 WORKDIR /build
 # The Cargo profile: `release` builds faster, and `dist` adds fat LTO for images that you publish.
@@ -50,6 +51,7 @@ RUN BUILD_COMMIT=$(cat /commit) sh /build.sh \
  && install -D --target-directory=/out "target/$PROFILE/hypercache" "target/$PROFILE/loadgen"
 
 # Replaces the official, Redis Stack and Bitnami images; see docs/redis-image.md.
+# Debian 12 is the last release whose redis-cli has the BSD license.
 FROM debian:bookworm-slim AS redis
 LABEL org.opencontainers.image.title="HyperCache" \
       org.opencontainers.image.description="HyperCache with the conventions of the Redis and Valkey images" \
@@ -113,7 +115,7 @@ ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["redis-server"]
 
 # The default target, so it comes last.
-FROM debian:bookworm-slim AS runtime
+FROM debian:trixie-slim AS runtime
 LABEL org.opencontainers.image.title="HyperCache" \
       org.opencontainers.image.description="A Redis-compatible distributed cache that explains itself" \
       org.opencontainers.image.licenses="MIT"

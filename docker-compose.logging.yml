@@ -14,7 +14,7 @@ x-hardened: &hardened
 services:
   elasticsearch:
     <<: *hardened
-    image: docker.elastic.co/elasticsearch/elasticsearch:9.5.1
+    image: docker.elastic.co/elasticsearch/elasticsearch:9.6.0
     container_name: hypercache-elasticsearch
     environment:
       discovery.type: single-node
@@ -27,14 +27,14 @@ services:
       cluster.routing.allocation.disk.watermark.low: 1gb
       cluster.routing.allocation.disk.watermark.high: 1gb
       cluster.routing.allocation.disk.watermark.flood_stage: 1gb
-    # Direct buffers, metaspace and the launcher JVM come on top of the heap.
-    mem_limit: 1536m
+    # Up to 256 MB of direct buffers, the metaspace and the launcher come on top of the heap.
+    mem_limit: 1792m
     volumes: ["elasticsearch-data:/usr/share/elasticsearch/data"]
     ports: ["127.0.0.1:${ELASTICSEARCH_PORT:-9200}:9200"]
     stop_grace_period: 30s
     healthcheck:
-      # Returns 408 until the cluster status is yellow or green.
-      test: ["CMD-SHELL", "curl -fsS 'http://localhost:9200/_cluster/health?wait_for_status=yellow&timeout=2s' >/dev/null"]
+      # Accepts a red cluster: a nearly full disk causes that, and elasticsearch-trim must then start.
+      test: ["CMD-SHELL", "curl -fsS http://localhost:9200/_cluster/health >/dev/null"]
       interval: 5s
       timeout: 5s
       start_period: 30s
@@ -43,7 +43,7 @@ services:
   elasticsearch-setup:
     <<: *hardened
     # Reuses the Elasticsearch image for its bash and curl.
-    image: docker.elastic.co/elasticsearch/elasticsearch:9.5.1
+    image: docker.elastic.co/elasticsearch/elasticsearch:9.6.0
     restart: on-failure:3
     read_only: true
     mem_limit: 128m
@@ -56,7 +56,7 @@ services:
 
   elasticsearch-trim:
     <<: *hardened
-    image: docker.elastic.co/elasticsearch/elasticsearch:9.5.1
+    image: docker.elastic.co/elasticsearch/elasticsearch:9.6.0
     read_only: true
     tmpfs: ["/tmp:size=1m,mode=1777"]
     mem_limit: 32m
@@ -80,7 +80,7 @@ services:
 
   filebeat:
     <<: *hardened
-    image: docker.elastic.co/beats/filebeat:9.5.1
+    image: docker.elastic.co/beats/filebeat:9.6.0
     container_name: hypercache-filebeat
     # Beats 9 requires two dashes on long flags. The mounted file belongs to the owner of the
     # checkout, which Filebeat rejects without --strict.perms=false.
@@ -88,7 +88,7 @@ services:
     # The group that owns the log files of containerized nodes.
     group_add: ["10001"]
     environment:
-      GOMEMLIMIT: 400MiB
+      GOMEMLIMIT: 256MiB
     mem_limit: 512m
     volumes:
       - "./filebeat.yml:/usr/share/filebeat/filebeat.yml:ro,z"
@@ -110,7 +110,7 @@ services:
 
   grafana:
     <<: *hardened
-    image: grafana/grafana:12.4.3
+    image: grafana/grafana:13.4.1
     container_name: hypercache-grafana
     environment:
       GF_SECURITY_ADMIN_USER: admin
@@ -122,10 +122,16 @@ services:
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
       GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      # The data sources are plugins that the image bundles (its -slim variant does not), so nothing is
+      # downloaded. Each runs a process of its own, which is why the unused ones are disabled.
       GF_PLUGINS_PREINSTALL_DISABLED: "true"
+      GF_PLUGINS_DISABLE_PLUGINS: >-
+        cloudwatch, grafana-postgresql-datasource, grafana-pyroscope-datasource, influxdb, jaeger, loki,
+        mssql, mysql, opentsdb, stackdriver, zipkin
       GF_NEWS_NEWS_FEED_ENABLED: "false"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/system-overview.json
-      GF_DASHBOARDS_MIN_REFRESH_INTERVAL: 5s
+      GF_DASHBOARDS_MIN_REFRESH_INTERVAL: 15s
+      GOMEMLIMIT: 320MiB
     # Grafana's documented minimum is 512 MB.
     mem_limit: 768m
     volumes:
@@ -136,7 +142,8 @@ services:
       - "grafana-data:/var/lib/grafana"
     ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     healthcheck:
-      test: ["CMD-SHELL", "curl -fsS http://localhost:3000/api/health | grep -q '\"database\": *\"ok\"'"]
+      # Returns 503 while the database fails.
+      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:3000/api/health"]
       interval: 5s
       timeout: 5s
       start_period: 20s

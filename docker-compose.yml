@@ -74,8 +74,6 @@ x-node-environment: &node-environment
   HYPERCACHE_RPC_ADDR: 0.0.0.0:7966
   # Clients run on the Docker host.
   HYPERCACHE_ANNOUNCE_CLIENT_HOST: 127.0.0.1
-  # Shows key names in logs and traces. By default they are hashed.
-  HYPERCACHE_LOG_KEYS: plain
   # The files only buffer lines for Filebeat.
   HYPERCACHE_LOG_MAX_FILE_SIZE: 16MB
   OTEL_EXPORTER_OTLP_ENDPOINT: http://tempo:4317
@@ -151,11 +149,13 @@ services:
 
   prometheus:
     <<: *hardened
-    image: prom/prometheus:v3.13.1
+    image: prom/prometheus:v3.17.0
     entrypoint: [sh, /etc/prometheus/start.sh]
     environment:
       HYPERCACHE_REQUIREPASS: ${HYPERCACHE_REQUIREPASS:-}
       GRAFANA_PORT: ${GRAFANA_PORT:-3000}
+      # Prometheus would choose 90 % of mem_limit.
+      GOMEMLIMIT: 300MiB
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -182,7 +182,7 @@ services:
 
   alertmanager:
     <<: *hardened
-    image: prom/alertmanager:v0.33.1
+    image: prom/alertmanager:v0.35.1
     profiles: [alerts]
     command: ["--config.file=/etc/alertmanager/alertmanager.yml", "--storage.path=/alertmanager"]
     mem_limit: 64m
@@ -198,10 +198,10 @@ services:
 
   tempo:
     <<: *hardened
-    image: grafana/tempo:3.0.2
+    image: grafana/tempo:3.1.2
     command: ["-target=all", "-config.file=/etc/tempo.yaml"]
     environment:
-      GOMEMLIMIT: 800MiB
+      GOMEMLIMIT: 600MiB
     mem_limit: 1g
     volumes:
       - "./tempo/tempo.yaml:/etc/tempo.yaml:ro,z"
@@ -218,7 +218,7 @@ services:
   tempo-trim:
     <<: *hardened
     # Reuses the Elasticsearch image for its bash, with the user of the Tempo image.
-    image: docker.elastic.co/elasticsearch/elasticsearch:9.5.1
+    image: docker.elastic.co/elasticsearch/elasticsearch:9.6.0
     user: "10001:10001"
     working_dir: /
     mem_limit: 32m
@@ -256,7 +256,7 @@ services:
       - --target=node-2:8080
       - --target=node-3:8080
       - --scenario=${LOADGEN_SCENARIO:-tour}
-      - --rate=${LOADGEN_RATE:-3000}
+      - --rate=${LOADGEN_RATE:-1000}
       - --connections=${LOADGEN_CONNECTIONS:-24}
       - --repeat=${LOADGEN_REPEAT:-forever}
       - --wait=60s

@@ -57,8 +57,8 @@ filebeat.inputs:
     fields: { data_stream: { type: logs, dataset: hypercache.audit, namespace: default } }
 
 processors:
-  # A line that is resent after a restart gets the same _id and is stored once. The other fields
-  # keep IDs unique if Filebeat does not supply the file's fingerprint.
+  # A line that is resent after a restart gets the same _id, so each index stores it once. The other
+  # fields keep IDs unique if Filebeat does not supply the file's fingerprint.
   - fingerprint:
       fields: [log.file.fingerprint, log.offset, service.node.name, process.pid, event.sequence]
       target_field: "@metadata._id"

@@ -11,7 +11,7 @@ mkdir -p "$home/lists/partial" "$home/cache/archives/partial" "$home/source"
 if ! grep -qx ID=debian /etc/os-release; then
   archive=$home/source/redis.tar.gz
   # shellcheck disable=SC2016 # the shell in the container expands it
-  docker run --rm --interactive debian:bookworm-slim bash -euc \
+  docker run --rm --interactive debian:trixie-slim bash -euc \
     'mkdir -p /work/.ci; cat >/work/.ci/fetch.sh; archive=$(bash /work/.ci/fetch.sh); cat "$archive"' <.ci/fetch-redis-source.sh >"$archive"
   echo "$archive"
   exit

@@ -5,7 +5,7 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 tools=$root/../shared/offline-images
 prometheus=$(sed -n 's/^ *image: \(prom\/prometheus:.*\)$/\1/p' "$root/docker-compose.yml")
-images=(debian:bookworm-slim rust:1.100-bookworm "$prometheus")
+images=(debian:{bookworm,trixie}-slim rust:1.100-bookworm "$prometheus")
 
 if [ -d "$tools" ]; then
   bash "$tools/engine.sh"

@@ -30,11 +30,9 @@ status=0
 request() { curl -fsS --max-time 30 -X "$1" "${url%/}/$2"; }
 
 trim() { # prefix of the index names, rollover target, limit in MB
-  local limit=$(($3 << 20)) indices index bytes total=0 current=''
-  # The names end in a date and a generation, so this order is the newest first.
-  indices=$(request GET "_cat/indices/$1-*?h=index,pri.store.size&bytes=b&s=index:desc&expand_wildcards=all")
+  local limit=$(($3 << 20)) index bytes total=0 current=''
   while read -r index bytes; do
-    [ -n "$index" ] || continue
+    [[ $index == "$1"-* ]] || continue
     # An index that is not allocated has no size.
     total=$((total + ${bytes:-0}))
     if [ -z "$current" ]; then
@@ -44,10 +42,14 @@ trim() { # prefix of the index names, rollover target, limit in MB
     fi
   done < <(echo "$indices")
   if [ "${current:-0}" -ge $((limit / 8)) ]; then
-    request POST "$2/_rollover" >/dev/null && echo "rolled over $2" || status=1
+    # On a nearly full disk, the new index is not allocated until there is space.
+    request POST "$2/_rollover?wait_for_active_shards=0" >/dev/null && echo "rolled over $2" || status=1
   fi
 }
 
+# With a pattern, Elasticsearch would omit the failure stores' indices. The names end in a date and a
+# generation, so each stream's newest index comes first.
+indices=$(request GET "_cat/indices?h=index,pri.store.size&bytes=b&s=index:desc&expand_wildcards=all")
 for entry in "command:$COMMAND_LOG_MB" "node:$NODE_LOG_MB" "audit:$AUDIT_LOG_MB"; do
   stream=logs-hypercache.${entry%:*}-default
   trim ".ds-$stream" "$stream" "${entry#*:}"

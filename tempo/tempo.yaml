@@ -1,4 +1,4 @@
-# Tempo 3.0 in monolithic mode. It receives spans over OTLP, stores them on local disk for one day
+# Tempo in monolithic mode. It receives spans over OTLP, stores them on local disk for one day
 # or until trim.sh finds them too large, and writes span metrics and the service graph to Prometheus.
 # Tempo's defaults assume 4 GB or more, and its container has 1 GB. docs/design/telemetry.md lists the
 # settings that bound its memory.
@@ -65,9 +65,6 @@ metrics_generator:
       # Spans are sampled. This attribute scales the counts back up.
       span_multiplier_key: hypercache.sampling.ratio
     service_graphs:
-      # A span waits up to 12 seconds for its counterpart, and most server spans have none. The
-      # load generator's tour sends about 2,000 per second, which overflows the default of 10,000.
-      max_items: 100000
       histogram_buckets: [0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1]
       span_multiplier_key: hypercache.sampling.ratio
       # All nodes share one service name; this dimension shows which node calls which.
@@ -81,12 +78,6 @@ metrics_generator:
 
 overrides:
   defaults:
-    ingestion:
-      rate_limit_bytes: 30000000
-      burst_size_bytes: 45000000
-      # Three nodes at 500 traces per second, each live for up to 30 seconds, exceed the default of
-      # 10,000.
-      max_traces_per_user: 200000
     compaction:
       block_retention: 24h
     metrics_generator:

@@ -33,22 +33,22 @@ class Image:
 
 IMAGES = {
     # tempo-trim runs it as Tempo's user, on the volume that Tempo's image has initialized.
-    "docker.elastic.co/elasticsearch/elasticsearch:9.5.1": Image(
+    "docker.elastic.co/elasticsearch/elasticsearch:9.6.0": Image(
         "", "sh bash curl", "/usr/share/elasticsearch/data /var/tempo"
     ),
     # Beats 9 reads -environment as -e -n -v ...
-    "docker.elastic.co/beats/filebeat:9.5.1": Image(
+    "docker.elastic.co/beats/filebeat:9.6.0": Image(
         "--environment --strict.perms", "sh curl", "/usr/share/filebeat/data"
     ),
-    "grafana/grafana:12.4.3": Image("", "sh curl grep", "/var/lib/grafana", memory=512),
-    "grafana/tempo:3.0.2": Image("-target -config.file", "/tempo", "/var/tempo"),
-    "prom/prometheus:v3.13.1": Image(
+    "grafana/grafana:13.4.1": Image("", "sh wget", "/var/lib/grafana", memory=512),
+    "grafana/tempo:3.1.2": Image("-target -config.file", "/tempo", "/var/tempo"),
+    "prom/prometheus:v3.17.0": Image(
         "--config.file --storage.tsdb.path --storage.tsdb.retention.time --storage.tsdb.retention.size "
         "--enable-feature --web.enable-remote-write-receiver",
         "sh wget",
         "/prometheus",
     ),
-    "prom/alertmanager:v0.33.1": Image("--config.file --storage.path", "sh wget", "/alertmanager"),
+    "prom/alertmanager:v0.35.1": Image("--config.file --storage.path", "sh wget", "/alertmanager"),
     "hypercache:local": Image(
         "--target --scenario --rate --connections --repeat --wait --metrics-addr --quiet",
         "sh bash hypercache loadgen",
@@ -119,10 +119,11 @@ def problems(service):
     limit, environment = int(service["mem_limit"]) // MIB, service.get("environment", {})
     if limit < image.memory:
         yield f"the memory limit is below {image.memory} MiB"
-    if (heap := re.search(r"-Xmx(\d+)m", environment.get("ES_JAVA_OPTS", ""))) and 2 * int(heap[1]) >= limit:
-        yield "the heap must be less than half of the memory limit"
-    if int(environment.get("GOMEMLIMIT", "0MiB").removesuffix("MiB")) >= limit:
-        yield "GOMEMLIMIT must be below the memory limit"
+    # With what a process needs beside its heap, these shares come to two thirds of the limit.
+    if (heap := re.search(r"-Xmx(\d+)m", environment.get("ES_JAVA_OPTS", ""))) and int(heap[1]) > 0.3 * limit:
+        yield "the heap must be at most 30 % of the memory limit"
+    if int(environment.get("GOMEMLIMIT", "0MiB").removesuffix("MiB")) > 0.6 * limit:
+        yield "GOMEMLIMIT must be at most 60 % of the memory limit"
 
 
 def container_path(service, host_path):
@@ -153,7 +154,8 @@ class Compose(unittest.TestCase):
             ("tempo", {"healthcheck": {"test": ["CMD-SHELL", "curl localhost:3200/ready"]}}),
             ("tempo", {"volumes": [{"type": "volume", "source": "data", "target": "/tmp/tempo"}]}),
             ("grafana", {"mem_limit": 384 * MIB}),
-            ("elasticsearch", {"mem_limit": 768 * MIB}),
+            ("elasticsearch", {"mem_limit": 1536 * MIB}),
+            ("tempo", {"environment": {"GOMEMLIMIT": "800MiB"}}),
         ]:
             self.assertTrue(list(problems(self.system[name] | mistake)), mistake)
 
@@ -189,6 +191,8 @@ class Compose(unittest.TestCase):
         self.assertIn(f"path: {os.path.dirname(home)}\n", text)
         addresses = re.findall(r"url: http://([\w-]+):(\d+)", text)
         self.assertEqual(len(addresses), 3)
+        for plugin in grafana["environment"]["GF_PLUGINS_DISABLE_PLUGINS"].replace(",", " ").split():
+            self.assertNotIn(f"type: {plugin}\n", text)
         for host, port in addresses:
             self.assertIn(int(port), [one["target"] for one in self.system[host]["ports"]])
         # Grafana would expand a single dollar sign as an environment variable.

@@ -1,5 +1,6 @@
 """Adds up the Compose stack's limits on disk space, and tests the scripts that enforce two of them."""
 
+import fnmatch
 import http.server
 import json
 import os
@@ -95,6 +96,9 @@ class Budget(unittest.TestCase):
         sizes = [megabytes(settings[f"{prefix}watermark.{name}"]) for name in ("low", "high", "flood_stage")]
         self.assertEqual(sizes, sorted(sizes, reverse=True))
 
+    def test_a_red_cluster_does_not_keep_the_trim_job_from_starting(self):
+        self.assertNotIn("wait_for_status", " ".join(self.services["elasticsearch"]["healthcheck"]["test"]))
+
 
 def trim(component, **variables):
     command = ["bash", ROOT / component / "trim.sh"]
@@ -117,12 +121,15 @@ class ElasticsearchTrim(unittest.TestCase):
                 self.wfile.write(body.encode())
 
             def do_GET(self):
-                prefix = urllib.parse.urlsplit(self.path).path.removeprefix("/_cat/indices/").removesuffix("*")
-                names = sorted((name for name in sizes if name.startswith(prefix)), reverse=True)
+                pattern = urllib.parse.urlsplit(self.path).path.removeprefix("/_cat/indices").lstrip("/")
+                names = sorted(sizes, reverse=True)
+                # Elasticsearch lists a failure store's indices only if the request has no pattern.
+                if pattern:
+                    names = [name for name in fnmatch.filter(names, pattern) if not name.startswith(".fs-")]
                 self.reply("".join(f"{name} {sizes[name] * MIB if sizes[name] else ''}\n" for name in names))
 
             def do_DELETE(self):
-                changes.append(f"{self.command} {self.path[1:]}")
+                changes.append(f"{self.command} {self.path[1:].removesuffix('?wait_for_active_shards=0')}")
                 self.reply()
 
             do_POST = do_DELETE
@@ -150,6 +157,10 @@ class ElasticsearchTrim(unittest.TestCase):
             self.run_on({index("node", 1): 500, index("node", 1, "fs"): 1}),
             (0, [f"{stream}/_rollover", f"{stream}::failures/_rollover"]),
         )
+
+    def test_a_failure_store_is_trimmed_while_its_write_index_is_not_allocated(self):
+        sizes = {index("audit", 1, "fs"): 9, index("audit", 2, "fs"): None, ".ds-logs-other-default-000001": 500}
+        self.assertEqual(self.run_on(sizes), (0, [f"DELETE {index('audit', 1, 'fs')}"]))
 
     def test_a_failed_request_is_reported_and_does_not_stop_the_other_streams(self):
         sizes = {index("command", 1): 10, index("node", 1): 90, index("node", 2): 1}
