@@ -16,6 +16,7 @@ BOARDS = {
     "cluster": "cluster",
     "logs": "logs",
     "telemetry": "telemetry",
+    "runbooks": "runbooks",
 }
 
 

@@ -2,37 +2,10 @@
 
 import itertools
 
-from health import ANNOTATIONS
+from events import INCIDENT_STARTS
 from panels import PROMETHEUS, SOURCES
 
 TAG = "hypercache"
-# Findings have annotations of their own.
-FIRING = 'ALERTS{alertstate="firing",alertname!~"Finding.*"}'
-# A line where an alert begins. With all the time that it fires, one that fires for long would paint every graph red.
-ALERTS = {
-    "name": "Alerts",
-    "datasource": PROMETHEUS,
-    "enable": True,
-    "iconColor": "red",
-    "expr": f"last_over_time({FIRING}[$__interval]) unless {FIRING} offset $__interval",
-    "titleFormat": "{{alertname}}",
-    "textFormat": "{{node}}",
-    "tagKeys": "severity",
-    "step": "10s",
-}
-INCIDENTS = {
-    "name": "Demo incidents",
-    "datasource": PROMETHEUS,
-    "enable": True,
-    # Only the demo has these, so their switch would waste room.
-    "hide": True,
-    "iconColor": "purple",
-    "expr": "max by (phase, description) (loadgen_incident)",
-    "titleFormat": "Deliberate incident: {{phase}}",
-    "textFormat": "{{description}}",
-    "tagKeys": "phase",
-    "step": "5s",
-}
 BUILT_IN = {
     "builtIn": 1,
     "datasource": {"type": "grafana", "uid": "-- Grafana --"},
@@ -56,12 +29,12 @@ OTHERS = {
 }
 
 
-def variable(name, metric, label=None):
+def variable(name, metric):
     """A choice of the values that a label has."""
     query = f"label_values({metric}, {name})"
     return {
         "name": name,
-        "label": label or name.capitalize(),
+        "label": name.capitalize(),
         "type": "query",
         "datasource": PROMETHEUS,
         "query": {"qryType": 1, "query": query, "refId": "PrometheusVariableQueryEditor-VariableQuery"},
@@ -88,7 +61,8 @@ def source(name, kind):
         "multi": False,
         "refresh": 1,
         "regex": "",
-        "hide": 0,
+        # Three more controls would take a second row.
+        "hide": 2,
         "skipUrlSync": False,
         "options": [],
         "current": {},
@@ -106,7 +80,7 @@ def row(title):
     return {"type": "row", "title": title, "collapsed": True, "panels": [], "gridPos": {"w": 24, "h": 1}}
 
 
-def board(uid, title, question, *lines, variables=()):
+def board(uid, title, question, *lines, variables=(NODE, STORE)):
     """`lines`, from top to bottom: lists of panels, and row titles. A title starts a collapsed row that holds the panels
     after it, so only the panels before the first title are open."""
     panels, ids, y = [], itertools.count(1), 0
@@ -133,16 +107,16 @@ def board(uid, title, question, *lines, variables=()):
         "version": 1,
         "editable": True,
         "graphTooltip": 1,
-        "refresh": "5s",
+        "refresh": "15s",
         "timezone": "browser",
         "time": {"from": "now-15m", "to": "now"},
-        "timepicker": {},
+        "timepicker": {"refresh_intervals": ["15s", "30s", "1m", "5m", "15m"]},
         "fiscalYearStartMonth": 0,
         "weekStart": "",
         "liveNow": False,
         "links": [OTHERS],
-        "annotations": {"list": [BUILT_IN, ALERTS, *ANNOTATIONS, INCIDENTS]},
-        "templating": {"list": [NODE, STORE, *variables, *(source(name, kind) for name, kind in SOURCES.items())]},
+        "annotations": {"list": [BUILT_IN, INCIDENT_STARTS]},
+        "templating": {"list": [*variables, *(source(name, kind) for name, kind in SOURCES.items())]},
         "panels": panels,
     }
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from panels import GREY, stat, steps
+from panels import GREY, stat
 from promql import select
 
 # A failing store matters even if the store filter excludes it.
@@ -12,7 +12,7 @@ FSYNC_INTERVAL = select("hypercache_wal_fsync_interval_seconds")
 # Text, colour and condition. The last state whose condition returns a series is shown.
 STATES = [
     ("NOT IN USE", GREY, select("hypercache_build_info")),
-    ("HEALTHY", "green", f"{select('hypercache_wal_state')} or hypercache_snapshot_running{NODES}"),
+    ("HEALTHY", "semi-dark-green", f"{select('hypercache_wal_state')} or hypercache_snapshot_running{NODES}"),
     ("NODE DOWN", GREY, select("up") + " == 0"),
     ("SNAPSHOTS FAILING", "red", f"increase(hypercache_snapshot_failures_total{NODES}[5m]) > 0"),
     ("FSYNC STALLED", "red", f"timestamp({UNSYNCED}) - {UNSYNCED} > 5 * {FSYNC_INTERVAL} + 5"),
@@ -29,7 +29,6 @@ def disk_status(link: dict[str, Any]) -> dict[str, Any]:
         " or ".join(f"{value} * group({condition})" for value, (_, _, condition) in reversed(states)),
         unit="none",
         lit=True,
-        colours=steps(GREY, *((value, colour) for value, (_, colour, _) in states)),
-        words={value: text for value, (text, _, _) in states},
+        words={value: (text, colour) for value, (text, colour, _) in states},
         links=[link],
     )

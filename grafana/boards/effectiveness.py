@@ -2,25 +2,26 @@
 
 from board import board
 from links import logs, to
-from panels import beside, graph, heatmap, stat, steps
-from promql import buckets, gauge, or_else, quantile, rate, ratio, select, share
-from search import index_row, threshold_row
+from panels import graph, stat, steps
+from promql import gauge, occurred, over_range, quantile, rate, ratio, share, top
+from tables import figures
 
 LOOKUPS = "hypercache_store_lookups_total"
 MISSES = "hypercache_store_misses_total"
-AGE = "hypercache_evicted_age_seconds"
-FILTER = "hypercache_filter_lookups_total"
-BUILT, SLOTS = select("hypercache_filter_built_ratio"), select("hypercache_filter_slots")
-# Prometheus 2 keeps the bound as the node writes it, Prometheus 3 as 63.0.
-MINUTE = r'le=~"63(\\.0)?"'
-YOUNG = f"{rate(AGE + '_bucket', where=MINUTE)} / ({rate(AGE + '_count')} > 0)"
-EVICTED = 'reason="evicted"'
-EVICTED_MISSES = f"{rate(MISSES, where=EVICTED)} / ({rate(LOOKUPS)} > 0)"
+PATTERN_MISSES = rate("hypercache_prefix_misses_total", "prefix")
+EVICTED_MISSES = ratio(rate(MISSES, where='reason="evicted"'), rate(LOOKUPS))
 MISSED_KEYS = logs("Logged misses", 'hypercache.result:miss AND hypercache.store:"${__field.labels.store}"')
+NO_READS, NO_EVICTIONS = "No reads reported", "No evictions reported"
+INDEX = ("store", "index")
+DISTANCE = "hypercache_search_nearest_distance"
+SEARCH = "hypercache_search_duration_seconds"
+# Bucket bounds of DISTANCE. Prometheus 2 and 3 write fractions alike, but not whole numbers.
+THRESHOLDS = ("0.01", "0.025", "0.05", "0.075", "0.1", "0.15", "0.2", "0.3", "0.4", "0.5")
 
 
-def by_store(parts, histogram):
-    return {f"{{{{store}}}} {name}": quantile(part, histogram, "store") for name, part in parts.items()}
+def within(threshold: str) -> str:
+    near = rate(DISTANCE + "_bucket", *INDEX, where=f'le="{threshold}"')
+    return over_range(ratio(near, rate(DISTANCE + "_count", *INDEX)))
 
 
 BOARD = board(
@@ -28,13 +29,7 @@ BOARD = board(
     "Cache Effectiveness",
     "Hit ratio, causes of misses, eviction, expiry and search indexes.",
     [
-        stat(
-            "Hit ratio",
-            "Key lookups that found the key.",
-            share(LOOKUPS, 'result="hit"'),
-            unit="percentunit",
-            decimals=1,
-        ),
+        stat("Hit ratio", "Key lookups that found the key.", share(LOOKUPS, 'result="hit"'), "percentunit", decimals=1, empty="No reads"),
         stat(
             "Misses caused by eviction",
             "Share of lookups that asked for an evicted key. More memory would have made them hits.",
@@ -42,142 +37,134 @@ BOARD = board(
             unit="percentunit",
             decimals=1,
             colours=steps("green", (0.05, "orange"), (0.2, "red")),
+            empty="No reads",
             links=[to("capacity")],
         ),
-        stat("Evictions", "Keys evicted per second.", rate("hypercache_evicted_keys_total"), unit="ops", links=[to("capacity")]),
-        stat(
-            "Evicted within a minute",
-            "Share of evicted keys that were written no more than 63 seconds earlier.",
-            or_else(0, YOUNG, rate("hypercache_evicted_keys_total") + " == 0"),
-            unit="percentunit",
-            decimals=0,
-            colours=steps("green", (0.2, "orange"), (0.5, "red")),
-            links=[to("capacity")],
-        ),
+        stat("Evicted keys", "Per second.", rate("hypercache_evicted_keys_total"), unit="ops", links=[to("capacity")]),
+        stat("Expired keys", "Per second.", rate("hypercache_expired_keys_total"), unit="ops"),
     ],
     [
         graph(
             "Hit ratio by store",
-            "Key lookups that found the key.",
-            {"{{store}}": share(LOOKUPS, 'result="hit"', "store")},
+            "Key lookups that found the key, for the eight stores with the most lookups.",
+            {"{{store}}": f"{share(LOOKUPS, 'result="hit"', 'store')} and ({top(rate(LOOKUPS, 'store'))})"},
             unit="percentunit",
             largest=1,
+            empty=NO_READS,
             links=[MISSED_KEYS, to("keyspace", "store")],
         ),
         graph(
             "Misses by reason",
             "never_seen means that the key was never written, or was removed too long ago to be remembered. The WHY command "
             "explains a single key.",
-            {"{{store}} {{reason}}": rate(MISSES, "store", "reason") + " > 0"},
+            {"{{reason}}": occurred(rate(MISSES, "reason"))},
             unit="ops",
-            empty="None reported",
-            links=[MISSED_KEYS],
+            stacked=True,
+            empty="No misses reported",
+        ),
+    ],
+    [
+        graph(
+            "Misses by pattern",
+            "The eight key patterns with the most misses. The Keyspace dashboard has each pattern's hit ratio.",
+            {"{{prefix}}": top(PATTERN_MISSES)},
+            unit="ops",
+            empty="No misses reported",
+            links=[to("keyspace")],
         ),
         graph(
             "Hot key share",
-            "Share of a store's accesses that go to its hottest key and to its ten hottest keys. HOTKEYS TOP lists them; "
-            "add BY SIZE for the largest keys.",
-            {"{{store}} top {{keys}}": gauge("hypercache_store_hot_keys_ratio", "store", "keys", of="max")},
+            "Share of a store's accesses that go to its hottest key. HOTKEYS TOP names the key.",
+            {"{{store}}": gauge("hypercache_store_hot_keys_ratio", "store", where='keys="1"', of="max") + " > 0"},
             unit="percentunit",
-            largest=1,
-            links=[to("performance", "store"), logs("Hot key events", "event.action:key-hot")],
+            empty="No accesses reported",
+            links=[to("performance", "store")],
         ),
     ],
-    "Eviction",
+    "Eviction and expiry",
     [
         graph(
-            "Evictions by store and policy",
-            "Keys evicted and bytes freed per second.",
-            {
-                "{{store}} {{policy}}": rate("hypercache_evicted_keys_total", "store", "policy"),
-                "{{store}} freed": rate("hypercache_evicted_bytes_total", "store"),
-            },
+            "Evictions",
+            "Keys evicted per second to stay within a memory limit.",
+            {"{{store}}": top(rate("hypercache_evicted_keys_total", "store"))},
             unit="ops",
-            overrides=[beside("/ freed$/", "Bps")],
-            empty="None reported",
-            links=[to("capacity", "store")],
-        ),
-        heatmap("Age at eviction (distribution)", "For all selected stores.", buckets(AGE), links=[to("capacity")]),
-        graph(
-            "Idle time at eviction",
-            "Time since the last access. If p10 is near zero, the store is too small for its working set.",
-            by_store({"p10": 0.1, "p50": 0.5}, "hypercache_evicted_idle_seconds"),
-            unit="s",
-            empty="No evictions reported",
+            empty=NO_EVICTIONS,
             links=[to("capacity", "store")],
         ),
         graph(
-            "Reads before eviction",
-            "0 means that the key was never read.",
-            by_store({"p50": 0.5, "p90": 0.9}, "hypercache_evicted_hits"),
-            empty="No evictions reported",
+            "Idle time at eviction (median)",
+            "Time since an evicted key was last used. If it is short, the store is too small for its working set.",
+            {"{{store}}": quantile(0.5, "hypercache_evicted_idle_seconds", "store")},
+            unit="s",
+            empty=NO_EVICTIONS,
+            links=[to("capacity", "store")],
         ),
     ],
-    "Expiry and sessions",
     [
         graph(
-            "Expired keys and hash fields",
-            "Removed per second. Lazy: on access. Active: by the expiry cycle.",
-            {
-                "{{store}} keys {{mode}}": rate("hypercache_expired_keys_total", "store", "mode") + " > 0",
-                "{{store}} fields {{mode}}": rate("hypercache_expired_fields_total", "store", "mode") + " > 0",
-            },
+            "Evictions by pattern",
+            "Keys evicted per second. The pattern that loses keys may not be the one that fills the store.",
+            {"{{prefix}}": top(rate("hypercache_prefix_evictions_total", "prefix"))},
             unit="ops",
-            empty="None reported",
+            empty=NO_EVICTIONS,
+            links=[to("keyspace")],
         ),
         graph(
-            "Expiry lag",
-            "Delay between expiry and removal. Expired keys are never returned, but they use memory until they are removed.",
-            by_store({"p50": 0.5, "p99": 0.99}, "hypercache_expiry_lag_seconds"),
-            unit="s",
+            "Expired keys by store",
+            "Per second. A spike means that many keys have the same expiry time, and will be missed together.",
+            {"{{store}}": top(rate("hypercache_expired_keys_total", "store"))},
+            unit="ops",
             empty="No expired keys reported",
         ),
-        graph(
-            "Sessions",
-            "Live sessions, and sessions expired per second. A session's keys expire together.",
-            {
-                "{{store}}": gauge("hypercache_store_sessions", "store"),
-                "{{store}} expired {{mode}}": rate("hypercache_expired_sessions_total", "store", "mode") + " > 0",
-            },
-            overrides=[beside("/ expired /", "ops")],
-            empty="No session stores reported",
-        ),
     ],
-    *threshold_row(),
-    *index_row(),
+    "Search indexes and semantic caching",
+    [
+        figures(
+            "Indexes",
+            "A failed document matches no query; the usual cause is a vector of the wrong size. Memory is that on the node "
+            "where the index is largest.",
+            {"store": 130, "index": 170},
+            {
+                "Documents": (gauge("hypercache_search_index_documents", *INDEX), "short"),
+                "Failed": (gauge("hypercache_search_index_failed_documents", *INDEX), "short"),
+                "Memory": (gauge("hypercache_search_index_bytes", *INDEX, of="max"), "bytes"),
+                "Built": (gauge("hypercache_search_index_build_ratio", *INDEX, of="min"), "percentunit"),
+                "Searches": (rate(SEARCH + "_count", *INDEX), "ops"),
+                "Latency p99": (quantile(0.99, SEARCH, *INDEX), "s"),
+                "Timeouts": (rate("hypercache_search_timeouts_total", *INDEX), "ops"),
+            },
+            height=5,
+            empty="No indexes reported",
+        )
+    ],
+    [
+        figures(
+            "Hit ratio by distance threshold",
+            "Share of the vector queries in the time range whose nearest match was within each distance: the hit "
+            "ratio that a semantic cache would have had with that threshold. A larger threshold also serves more "
+            "wrong answers. A range query finds nothing beyond its own radius.",
+            {"store": 130, "index": 170},
+            {f"≤ {threshold}": (within(threshold), "percentunit") for threshold in THRESHOLDS},
+            height=5,
+            empty="No vector queries reported",
+        )
+    ],
     "Cuckoo filters",
     [
-        graph(
-            "Cuckoo filter lookups",
-            "A negative result proves that the key is absent and skips the hash table lookup.",
-            {"{{store}} {{result}}": rate(FILTER, "store", "result")},
-            unit="ops",
-            empty="No filters reported",
-        ),
-        graph(
-            "Cuckoo filter false positive rate",
-            "As configured, as expected from the load factor, and as measured.",
+        figures(
+            "Cuckoo filters",
+            "Skipped is the share of lookups that the filter answered alone. A measured false positive rate far above "
+            "the configured one calls for a rebuild.",
+            {"store": 170},
             {
-                "{{store}} configured": gauge("hypercache_filter_false_positive_ratio", "store", where='kind="wanted"', of="max"),
-                "{{store}} {{kind}}": gauge(
-                    "hypercache_filter_false_positive_ratio", "store", "kind", where='kind!="wanted"', of="max"
-                ),
+                "Skipped": (share("hypercache_filter_lookups_total", 'result="negative"', "store"), "percentunit"),
+                "Configured rate": (gauge("hypercache_filter_false_positive_ratio", "store", where='kind="wanted"', of="max"), "percentunit"),
+                "Measured rate": (gauge("hypercache_filter_false_positive_ratio", "store", where='kind="measured"', of="max"), "percentunit"),
+                "Load factor": (ratio(gauge("hypercache_filter_keys", "store"), gauge("hypercache_filter_slots", "store")), "percentunit"),
+                "Memory": (gauge("hypercache_filter_memory_bytes", "store") + " > 0", "bytes"),
             },
-            unit="percentunit",
+            height=5,
             empty="No filters reported",
-        ),
-        graph(
-            "Cuckoo filter load factor",
-            "Share of slots in use, with build progress, memory and maintenance operations.",
-            {
-                "{{store}} load factor": ratio(gauge("hypercache_filter_keys", "store"), gauge("hypercache_filter_slots", "store")),
-                "{{store}} build progress": f"min by (store) ({BUILT} and {SLOTS} > 0)",
-                "{{store}} memory": gauge("hypercache_filter_memory_bytes", "store") + " > 0",
-                "{{store}} {{kind}}/s": rate("hypercache_filter_changes_total", "store", "kind"),
-            },
-            unit="percentunit",
-            overrides=[beside("/ memory$/", "bytes"), beside("/\\/s$/", "ops")],
-            empty="No filters reported",
-        ),
+        )
     ],
 )

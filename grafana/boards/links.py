@@ -55,3 +55,4 @@ def explore(source, search):
 SLOW_TRACES = traces("Slow traces", '{resource.service.name="hypercache" && kind=server && duration>5ms}')
 FAILED_TRACES = traces("Failed traces", '{resource.service.name="hypercache" && status=error}')
 LOG_OF_NODE = logs("Logs for this node", 'service.node.name:"${__field.labels.node}"')
+TRACE_OF_LINE = traces("Open the trace", "${__value.raw}")

@@ -1,85 +1,67 @@
 """What the nodes told: commands, changes and who made them, trouble."""
 
-from board import board
+from board import NODE, board
 from links import to
-from panels import graph, log_graph, log_lines, log_table
-from promql import rate
+from panels import coloured, graph
+from tables import LEVELS, TRACE_COLUMN, WRAPPED, log_lines, log_query, wide
 
-NODE = " AND service.node.name:/${node:regex}/"
-STORE = " AND hypercache.store:/${store:regex}/"
-COMMANDS = "event.dataset:hypercache.command AND db.operation.name:*" + NODE + STORE
-AUDIT = "event.dataset:hypercache.audit" + NODE
+NODE_LOG = "event.dataset:hypercache.node"
+ADDRESS = {"client.address": ("Address", wide(130) | WRAPPED)}
+OVER_TIME = {"id": "3", "type": "date_histogram", "field": "@timestamp", "settings": {"interval": "auto", "min_doc_count": "0"}}
+
+
+def line_counts(title: str, about: str, query: str, field: str, empty: str, **rest: object) -> dict[str, object]:
+    settings = {"size": "8", "order": "desc", "orderBy": "_count", "min_doc_count": "1"}
+    target = log_query(query, {"type": "count"}, {"id": "2", "type": "terms", "field": field, "settings": settings}, OVER_TIME)
+    bars = {"drawStyle": "bars", "fillOpacity": 100, "lineWidth": 0}
+    return graph(title, about, [target], stacked=True, custom=bars, height=6, interval="15s", empty=empty, **rest)
+
 
 BOARD = board(
     "hc-logs",
     "Logs and audit",
     "Node events, the audit trail and the command log.",
     [
+        line_counts("Node events by level", "Lines in the node log.", NODE_LOG, "log.level", "No events logged", overrides=coloured(LEVELS)),
+        line_counts(
+            "Warnings and errors by action",
+            "event.action is the stable name of an event.",
+            f"{NODE_LOG} AND log.level:(ERROR OR WARN)",
+            "event.action",
+            "No warnings or errors logged",
+        ),
+    ],
+    [
         log_lines(
             "Node warnings and errors",
-            "Expand a line to see its fields; trace.id links to the trace.",
-            "level:(ERROR OR WARN) AND event.dataset:hypercache.node" + NODE,
-            height=9,
-        ),
+            "From the node log. Failed commands are listed below.",
+            f"{NODE_LOG} AND log.level:(ERROR OR WARN)",
+            "No warnings or errors logged",
+            height=7,
+        )
     ],
     [
-        log_lines("Audit log", "Logins, backups, and changes to configuration, stores and users.", AUDIT),
+        log_lines(
+            "Audit log",
+            "Logins, denied commands, backups, and changes to the configuration, stores, rules and users.",
+            "event.dataset:hypercache.audit",
+            "No audit events logged",
+            {"user.name": ("User", wide(110) | WRAPPED)} | ADDRESS,
+            height=7,
+        )
     ],
-    "Audit by user and address",
-    [
-        log_table("Audit events by user", "The ten users with the most audit events.", AUDIT, "user.name", "user"),
-        log_table(
-            "Denied requests by address",
-            "Failed logins and commands denied by ACLs.",
-            "event.action:(authentication-failed OR command-denied)" + NODE,
-            "client.address",
-            "address",
-        ),
-        graph(
-            "Configuration changes and logins",
-            "Store changes, configuration changes and authentication attempts per second.",
-            {
-                "stores {{change}}": rate("hypercache_store_changes_total", "change"),
-                "configuration changes": rate("hypercache_config_changes_total"),
-                "logins: {{result}}": rate("hypercache_authentications_total", "result"),
-            },
-            unit="ops",
-            empty="None reported",
-            links=[to("errors")],
-        ),
-    ],
-    "Commands",
     [
         log_lines(
             "Slow and failed commands",
-            "Each node logs up to 1,000 of each per second.",
-            COMMANDS + " AND sample.reason:(slow OR error)",
-            width=14,
+            "From the command log, in all stores.",
+            "event.dataset:hypercache.command AND sample.reason:(slow OR error)",
+            "No slow or failed commands logged",
+            ADDRESS | TRACE_COLUMN,
             height=10,
             links=[to("performance"), to("errors")],
-        ),
-        log_table(
-            "Top commands",
-            "From the command log, weighted to correct for sampling.",
-            COMMANDS,
-            "db.operation.name",
-            "command",
-            sums="sample.weight",
-            height=10,
-        ),
-        log_table(
-            "Top clients", "By the name set with CLIENT SETNAME.", COMMANDS, "hypercache.client.name", "client", sums="sample.weight", height=10
-        ),
+        )
     ],
-    "Volume",
-    [
-        log_graph(
-            "Indexed log lines by node",
-            "If fewer lines are indexed than produced, check the Telemetry Pipeline dashboard for drops.",
-            "*" + NODE,
-            "service.node.name",
-            links=[to("telemetry")],
-        ),
-        log_graph("Node events by action", "Lines in the node log, by event.action.", "event.dataset:hypercache.node" + NODE, "event.action"),
-    ],
+    "All node events",
+    [log_lines("Node events", "The newest lines of the node log, at every level.", NODE_LOG, "No events logged", height=12)],
+    variables=[NODE],
 )

@@ -1,5 +1,6 @@
 # Alerts on node and cluster health. The SLO alerts are in objectives.yml.
 # The `for` durations are short so that a local setup shows a failure within about a minute.
+# An alert that takes the place of a finding (see findings.yml) ends its description with the headline and the remedy.
 groups:
   - name: hypercache-alerts
     rules:
@@ -9,8 +10,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.node }} is down or unreachable"
-          description: "Prometheus has failed to scrape its /metrics for 15 seconds. Check that the process is running (docker compose ps) and read the end of its log. Restart it with its existing data directory."
-          runbook: docs/runbooks.md#nodedown
+          description: "Prometheus has failed to scrape its /metrics for 15 seconds. Check that the process is running (docker compose ps) and read the end of its log. Restart it with its existing data directory.{{ with printf `hypercache_finding_active{cluster=%q,kind='node-missing',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NodeDown"
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: NoLeader
@@ -20,8 +21,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions in {{ $labels.cluster }} have no leader"
-          description: "Commands for their keys fail with CLUSTERDOWN because no running node can prove that it has every acknowledged write. Run hypercache cluster status for the reason, and start the nodes that are down with their existing data directories. If their data is gone, follow the runbook."
-          runbook: docs/runbooks.md#noleader
+          description: "Commands for their keys fail with CLUSTERDOWN because no running node can prove that it has every acknowledged write. Run hypercache cluster status for the reason, and start the nodes that are down with their existing data directories. If their data is gone, follow the runbook.{{ with printf `hypercache_finding_active{cluster=%q,kind='cluster-fault',headline!=''}` $labels.cluster | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NoLeader"
           dashboard: "http://localhost:3000/d/hc-cluster"
 
       - alert: ReplicaLags
@@ -31,7 +32,7 @@ groups:
         annotations:
           summary: "Replication lag from {{ $labels.node }} to {{ $labels.peer }} is {{ $value | humanizeDuration }}"
           description: "The replica is not acknowledging writes from {{ $labels.node }}. Writes continue with one in-sync replica fewer. Check the replica's CPU, memory and network, and look for failed full syncs in both logs (event.action:replication-*)."
-          runbook: docs/runbooks.md#replicalags
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaLags"
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: PrimaryLinkDown
@@ -41,7 +42,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has lost the link to its Redis primary"
           description: "Reads return stale data, and writes fail with READONLY. The field master_link_error of INFO replication gives the reason."
-          runbook: docs/runbooks.md#primarylinkdown
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=PrimaryLinkDown"
           dashboard: "http://localhost:3000/d/hc-cluster"
 
       - alert: ReplicaMissing
@@ -51,7 +52,7 @@ groups:
         annotations:
           summary: "{{ $value }} partition replicas in {{ $labels.cluster }} are down or out of sync"
           description: "Some partitions are under-replicated, so another failure could lose data. Run hypercache cluster status to find the node, then check its log."
-          runbook: docs/runbooks.md#replicamissing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaMissing"
           dashboard: "http://localhost:3000/d/hc-cluster"
 
       - alert: ReplicaMemoryMissing
@@ -62,7 +63,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} needs {{ $value | humanize1024 }}B more memory for its replicas"
           description: "Some partitions stay under-replicated because their replicas fit on no node. Start any node that is down, add a node, or raise the memory limits. The cluster then places the replicas automatically."
-          runbook: docs/runbooks.md#replicamemorymissing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaMemoryMissing"
           dashboard: "http://localhost:3000/d/hc-capacity"
 
       - alert: ClockSkewed
@@ -72,7 +73,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.node }} is {{ $value | humanizeDuration }} off the cluster time"
           description: "The node uses the cluster time, and leads only partitions that no other node can. Repair the time synchronization (NTP) of its host. No restart is needed."
-          runbook: docs/runbooks.md#clockskewed
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ClockSkewed"
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: ReplicaDiffers
@@ -81,7 +82,7 @@ groups:
         annotations:
           summary: "A replica on {{ $labels.node }} diverged from its leader"
           description: "A consistency check found keys that differ. The replica is marked out of sync and repaired by a full sync. The log names the partition (event.action:replication-differs). If this recurs, test the memory of both machines and report a bug."
-          runbook: docs/runbooks.md#replicadiffers
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaDiffers"
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: PossibleDataLoss
@@ -96,7 +97,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions in {{ $labels.cluster }} may have lost writes ({{ $labels.outcome }})"
           description: "No replica could prove that it has every acknowledged write, so the one with the most data became the leader. The log names the partitions (event.action:replication-possible-data-loss)."
-          runbook: docs/runbooks.md#possibledataloss
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=PossibleDataLoss"
           dashboard: "http://localhost:3000/d/hc-cluster"
 
       - alert: DataSetAside
@@ -108,7 +109,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} set aside its data of {{ $value }} partitions"
           description: "These replicas may have acknowledged writes that their leaders lack. The node kept a copy of its files before the full sync; the log names the directory (event.action:replication-replica-set-aside)."
-          runbook: docs/runbooks.md#datasetaside
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DataSetAside"
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: HighErrorRatio
@@ -120,7 +121,7 @@ groups:
         annotations:
           summary: "Command error ratio on {{ $labels.node }} is {{ $value | humanizePercentage }}"
           description: "More than 5% of commands have failed for two minutes. The Errors dashboard breaks them down by error code, command and client."
-          runbook: docs/runbooks.md#higherrorratio
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=HighErrorRatio"
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
       - alert: MemoryNearLimit
@@ -135,7 +136,7 @@ groups:
         annotations:
           summary: "Memory usage on {{ $labels.node }} is {{ $value | humanizePercentage }} of maxmemory"
           description: "At the limit, stores with an eviction policy evict keys and the others reject writes. Run hypercache diagnose to see what uses the memory, or raise the limit (cache.max_memory, CONFIG SET maxmemory)."
-          runbook: docs/runbooks.md#memorynearlimit
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryNearLimit"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: MemoryPressure
@@ -145,8 +146,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Memory pressure on {{ $labels.node }} is high"
-          description: "The process is close to its memory limit. It is disconnecting clients that use much memory and evicting keys where the policy allows. Run hypercache diagnose to see what uses the memory, or raise the process limit."
-          runbook: docs/runbooks.md#memorypressure
+          description: "The process is close to its memory limit. It is disconnecting clients that use much memory and evicting keys where the policy allows. Run hypercache diagnose to see what uses the memory, or raise the process limit.{{ with printf `hypercache_finding_active{cluster=%q,kind='memory-pressure',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryPressure"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: MemoryCritical
@@ -155,8 +156,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.node }} is out of memory and rejecting writes"
-          description: "The process has reached its memory limit. Run hypercache diagnose to see what uses the memory, or raise the container's limit and node.memory_limit."
-          runbook: docs/runbooks.md#memorycritical
+          description: "The process has reached its memory limit. Run hypercache diagnose to see what uses the memory, or raise the container's limit and node.memory_limit.{{ with printf `hypercache_finding_active{cluster=%q,kind='memory-pressure',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryCritical"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: ConnectionsNearLimit
@@ -166,7 +167,7 @@ groups:
         annotations:
           summary: "Connections on {{ $labels.node }} are at {{ $value | humanizePercentage }} of maxclients"
           description: "At the limit, new connections are rejected. Run hypercache diagnose to find the source, or raise network.max_connections."
-          runbook: docs/runbooks.md#connectionsnearlimit
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ConnectionsNearLimit"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: CertificateEndsSoon
@@ -176,7 +177,7 @@ groups:
         annotations:
           summary: "TLS certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}"
           description: "After it expires, clients that verify it cannot connect, nor can other nodes if cluster TLS is on. Install a new certificate and send the node SIGHUP."
-          runbook: docs/runbooks.md#certificateendssoon
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CertificateEndsSoon"
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
       - alert: CertificateEnds
@@ -186,7 +187,7 @@ groups:
         annotations:
           summary: "TLS certificate of {{ $labels.node }} has expired or expires within a day"
           description: "After it expires, clients that verify it cannot connect, nor can other nodes if cluster TLS is on. Install a new certificate and send the node SIGHUP."
-          runbook: docs/runbooks.md#certificateends
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CertificateEnds"
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
       - alert: TelemetryDropping
@@ -197,7 +198,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is dropping {{ printf \"%.1f\" $value }} spans and log lines per second"
           description: "Its traces and logs have gaps; metrics are not affected. The trace backend or the log disk is slow or unavailable."
-          runbook: docs/runbooks.md#telemetrydropping
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=TelemetryDropping"
           dashboard: "http://localhost:3000/d/hc-telemetry?var-node={{ $labels.node }}"
 
       - alert: OtlpExportFailing
@@ -208,7 +209,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot export {{ $labels.signal }} over OTLP"
           description: "The OTLP receiver is down, slow or rejecting them. The node log has the cause (event.action:telemetry-export-*)."
-          runbook: docs/runbooks.md#otlpexportfailing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=OtlpExportFailing"
           dashboard: "http://localhost:3000/d/hc-telemetry?var-node={{ $labels.node }}"
 
       - alert: WritesRefused
@@ -217,8 +218,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.node }} is rejecting writes to store {{ $labels.store }} with OOM ({{ $labels.reason }})"
-          description: "{{ printf \"%.1f\" $value }} writes per second are rejected because a memory limit is reached. Run hypercache diagnose to see what fills the store, or raise the limit (STORE ALTER, CONFIG SET maxmemory)."
-          runbook: docs/runbooks.md#writesrefused
+          description: "{{ printf \"%.1f\" $value }} writes per second are rejected because a memory limit is reached. Run hypercache diagnose to see what fills the store, or raise the limit (STORE ALTER, CONFIG SET maxmemory).{{ with printf `hypercache_finding_active{cluster=%q,kind='store-full',store=%q,headline!=''}` $labels.cluster $labels.store | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=WritesRefused"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: MemoryReservationsRefused
@@ -229,7 +230,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} keeps refusing commands for lack of {{ $labels.purpose }} memory"
           description: "They would exceed the process memory limit. Send or fetch less data per command, or raise the limit."
-          runbook: docs/runbooks.md#memoryreservationsrefused
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryReservationsRefused"
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
       - alert: EvictingYoungKeys
@@ -243,7 +244,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of keys evicted from store {{ $labels.store }} on {{ $labels.node }} are about a minute old or less"
           description: "Keys are evicted before they can be reused. Raise the store's memory limit (STORE ALTER) or write less to it. The MRC command predicts the hit ratio at other sizes."
-          runbook: docs/runbooks.md#evictingyoungkeys
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=EvictingYoungKeys"
           dashboard: "http://localhost:3000/d/hc-effectiveness?var-node={{ $labels.node }}&var-store={{ $labels.store }}"
 
       - alert: MissesOfEvictedKeys
@@ -255,7 +256,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of lookups in store {{ $labels.store }} on {{ $labels.node }} miss because of eviction"
           description: "More memory would have made these lookups hits. The MRC command predicts the hit ratio at other sizes. If more memory does not help, try another eviction policy."
-          runbook: docs/runbooks.md#missesofevictedkeys
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MissesOfEvictedKeys"
           dashboard: "http://localhost:3000/d/hc-effectiveness?var-node={{ $labels.node }}&var-store={{ $labels.store }}"
 
       - alert: FilterLetsThrough
@@ -270,7 +271,7 @@ groups:
         annotations:
           summary: "Cuckoo filter false positive rate of store {{ $labels.store }} on {{ $labels.node }} is {{ $value | humanizePercentage }}"
           description: "This is over three times the configured rate. Repeated lookups of a few absent keys can cause it harmlessly. Otherwise, rebuild the filter by turning it off and on (STORE ALTER)."
-          runbook: docs/runbooks.md#filterletsthrough
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FilterLetsThrough"
           dashboard: "http://localhost:3000/d/hc-effectiveness?var-node={{ $labels.node }}&var-store={{ $labels.store }}"
 
       - alert: QueueStalled
@@ -283,8 +284,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} in store {{ $labels.store }} has had no consumer for {{ $value | humanizeDuration }}"
-          description: "Jobs are waiting, and its consumer has died, hangs or was never started. Run hypercache diagnose for the key and its last consumer."
-          runbook: docs/runbooks.md#queuestalled
+          description: "Jobs are waiting, and its consumer has died, hangs or was never started. Run hypercache diagnose for the key and its last consumer.{{ with printf `hypercache_finding_active{cluster=%q,kind='queue-stalled',culprit=%q,headline!=''}` $labels.cluster $labels.queue | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=QueueStalled"
           dashboard: "http://localhost:3000/d/hc-keyspace?var-store={{ $labels.store }}"
 
       - alert: HotKey
@@ -297,7 +298,7 @@ groups:
         annotations:
           summary: "One hot key gets {{ $value | humanizePercentage }} of the accesses to store {{ $labels.store }} on {{ $labels.node }}"
           description: "These accesses contend for one lock. Find the key with HOTKEYS TOP, then cache it in the clients (CLIENT TRACKING) or split it into several keys."
-          runbook: docs/runbooks.md#hotkey
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=HotKey"
           dashboard: "http://localhost:3000/d/hc-effectiveness?var-node={{ $labels.node }}&var-store={{ $labels.store }}"
 
       - alert: LogFailing
@@ -306,8 +307,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.node }} cannot write its WAL ({{ $value }} consecutive failures)"
-          description: "Stores that use the WAL reject writes with MISCONF. Check whether the data disk is full or unavailable. The node retries automatically and logs the I/O error (event.action:log-failed)."
-          runbook: docs/runbooks.md#logfailing
+          description: "Stores that use the WAL reject writes with MISCONF. Check whether the data disk is full or unavailable. The node retries automatically and logs the I/O error (event.action:log-failed).{{ with printf `hypercache_finding_active{cluster=%q,kind='wal-failing',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogFailing"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: LogBroken
@@ -317,8 +318,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "WAL on {{ $labels.node }} is broken; unsynced writes may not be on disk"
-          description: "The node rejects writes with MISCONF until it has written new snapshots. If that takes more than a few minutes, snapshots are failing too. Do not restart the node: its memory may hold the only copy of recent writes."
-          runbook: docs/runbooks.md#logbroken
+          description: "The node rejects writes with MISCONF until it has written new snapshots. If that takes more than a few minutes, snapshots are failing too. Do not restart the node: its memory may hold the only copy of recent writes.{{ with printf `hypercache_finding_active{cluster=%q,kind='wal-failing',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogBroken"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: LogUnsynced
@@ -328,8 +329,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "WAL fsync on {{ $labels.node }} is {{ $value | humanizeDuration }} behind"
-          description: "A machine crash would lose the unsynced writes. The disk is overloaded or not responding; see the WAL fsync latency panel."
-          runbook: docs/runbooks.md#logunsynced
+          description: "A machine crash would lose the unsynced writes. The disk is overloaded or not responding; see the WAL fsync latency panel.{{ with printf `hypercache_finding_active{cluster=%q,kind='slow-disk',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogUnsynced"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: LogNotShortened
@@ -339,7 +340,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot {{ $labels.operation }} WAL segments"
           description: "Writes still succeed, but the WAL keeps growing. Check that the node may create and delete files in its data directory."
-          runbook: docs/runbooks.md#lognotshortened
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogNotShortened"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: SnapshotFailing
@@ -349,7 +350,7 @@ groups:
         annotations:
           summary: "Snapshots of store {{ $labels.store }} on {{ $labels.node }} are failing"
           description: "The previous snapshot is kept. Meanwhile the WAL grows, and a snapshot_only store rejects writes. The node log has the cause (event.action:snapshot-failed), often too little disk space."
-          runbook: docs/runbooks.md#snapshotfailing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=SnapshotFailing"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: SnapshotTooOld
@@ -362,7 +363,7 @@ groups:
         annotations:
           summary: "Last snapshot of store {{ $labels.store }} on {{ $labels.node }} is {{ $value | humanizeDuration }} old"
           description: "The store has changed, and its snapshot is older than three snapshot intervals. Snapshots are failing or take longer than the interval."
-          runbook: docs/runbooks.md#snapshottooold
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=SnapshotTooOld"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: DiskNearlyFull
@@ -376,7 +377,7 @@ groups:
         annotations:
           summary: "Data disk on {{ $labels.node }} has only {{ $value | humanizePercentage }} free space"
           description: "When the disk is full, the node rejects writes. Free some space, or move the data directory (node.data_dir) to a larger disk."
-          runbook: docs/runbooks.md#disknearlyfull
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DiskNearlyFull"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: DataDamaged
@@ -388,7 +389,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} skipped {{ $value }} corrupt regions of its data files at startup"
           description: "The node runs with recovery: repair and loaded only the intact data. Its log names the files (event.action:recovery-damage-found). Check the disk for faults."
-          runbook: docs/runbooks.md#datadamaged
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DataDamaged"
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
       - alert: ValueDamaged
@@ -396,8 +397,8 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "A value in the store {{ $labels.store }} is damaged in the memory of {{ $labels.node }}"
-          description: "A compressed value failed its checksum. Reads of its key fail, and so do snapshots and full syncs from this node, until the key is written again or deleted. The log identifies it (event.action:compression-value-damaged). Test the host's memory."
-          runbook: docs/runbooks.md#valuedamaged
+          description: "A compressed value failed its checksum. Reads of its key fail, and so do snapshots and full syncs from this node, until the key is written again or deleted. The log identifies it (event.action:compression-value-damaged). Test the host's memory.{{ with printf `hypercache_finding_active{cluster=%q,kind='value-damaged',culprit=%q,headline!=''}` $labels.cluster $labels.node | query }} {{ (first .).Labels.headline }} {{ (first .).Labels.remedy }}{{ end }}"
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ValueDamaged"
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
 
       - alert: FaultInside
@@ -406,5 +407,5 @@ groups:
         annotations:
           summary: "A thread panicked on {{ $labels.node }}"
           description: "A bug ended one connection or task; the node is still running. The log has the source location (event.action:panic-caught). Please report it with that line."
-          runbook: docs/runbooks.md#faultinside
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FaultInside"
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"

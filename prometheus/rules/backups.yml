@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has had no verified backup for {{ $value | humanizeDuration }}"
           description: "Two scheduled times have passed without a verified backup. Backups are failing, or take longer than their interval. INFO persistence has the last error."
-          runbook: docs/runbooks.md#backuptooold
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupTooOld"
           dashboard: "http://localhost:3000/d/hc-persistence"
 
       - alert: BackupFailing
@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "Scheduled backups of {{ $labels.cluster }} have failed {{ $value }} times in a row"
           description: "No node can write a backup. The existing archives are kept. The node log has the cause (event.action:scheduled-backup-failed), often wrong credentials or a full destination."
-          runbook: docs/runbooks.md#backupfailing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupFailing"
           dashboard: "http://localhost:3000/d/hc-persistence"
 
       - alert: BackupMissing
@@ -36,5 +36,5 @@ groups:
         annotations:
           summary: "{{ $labels.node }} found {{ $value }} backup archives missing"
           description: "Something other than retention has deleted verified archives. The node log names them (event.action:scheduled-backup-missing)."
-          runbook: docs/runbooks.md#backupmissing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupMissing"
           dashboard: "http://localhost:3000/d/hc-persistence"

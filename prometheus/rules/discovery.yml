@@ -15,7 +15,7 @@ groups:
         annotations:
           summary: "Prometheus has no target for {{ or $labels.cluster \"any HyperCache node\" }}"
           description: "The nodes were deleted or cannot be scheduled, or the scrape configuration no longer finds them. No other alert can fire for them meanwhile."
-          runbook: docs/runbooks.md#allnodesmissing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=AllNodesMissing"
           dashboard: "http://localhost:3000/d/hc-overview"
 
       # Members of the cluster that have no target. Removing a node from the cluster makes it 0 again.
@@ -46,5 +46,5 @@ groups:
         annotations:
           summary: "Prometheus has no target for {{ or $labels.node \"a member\" }} of {{ $labels.cluster }}"
           description: "The node was deleted or cannot be scheduled, or the scrape configuration does not find it. Run hypercache cluster status to see whether it is down. If it is gone for good, run hypercache cluster remove."
-          runbook: docs/runbooks.md#nodemissing
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NodeMissing"
           dashboard: "http://localhost:3000/d/hc-cluster"

@@ -41,9 +41,18 @@ groups:
         keep_firing_for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.kind }} in {{ $labels.cluster }}{{ with $labels.culprit }}: {{ . }}{{ end }}{{ with $labels.store }} (store {{ . }}){{ end }}"
-          description: "Run hypercache diagnose for the evidence, the cause and the next step. If the finding has ended, add --since 1h."
-          runbook: docs/runbooks.md#findingcritical
+          # As labels, these texts would start a new alert whenever they change.
+          summary: &headline >-
+            {{ $found := printf "hypercache_finding_active{cluster=%q,kind=%q,store=%q,culprit=%q}" $labels.cluster $labels.kind $labels.store $labels.culprit | query | first -}}
+            {{ or ($found | label "headline") (printf "%s in %s" $labels.kind $labels.cluster) }}
+          description: &remedy >-
+            {{ $found := printf "hypercache_finding_active{cluster=%q,kind=%q,store=%q,culprit=%q}" $labels.cluster $labels.kind $labels.store $labels.culprit | query | first -}}
+            {{ or ($found | label "remedy") "Run hypercache diagnose for the cause and the next step." }}
+          actor: &actor >-
+            {{ printf "hypercache_finding_active{cluster=%q,kind=%q,store=%q,culprit=%q}" $labels.cluster $labels.kind $labels.store $labels.culprit | query | first | label "actor" }}
+          console: &console >-
+            {{ with printf "hypercache_console_info{cluster=%q}" $labels.cluster | query | sortByLabel "node" }}{{ . | first | label "url" }}/#/incidents{{ end }}
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FindingCritical"
           dashboard: "http://localhost:3000/d/hc-overview"
 
       - alert: FindingWarning
@@ -54,7 +63,9 @@ groups:
         keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.kind }} in {{ $labels.cluster }}{{ with $labels.culprit }}: {{ . }}{{ end }}{{ with $labels.store }} (store {{ . }}){{ end }}"
-          description: "Run hypercache diagnose for the evidence, the cause and the next step. If the finding has ended, add --since 1h."
-          runbook: docs/runbooks.md#findingwarning
+          summary: *headline
+          description: *remedy
+          actor: *actor
+          console: *console
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FindingWarning"
           dashboard: "http://localhost:3000/d/hc-overview"

@@ -95,7 +95,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of commands in {{ $labels.cluster }} fail with server-side errors"
           description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup), ERR (another node did not respond)."
-          runbook: docs/runbooks.md#commandsfail
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CommandsFail"
           dashboard: "http://localhost:3000/d/hc-errors"
 
       - alert: CommandsSlow
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: "High latency in {{ $labels.cluster }}: {{ $value | humanizePercentage }} of commands take over 5 ms"
           description: "The latency error budget is burning fast. Run hypercache diagnose to find a slow client, script, disk or replica. Otherwise, the panel Where the time went shows the cause."
-          runbook: docs/runbooks.md#commandsslow
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CommandsSlow"
           dashboard: "http://localhost:3000/d/hc-performance"
 
       # Fires at 10% of the monthly budget in three days. This is a warning, not a page.
@@ -130,5 +130,5 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} is on course to miss its {{ $labels.slo }} SLO"
           description: "{{ $value | humanizePercentage }} of commands missed the objective over the last three days, which exceeds the error budget. Check whether this coincides with backups, batch jobs or deployments."
-          runbook: docs/runbooks.md#budgetshrinks
+          runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BudgetShrinks"
           dashboard: "http://localhost:3000/d/hc-errors"

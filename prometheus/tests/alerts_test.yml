@@ -21,7 +21,7 @@ tests:
             exp_annotations:
               summary: "node-1 is down or unreachable"
               description: "Prometheus has failed to scrape its /metrics for 15 seconds. Check that the process is running (docker compose ps) and read the end of its log. Restart it with its existing data directory."
-              runbook: docs/runbooks.md#nodedown
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NodeDown"
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
 
   - name: two of three nodes report leaderless partitions and missing replicas
@@ -44,7 +44,7 @@ tests:
             exp_annotations:
               summary: "5 partitions in c have no leader"
               description: "Commands for their keys fail with CLUSTERDOWN because no running node can prove that it has every acknowledged write. Run hypercache cluster status for the reason, and start the nodes that are down with their existing data directories. If their data is gone, follow the runbook."
-              runbook: docs/runbooks.md#noleader
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NoLeader"
               dashboard: "http://localhost:3000/d/hc-cluster"
       - eval_time: 4m
         alertname: ReplicaMissing
@@ -53,7 +53,7 @@ tests:
             exp_annotations:
               summary: "16 partition replicas in c are down or out of sync"
               description: "Some partitions are under-replicated, so another failure could lose data. Run hypercache cluster status to find the node, then check its log."
-              runbook: docs/runbooks.md#replicamissing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaMissing"
               dashboard: "http://localhost:3000/d/hc-cluster"
 
   - name: 10% errors on node-1 alert; node-2 has none, and a single error on idle node-3 does not alert
@@ -81,7 +81,7 @@ tests:
             exp_annotations:
               summary: "Command error ratio on node-1 is 10%"
               description: "More than 5% of commands have failed for two minutes. The Errors dashboard breaks them down by error code, command and client."
-              runbook: docs/runbooks.md#higherrorratio
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=HighErrorRatio"
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-1"
 
   - name: memory at 95% of the limit, at 50%, and without a limit
@@ -102,7 +102,7 @@ tests:
             exp_annotations:
               summary: "Memory usage on node-1 is 95% of maxmemory"
               description: "At the limit, stores with an eviction policy evict keys and the others reject writes. Run hypercache diagnose to see what uses the memory, or raise the limit (cache.max_memory, CONFIG SET maxmemory)."
-              runbook: docs/runbooks.md#memorynearlimit
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryNearLimit"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
 
   - name: RESP and HTTP connections count against one limit
@@ -122,7 +122,7 @@ tests:
             exp_annotations:
               summary: "Connections on node-1 are at 90% of maxclients"
               description: "At the limit, new connections are rejected. Run hypercache diagnose to find the source, or raise network.max_connections."
-              runbook: docs/runbooks.md#connectionsnearlimit
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ConnectionsNearLimit"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
 
   - name: certificates expire in ten days (node-1), an hour (node-2) and a month (node-3)
@@ -140,13 +140,13 @@ tests:
             exp_annotations:
               summary: "TLS certificate of node-1 expires in 10d 0h 0m 0s"
               description: "After it expires, clients that verify it cannot connect, nor can other nodes if cluster TLS is on. Install a new certificate and send the node SIGHUP."
-              runbook: docs/runbooks.md#certificateendssoon
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CertificateEndsSoon"
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-1"
           - exp_labels: { severity: warning, cluster: c, node: node-2 }
             exp_annotations:
               summary: "TLS certificate of node-2 expires in 1h 0m 0s"
               description: "After it expires, clients that verify it cannot connect, nor can other nodes if cluster TLS is on. Install a new certificate and send the node SIGHUP."
-              runbook: docs/runbooks.md#certificateendssoon
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CertificateEndsSoon"
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-2"
       - eval_time: 2m
         alertname: CertificateEnds
@@ -155,7 +155,7 @@ tests:
             exp_annotations:
               summary: "TLS certificate of node-2 has expired or expires within a day"
               description: "After it expires, clients that verify it cannot connect, nor can other nodes if cluster TLS is on. Install a new certificate and send the node SIGHUP."
-              runbook: docs/runbooks.md#certificateends
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CertificateEnds"
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-2"
 
   - name: memory pressure is critical on node-1, high on node-2 and elevated on node-3
@@ -174,7 +174,7 @@ tests:
             exp_annotations:
               summary: "node-1 is out of memory and rejecting writes"
               description: "The process has reached its memory limit. Run hypercache diagnose to see what uses the memory, or raise the container's limit and node.memory_limit."
-              runbook: docs/runbooks.md#memorycritical
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryCritical"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
       - eval_time: 2m
         alertname: MemoryPressure
@@ -183,7 +183,7 @@ tests:
             exp_annotations:
               summary: "Memory pressure on node-2 is high"
               description: "The process is close to its memory limit. It is disconnecting clients that use much memory and evicting keys where the policy allows. Run hypercache diagnose to see what uses the memory, or raise the process limit."
-              runbook: docs/runbooks.md#memorypressure
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryPressure"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-2"
 
   - name: node-1 drops spans and log lines, and node-2 has stopped dropping them
@@ -201,7 +201,7 @@ tests:
             exp_annotations:
               summary: "node-1 is dropping 3.0 spans and log lines per second"
               description: "Its traces and logs have gaps; metrics are not affected. The trace backend or the log disk is slow or unavailable."
-              runbook: docs/runbooks.md#telemetrydropping
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=TelemetryDropping"
               dashboard: "http://localhost:3000/d/hc-telemetry?var-node=node-1"
 
   - name: a full store rejects writes, and the alert resolves when that stops
@@ -217,7 +217,7 @@ tests:
             exp_annotations:
               summary: "node-1 is rejecting writes to store sessions with OOM (memory)"
               description: "2.0 writes per second are rejected because a memory limit is reached. Run hypercache diagnose to see what fills the store, or raise the limit (STORE ALTER, CONFIG SET maxmemory)."
-              runbook: docs/runbooks.md#writesrefused
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=WritesRefused"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
       - { eval_time: 4m, alertname: WritesRefused, exp_alerts: [] }
 
@@ -242,7 +242,7 @@ tests:
             exp_annotations:
               summary: "75% of keys evicted from store pages on node-1 are about a minute old or less"
               description: "Keys are evicted before they can be reused. Raise the store's memory limit (STORE ALTER) or write less to it. The MRC command predicts the hit ratio at other sizes."
-              runbook: docs/runbooks.md#evictingyoungkeys
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=EvictingYoungKeys"
               dashboard: "http://localhost:3000/d/hc-effectiveness?var-node=node-1&var-store=pages"
 
   - name: only a busy store with many misses of evicted keys alerts
@@ -266,7 +266,7 @@ tests:
             exp_annotations:
               summary: "30% of lookups in store pages on node-1 miss because of eviction"
               description: "More memory would have made these lookups hits. The MRC command predicts the hit ratio at other sizes. If more memory does not help, try another eviction policy."
-              runbook: docs/runbooks.md#missesofevictedkeys
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MissesOfEvictedKeys"
               dashboard: "http://localhost:3000/d/hc-effectiveness?var-node=node-1&var-store=pages"
 
   - name: only a filter far above its configured false positive rate alerts
@@ -288,7 +288,7 @@ tests:
             exp_annotations:
               summary: "Cuckoo filter false positive rate of store pages on node-1 is 9.524%"
               description: "This is over three times the configured rate. Repeated lookups of a few absent keys can cause it harmlessly. Otherwise, rebuild the filter by turning it off and on (STORE ALTER)."
-              runbook: docs/runbooks.md#filterletsthrough
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FilterLetsThrough"
               dashboard: "http://localhost:3000/d/hc-effectiveness?var-node=node-1&var-store=pages"
 
   - name: only a busy store with a hot key alerts
@@ -310,7 +310,7 @@ tests:
             exp_annotations:
               summary: "One hot key gets 90% of the accesses to store default on node-1"
               description: "These accesses contend for one lock. Find the key with HOTKEYS TOP, then cache it in the clients (CLIENT TRACKING) or split it into several keys."
-              runbook: docs/runbooks.md#hotkey
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=HotKey"
               dashboard: "http://localhost:3000/d/hc-effectiveness?var-node=node-1&var-store=default"
 
   - name: persistent WAL errors on node-1, and a single failure on node-2
@@ -331,7 +331,7 @@ tests:
             exp_annotations:
               summary: "node-1 cannot write its WAL (126 consecutive failures)"
               description: "Stores that use the WAL reject writes with MISCONF. Check whether the data disk is full or unavailable. The node retries automatically and logs the I/O error (event.action:log-failed)."
-              runbook: docs/runbooks.md#logfailing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogFailing"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
       - { eval_time: 1m, alertname: LogBroken, exp_alerts: [] }
       - eval_time: 1m50s
@@ -341,7 +341,7 @@ tests:
             exp_annotations:
               summary: "WAL on node-1 is broken; unsynced writes may not be on disk"
               description: "The node rejects writes with MISCONF until it has written new snapshots. If that takes more than a few minutes, snapshots are failing too. Do not restart the node: its memory may hold the only copy of recent writes."
-              runbook: docs/runbooks.md#logbroken
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogBroken"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
       - { eval_time: 2m20s, alertname: LogBroken, exp_alerts: [] }
 
@@ -364,7 +364,7 @@ tests:
             exp_annotations:
               summary: "WAL fsync on node-1 is 1m 30s behind"
               description: "A machine crash would lose the unsynced writes. The disk is overloaded or not responding; see the WAL fsync latency panel."
-              runbook: docs/runbooks.md#logunsynced
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogUnsynced"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
 
   - name: WAL segment removal and snapshots fail on node-1, then recover
@@ -383,7 +383,7 @@ tests:
             exp_annotations:
               summary: "node-1 cannot remove WAL segments"
               description: "Writes still succeed, but the WAL keeps growing. Check that the node may create and delete files in its data directory."
-              runbook: docs/runbooks.md#lognotshortened
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=LogNotShortened"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
       - eval_time: 2m
         alertname: SnapshotFailing
@@ -392,7 +392,7 @@ tests:
             exp_annotations:
               summary: "Snapshots of store sessions on node-1 are failing"
               description: "The previous snapshot is kept. Meanwhile the WAL grows, and a snapshot_only store rejects writes. The node log has the cause (event.action:snapshot-failed), often too little disk space."
-              runbook: docs/runbooks.md#snapshotfailing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=SnapshotFailing"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
       - { eval_time: 8m, alertname: LogNotShortened, exp_alerts: [] }
       - { eval_time: 8m, alertname: SnapshotFailing, exp_alerts: [] }
@@ -418,7 +418,7 @@ tests:
             exp_annotations:
               summary: "Last snapshot of store pages on node-1 is 10m 0s old"
               description: "The store has changed, and its snapshot is older than three snapshot intervals. Snapshots are failing or take longer than the interval."
-              runbook: docs/runbooks.md#snapshottooold
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=SnapshotTooOld"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
 
   - name: only a nearly full disk that holds persisted data alerts
@@ -441,7 +441,7 @@ tests:
             exp_annotations:
               summary: "Data disk on node-1 has only 5% free space"
               description: "When the disk is full, the node rejects writes. Free some space, or move the data directory (node.data_dir) to a larger disk."
-              runbook: docs/runbooks.md#disknearlyfull
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DiskNearlyFull"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
 
   - name: corruption found at startup alerts for an hour
@@ -459,7 +459,7 @@ tests:
             exp_annotations:
               summary: "node-1 skipped 2 corrupt regions of its data files at startup"
               description: "The node runs with recovery: repair and loaded only the intact data. Its log names the files (event.action:recovery-damage-found). Check the disk for faults."
-              runbook: docs/runbooks.md#datadamaged
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DataDamaged"
               dashboard: "http://localhost:3000/d/hc-persistence?var-node=node-1"
       - { eval_time: 61m, alertname: DataDamaged, exp_alerts: [] }
 
@@ -477,7 +477,7 @@ tests:
             exp_annotations:
               summary: "Replication lag from node-2 to 7 is 10s"
               description: "The replica is not acknowledging writes from node-2. Writes continue with one in-sync replica fewer. Check the replica's CPU, memory and network, and look for failed full syncs in both logs (event.action:replication-*)."
-              runbook: docs/runbooks.md#replicalags
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaLags"
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-2"
 
   - name: a stopped link to a Redis primary alerts and a long full sync does not
@@ -495,13 +495,13 @@ tests:
             exp_annotations:
               summary: "c has lost the link to its Redis primary"
               description: "Reads return stale data, and writes fail with READONLY. The field master_link_error of INFO replication gives the reason."
-              runbook: docs/runbooks.md#primarylinkdown
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=PrimaryLinkDown"
               dashboard: "http://localhost:3000/d/hc-cluster"
           - exp_labels: { severity: warning, cluster: e }
             exp_annotations:
               summary: "e has lost the link to its Redis primary"
               description: "Reads return stale data, and writes fail with READONLY. The field master_link_error of INFO replication gives the reason."
-              runbook: docs/runbooks.md#primarylinkdown
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=PrimaryLinkDown"
               dashboard: "http://localhost:3000/d/hc-cluster"
 
   - name: only a diverged replica alerts
@@ -519,7 +519,7 @@ tests:
             exp_annotations:
               summary: "A replica on node-1 diverged from its leader"
               description: "A consistency check found keys that differ. The replica is marked out of sync and repaired by a full sync. The log names the partition (event.action:replication-differs). If this recurs, test the memory of both machines and report a bug."
-              runbook: docs/runbooks.md#replicadiffers
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaDiffers"
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
       - { eval_time: 20m, alertname: ReplicaDiffers, exp_alerts: [] }
 
@@ -537,7 +537,7 @@ tests:
             exp_annotations:
               summary: "A value in the store s is damaged in the memory of node-1"
               description: "A compressed value failed its checksum. Reads of its key fail, and so do snapshots and full syncs from this node, until the key is written again or deleted. The log identifies it (event.action:compression-value-damaged). Test the host's memory."
-              runbook: docs/runbooks.md#valuedamaged
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ValueDamaged"
               dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
       - { eval_time: 17m, alertname: ValueDamaged, exp_alerts: [] }
 
@@ -556,7 +556,7 @@ tests:
             exp_annotations:
               summary: "5 partitions in c may have lost writes (unsynced)"
               description: "No replica could prove that it has every acknowledged write, so the one with the most data became the leader. The log names the partitions (event.action:replication-possible-data-loss)."
-              runbook: docs/runbooks.md#possibledataloss
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=PossibleDataLoss"
               dashboard: "http://localhost:3000/d/hc-cluster"
       - { eval_time: 70m, alertname: PossibleDataLoss, exp_alerts: [] }
       - { eval_time: 90m, alertname: DataSetAside, exp_alerts: [] }
@@ -567,7 +567,7 @@ tests:
             exp_annotations:
               summary: "node-1 set aside its data of 2 partitions"
               description: "These replicas may have acknowledged writes that their leaders lack. The node kept a copy of its files before the full sync; the log names the directory (event.action:replication-replica-set-aside)."
-              runbook: docs/runbooks.md#datasetaside
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=DataSetAside"
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
       - { eval_time: 170m, alertname: DataSetAside, exp_alerts: [] }
 
@@ -587,7 +587,7 @@ tests:
             exp_annotations:
               summary: "Queue mail in store s has had no consumer for 3m 0s"
               description: "Jobs are waiting, and its consumer has died, hangs or was never started. Run hypercache diagnose for the key and its last consumer."
-              runbook: docs/runbooks.md#queuestalled
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=QueueStalled"
               dashboard: "http://localhost:3000/d/hc-keyspace?var-store=s"
       - { eval_time: 3m, alertname: FindingWarning, exp_alerts: [] }
       - { eval_time: 4m, alertname: QueueStalled, exp_alerts: [] }
@@ -606,7 +606,7 @@ tests:
             exp_annotations:
               summary: "A thread panicked on node-1"
               description: "A bug ended one connection or task; the node is still running. The log has the source location (event.action:panic-caught). Please report it with that line."
-              runbook: docs/runbooks.md#faultinside
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FaultInside"
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-1"
       - { eval_time: 20m, alertname: FaultInside, exp_alerts: [] }
 
@@ -624,5 +624,5 @@ tests:
             exp_annotations:
               summary: "node-1 cannot export metrics over OTLP"
               description: "The OTLP receiver is down, slow or rejecting them. The node log has the cause (event.action:telemetry-export-*)."
-              runbook: docs/runbooks.md#otlpexportfailing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=OtlpExportFailing"
               dashboard: http://localhost:3000/d/hc-telemetry?var-node=node-1

@@ -25,7 +25,7 @@ tests:
             exp_annotations:
               summary: "late has had no verified backup for 30m 0s"
               description: "Two scheduled times have passed without a verified backup. Backups are failing, or take longer than their interval. INFO persistence has the last error."
-              runbook: docs/runbooks.md#backuptooold
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupTooOld"
               dashboard: "http://localhost:3000/d/hc-persistence"
       - { eval_time: 42m, alertname: BackupTooOld, exp_alerts: [] }
 
@@ -46,7 +46,7 @@ tests:
             exp_annotations:
               summary: "Scheduled backups of broken have failed 7 times in a row"
               description: "No node can write a backup. The existing archives are kept. The node log has the cause (event.action:scheduled-backup-failed), often wrong credentials or a full destination."
-              runbook: docs/runbooks.md#backupfailing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupFailing"
               dashboard: "http://localhost:3000/d/hc-persistence"
       - { eval_time: 24m, alertname: BackupFailing, exp_alerts: [] }
 
@@ -64,6 +64,6 @@ tests:
             exp_annotations:
               summary: "node-1 found 2 backup archives missing"
               description: "Something other than retention has deleted verified archives. The node log names them (event.action:scheduled-backup-missing)."
-              runbook: docs/runbooks.md#backupmissing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BackupMissing"
               dashboard: "http://localhost:3000/d/hc-persistence"
       - { eval_time: 140m, alertname: BackupMissing, exp_alerts: [] }

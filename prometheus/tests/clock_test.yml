@@ -22,6 +22,6 @@ tests:
             exp_annotations:
               summary: "The clock of node-1 is 2h 0m 0s off the cluster time"
               description: "The node uses the cluster time, and leads only partitions that no other node can. Repair the time synchronization (NTP) of its host. No restart is needed."
-              runbook: docs/runbooks.md#clockskewed
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ClockSkewed"
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
       - { eval_time: 6m, alertname: ClockSkewed, exp_alerts: [] }

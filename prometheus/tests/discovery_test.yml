@@ -23,7 +23,7 @@ tests:
               summary: "Prometheus has no target for c"
               <<: &all
                 description: "The nodes were deleted or cannot be scheduled, or the scrape configuration no longer finds them. No other alert can fire for them meanwhile."
-                runbook: docs/runbooks.md#allnodesmissing
+                runbook: "http://localhost:3000/d/hc-runbooks?var-alert=AllNodesMissing"
                 dashboard: "http://localhost:3000/d/hc-overview"
       - eval_time: 24h10m
         alertname: AllNodesMissing
@@ -73,7 +73,7 @@ tests:
               summary: "Prometheus has no target for b of c"
               <<: &one
                 description: "The node was deleted or cannot be scheduled, or the scrape configuration does not find it. Run hypercache cluster status to see whether it is down. If it is gone for good, run hypercache cluster remove."
-                runbook: docs/runbooks.md#nodemissing
+                runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NodeMissing"
                 dashboard: "http://localhost:3000/d/hc-cluster"
       - { eval_time: 15m, alertname: NodeMissing, exp_alerts: [] }
     promql_expr_test:

@@ -6,33 +6,52 @@ rule_files:
 evaluation_interval: 5s
 
 tests:
-  - name: a lasting finding alerts by severity, with its kind and culprit; a brief one does not
+  - name: a lasting finding alerts by severity, with its headline, actor and remedy; a brief one does not
     interval: 5s
     input_series:
-      - { series: 'hypercache_finding_active{cluster="c",node="a",kind="data-evicted",severity="critical",store="default",culprit="job:*"}', values: "1x36 stale" }
-      - { series: 'hypercache_finding_active{cluster="c",node="a",kind="expensive-client",severity="warning",culprit="10.0.0.7"}', values: "1x36 0x36" }
-      - { series: 'hypercache_finding_active{cluster="c",node="a",kind="hot-key",severity="warning",store="default"}', values: "1x36 stale" }
+      - { series: 'hypercache_console_info{cluster="c",node="a",url="http://a:9080"}', values: "1x72" }
+      - { series: 'hypercache_console_info{cluster="other",node="a",url="http://other:9080"}', values: "1x72" }
+      - series: 'hypercache_finding_active{cluster="c",node="a",kind="data-evicted",severity="critical",store="default",culprit="job:\"{{*",headline="importer evicts jobs.",actor="importer",remedy="Protect them."}'
+        values: "1x36 stale"
+      # The remedy changes while the alert fires.
+      - series: 'hypercache_finding_active{cluster="c",node="a",kind="expensive-client",severity="warning",culprit="10.0.0.7",headline="10.0.0.7 sorts.",actor="10.0.0.7",remedy="Wait."}'
+        values: "1x20 stale"
+      - series: 'hypercache_finding_active{cluster="c",node="a",kind="expensive-client",severity="warning",culprit="10.0.0.7",headline="10.0.0.7 sorts.",actor="10.0.0.7",remedy="Limit it."}'
+        values: "_x21 1x15 stale"
+      # A node of the previous release exports no texts.
+      - { series: 'hypercache_finding_active{cluster="old",node="a",kind="hot-key",severity="warning",store="default"}', values: "1x36 stale" }
       - { series: 'hypercache_finding_active{cluster="c",node="a",kind="slow-disk",severity="critical",culprit="b"}', values: "_x16 1x3 stale" }
     alert_rule_test:
       - eval_time: 2m
         alertname: FindingCritical
         exp_alerts:
-          - exp_labels: { severity: page, cluster: c, kind: data-evicted, store: default, culprit: "job:*" }
+          - exp_labels: { severity: page, cluster: c, kind: data-evicted, store: default, culprit: 'job:"{{*' }
             exp_annotations:
-              summary: "data-evicted in c: job:* (store default)"
-              description: &next "Run hypercache diagnose for the evidence, the cause and the next step. If the finding has ended, add --since 1h."
-              runbook: docs/runbooks.md#findingcritical
+              summary: importer evicts jobs.
+              description: Protect them.
+              actor: importer
+              console: &console "http://a:9080/#/incidents"
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=FindingCritical"
               dashboard: &overview http://localhost:3000/d/hc-overview
       - eval_time: 2m
         alertname: FindingWarning
         exp_alerts:
           - exp_labels: { severity: warning, cluster: c, kind: expensive-client, culprit: 10.0.0.7 }
             exp_annotations:
-              { summary: "expensive-client in c: 10.0.0.7", description: *next, runbook: "docs/runbooks.md#findingwarning", dashboard: *overview }
-          # With telemetry.log.keys set to off, a finding about a key has no culprit.
-          - exp_labels: { severity: warning, cluster: c, kind: hot-key, store: default }
+              summary: 10.0.0.7 sorts.
+              description: Limit it.
+              actor: 10.0.0.7
+              console: *console
+              runbook: &runbook "http://localhost:3000/d/hc-runbooks?var-alert=FindingWarning"
+              dashboard: *overview
+          - exp_labels: { severity: warning, cluster: old, kind: hot-key, store: default }
             exp_annotations:
-              { summary: "hot-key in c (store default)", description: *next, runbook: "docs/runbooks.md#findingwarning", dashboard: *overview }
+              summary: hot-key in old
+              description: Run hypercache diagnose for the cause and the next step.
+              actor: ""
+              console: ""
+              runbook: *runbook
+              dashboard: *overview
       - { eval_time: 4m30s, alertname: FindingCritical, exp_alerts: [] }
       - { eval_time: 4m30s, alertname: FindingWarning, exp_alerts: [] }
 
@@ -66,3 +85,22 @@ tests:
           - { labels: '{cluster="a",alertname="WritesRefused"}', value: 1 }
           - { labels: '{cluster="a",alertname="FindingCritical",kind="data-evicted"}', value: 1 }
           - { labels: '{cluster="b",alertname="FindingCritical",kind="node-missing"}', value: 1 }
+
+  - name: an alert that takes the place of a finding has its headline and remedy
+    interval: 5s
+    input_series:
+      - { series: 'up{job="hypercache",cluster="c",node="b"}', values: "0x24" }
+      - series: 'hypercache_finding_active{cluster="c",node="a",kind="node-missing",severity="critical",culprit="b",headline="b is down.",remedy="Start b."}'
+        values: "1x24"
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: NodeDown
+        exp_alerts:
+          - exp_labels: { severity: page, job: hypercache, cluster: c, node: b }
+            exp_annotations:
+              summary: b is down or unreachable
+              description: >-
+                Prometheus has failed to scrape its /metrics for 15 seconds. Check that the process is running (docker compose ps)
+                and read the end of its log. Restart it with its existing data directory. b is down. Start b.
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=NodeDown"
+              dashboard: "http://localhost:3000/d/hc-cluster?var-node=b"

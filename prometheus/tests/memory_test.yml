@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: "a needs 96MiB more memory for its replicas"
               description: "Some partitions stay under-replicated because their replicas fit on no node. Start any node that is down, add a node, or raise the memory limits. The cluster then places the replicas automatically."
-              runbook: docs/runbooks.md#replicamemorymissing
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=ReplicaMemoryMissing"
               dashboard: http://localhost:3000/d/hc-capacity
       - { eval_time: 6m, alertname: ReplicaMemoryMissing, exp_alerts: [] }
 
@@ -36,5 +36,5 @@ tests:
             exp_annotations:
               summary: "node-1 keeps refusing commands for lack of reply memory"
               description: "They would exceed the process memory limit. Send or fetch less data per command, or raise the limit."
-              runbook: docs/runbooks.md#memoryreservationsrefused
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=MemoryReservationsRefused"
               dashboard: http://localhost:3000/d/hc-errors?var-node=node-1

@@ -36,7 +36,7 @@ tests:
             exp_annotations:
               summary: "10% of commands in a fail with server-side errors"
               description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup), ERR (another node did not respond)."
-              runbook: docs/runbooks.md#commandsfail
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CommandsFail"
               dashboard: http://localhost:3000/d/hc-errors
       # The 1h window is still over the threshold, but the short windows have recovered.
       - { eval_time: 170m, alertname: CommandsFail, exp_alerts: [] }
@@ -59,7 +59,7 @@ tests:
             exp_annotations:
               summary: "High latency in a: 20% of commands take over 5 ms"
               description: "The latency error budget is burning fast. Run hypercache diagnose to find a slow client, script, disk or replica. Otherwise, the panel Where the time went shows the cause."
-              runbook: docs/runbooks.md#commandsslow
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=CommandsSlow"
               dashboard: http://localhost:3000/d/hc-performance
       - { eval_time: 50m, alertname: BudgetShrinks, exp_alerts: [] }
 
@@ -80,6 +80,6 @@ tests:
             exp_annotations:
               summary: "a is on course to miss its availability SLO"
               description: "0.5% of commands missed the objective over the last three days, which exceeds the error budget. Check whether this coincides with backups, batch jobs or deployments."
-              runbook: docs/runbooks.md#budgetshrinks
+              runbook: "http://localhost:3000/d/hc-runbooks?var-alert=BudgetShrinks"
               dashboard: http://localhost:3000/d/hc-errors
       - { eval_time: 16h, alertname: CommandsFail, exp_alerts: [] }

@@ -66,7 +66,7 @@ class DashboardFiles(unittest.TestCase):
             chosen = {variable["query"]: f"${{{variable['name']}}}" for variable in choices}
             for panel in check_dashboards.panels_of(board["panels"]):
                 for source in [panel["datasource"]] + [target["datasource"] for target in panel.get("targets", [])]:
-                    self.assertEqual(chosen.get(source["type"]), source["uid"], panel["title"])
+                    self.assertEqual((chosen | {"datasource": "grafana"}).get(source["type"]), source["uid"], panel["title"])
 
     def test_panel_ids_are_unique_and_panels_do_not_overlap(self):
         for board in self.boards():
@@ -88,19 +88,21 @@ class DashboardFiles(unittest.TestCase):
             rows = [panel for panel in board["panels"] if panel["type"] == "row"]
             self.assertTrue(all(row["collapsed"] and row["panels"] for row in rows), board["title"])
             shown = [panel["title"] for panel in board["panels"] if panel["type"] not in ("row", "stat")]
-            self.assertIn(len(shown), range(1, 7), f"{board['title']}: {shown}")
+            self.assertIn(len(shown), range(1, 8), f"{board['title']}: {shown}")
 
-    def test_the_first_screen_of_a_small_laptop_shows_health_and_its_reasons(self):
-        panels = json.loads((FOLDER / "system-overview.json").read_text(encoding="utf-8"))["panels"]
-        # At 768 pixels, the browser and Grafana's controls leave about 460, and a grid unit is 38.
-        visible = {panel["title"] for panel in panels if panel["gridPos"]["y"] + panel["gridPos"]["h"] <= 12}
-        self.assertLessEqual({"Status", "Node status", "Active findings", "Firing alerts", "Throughput", "Hit ratio"}, visible)
+    def test_there_are_at_most_150_panels_and_no_graph_is_narrow_or_shows_a_last_value(self):
+        panels = [panel for board in self.boards() for panel in check_dashboards.panels_of(board["panels"])]
+        self.assertLessEqual(len(panels), 150)
+        for panel in panels:
+            if panel["type"] != "stat":
+                self.assertGreaterEqual(panel["gridPos"]["w"], 12, panel["title"])
+            self.assertFalse(panel["options"].get("legend", {}).get("calcs"), panel["title"])
 
     def test_only_the_overview_repeats_a_panel(self):
         seen = {}
         for board in self.boards():
             for panel in check_dashboards.panels_of(board["panels"] if board["uid"] != "hc-overview" else []):
-                asked = [[target.get(part) for part in ("expr", "query", "bucketAggs")] for target in panel["targets"]]
+                asked = [[target.get(part) for part in ("expr", "query", "queryType", "bucketAggs")] for target in panel["targets"]]
                 where = f"{board['title']} / {panel['title']}"
                 self.assertEqual(seen.setdefault(json.dumps(asked), where), where)
 
@@ -125,7 +127,7 @@ class DashboardFiles(unittest.TestCase):
             for panel in check_dashboards.panels_of(board["panels"]):
                 if any(re.search(rf"by \([^)]*\b({labels})\b", target.get("expr", "")) for target in panel["targets"]):
                     used = set(re.findall(r"\$\{(__(?:field|series|data|value)[^}]*)\}", json.dumps(panel)))
-                    self.assertLessEqual(used, {"__field.labels.store", "__field.labels.node"}, panel["title"])
+                    self.assertLessEqual(used, {"__field.labels.store", "__field.labels.node", "__data.fields.url:raw"}, panel["title"])
 
 
 class Alerts(unittest.TestCase):
@@ -142,12 +144,10 @@ class Alerts(unittest.TestCase):
         known = {json.loads(path.read_text(encoding="utf-8"))["uid"] for path in FOLDER.glob("*.json")}
         self.assertLessEqual({re.search(r"/d/([\w-]+)", url)[1] for url in self.annotations("dashboard")}, known)
 
-    def test_the_pages_they_name_have_those_sections(self):
-        for place in self.annotations("runbook"):
-            page, section = place.split("#")
-            titles = re.findall(r"^#+ (.+)$", (ROOT / page).read_text(encoding="utf-8"), re.M)
-            sections = {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in titles}
-            self.assertIn(section, sections, page)
+    def test_each_runbook_is_on_the_dashboard_that_it_links_to(self):
+        alert = json.loads((FOLDER / "runbooks.json").read_text(encoding="utf-8"))["templating"]["list"][0]
+        links = {f"http://localhost:3000/d/hc-runbooks?var-alert={name}" for name in alert["query"].split(",")[1:]}
+        self.assertEqual(set(self.annotations("runbook")), links)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,13 @@
 """Reads the generated dashboards, so that tests evaluate the same queries as Grafana."""
 
 import json
+import pathlib
+from typing import Any
 
 from check_dashboards import panels_of
-from dashboard_text import ROOT, Panel, text_of
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+Panel = dict[str, Any]
 BOARDS = {path.stem: json.loads(path.read_text()) for path in sorted(ROOT.glob("grafana/dashboards/*.json"))}
 
 
@@ -31,14 +34,13 @@ def query(shown: Panel, legend: str | None = None, window: str = "5m", **variabl
 
 def expand(expression: str, window: str, **variables: str) -> str:
     """Variables default to all values."""
-    values = {"node": ".*", "store": ".*", "command": ".*", "__rate_interval": window, "__range": window, **variables}
+    values = {"node": ".*", "store": ".*", "__rate_interval": window, "__range": window, **variables}
     for name, value in values.items():
         expression = expression.replace(f"${name}", value)
     return expression
 
 
-def display(tile: Panel, value: float | None) -> tuple[str, str]:
-    """The text and the colour in which Grafana shows a value. `None` means no data."""
-    result = [] if value is None else [{"metric": {}, "value": [0, str(value)]}]
-    (shown,) = text_of(tile, [result], 0, 0).items
-    return shown.texts[0], shown.colours[0]
+def word(shown: Panel, value: float | None) -> str | None:
+    """The text that a panel's value mappings give to a state."""
+    states = shown["fieldConfig"]["defaults"]["mappings"][0]["options"]
+    return None if value is None else states[f"{value:g}"]["text"]

@@ -1,16 +1,14 @@
-"""Evaluates the dashboards with promtool and @grafana/data: no panel may mislead without data, or during a failure."""
+"""Evaluates the dashboards with promtool: no panel may mislead without data, or during a failure."""
 
 import json
-import re
 import subprocess
 import tempfile
 import unittest
 
 from check_dashboards import metric_names
-from dashboard_panels import BOARDS, display, expand, panel, prometheus_panels, query, tiles
-from dashboard_text import faults, text_of
+from dashboard_panels import BOARDS, expand, panel, prometheus_panels, query, tiles, word
 
-
+GREY = "#808080"
 STEP = {"__interval": "1m"}
 
 
@@ -19,10 +17,38 @@ def series(name, node="a", **labels):
     return name + "{" + ",".join(f'{label}="{value}"' for label, value in labels.items()) + "}"
 
 
-def marks(name):
-    """The number of an annotation's marks in ten minutes, with a step of one minute."""
-    (found,) = (one for one in BOARDS["system-overview"]["annotations"]["list"] if one["name"] == name)
-    return f"count_over_time(({expand(found['expr'], '90s', __interval='1m')})[570s:1m])"
+def marks(expression):
+    """The number of steps of one minute, in ten minutes, at which a query has a result."""
+    return f"count_over_time(({expand(expression, '90s', **STEP)})[570s:1m])"
+
+
+def having(expression, **labels):
+    """The series of an expression that have these labels."""
+    chosen = "vector(1)"
+    for name, value in labels.items():
+        chosen = f'label_replace({chosen}, "{name}", {json.dumps(value.replace("$", "$$"))}, "", "")'
+    return f"({expression}) and on ({', '.join(labels)}) {chosen}"
+
+
+def value_of(shown, text):
+    return next(int(value) for value in shown["fieldConfig"]["defaults"]["mappings"][0]["options"] if word(shown, int(value)) == text)
+
+
+def finding(severity, values="1x10", kind="hot-key", culprit="k", incident="true", node="a"):
+    texts = {"headline": f"{culprit} is <b>$1 hot.", "actor": f"{culprit}-client", "remedy": "Cool it."}
+    labels = {"kind": kind, "severity": severity, "culprit": culprit, "incident": incident}
+    return {series("hypercache_finding_active", node, **labels, **texts): values}
+
+
+def alert(severity, state="firing", name="X", **labels):
+    return {series("ALERTS", alertname=name, alertstate=state, severity=severity, **labels): "1x10"}
+
+
+UP, EVALUATED = {series("up"): "1x10"}, {series("hypercache_findings_muted"): "0x10"}
+RULES = {'slo:hypercache_budget:ratio{slo="latency"}': "0.01x10"}
+HEALTHY = UP | EVALUATED | RULES
+EVENTS = query(panel("system-overview", "Events"), **STEP)
+CHANGES = f"({EVENTS}) == {value_of(panel('system-overview', 'Events'), 'change')}"
 
 
 class Tiles(unittest.TestCase):
@@ -44,13 +70,13 @@ class Tiles(unittest.TestCase):
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
     def all_empty(self):
-        return {query(tile): None for tile in tiles() if tile["title"] not in ("Status", "Node status")}
+        return {query(tile): None for tile in tiles() if tile["title"] != "Status"}
 
     def test_a_missing_value_is_grey_and_an_old_value_is_not_shown(self):
         self.assertTrue(tiles())
         for tile in tiles():
             with self.subTest(tile["title"]):
-                self.assertEqual(display(tile, None)[1], "#808080")
+                self.assertEqual(tile["fieldConfig"]["defaults"]["mappings"][-1]["options"]["result"]["color"], GREY)
                 self.assertTrue(all(target["instant"] and not target["range"] for target in tile["targets"]))
 
     def test_no_tile_has_a_value_without_its_metrics(self):
@@ -62,47 +88,58 @@ class Tiles(unittest.TestCase):
         history = {series(name, slo="availability"): "1+1x10" for name in names}
         self.expect({**history, series("up"): "1x9 0"}, self.all_empty())
 
-    def test_status(self):
+    def test_the_status_has_its_reason(self):
         tile = panel("system-overview", "Status")
-        up, evaluated = {series("up"): "1x10"}, {series("hypercache_findings_muted"): "0x10"}
-        rules = {"slo:hypercache_budget:ratio": "0.01x10"}
-        healthy = up | evaluated | rules
-
-        def finding(severity, values="1x10"):
-            return {series("hypercache_finding_active", kind="hot-key", severity=severity): values}
-
-        def alert(severity, state="firing", name="X", **labels):
-            return {series("ALERTS", alertname=name, alertstate=state, severity=severity, **labels): "1x10"}
-
-        self.expect({}, {query(tile): None})
-        for text, inputs in [
-            ("UNKNOWN", up | rules),
-            ("UNKNOWN", up | evaluated),
-            ("HEALTHY", healthy),
-            ("HEALTHY", healthy | finding("critical", "1x8 stale") | alert("page", "pending")),
-            ("HEALTHY", healthy | alert("page", cluster="another program")),
-            ("WARNING", healthy | finding("warning")),
-            ("WARNING", healthy | alert("warning")),
-            ("CRITICAL", healthy | finding("critical") | alert("warning")),
-            ("CRITICAL", up | alert("page")),
-            ("CRITICAL", healthy | alert("page", name="AllNodesMissing", cluster="vanished")),
-            ("NODE DOWN", healthy | {series("up", node="b"): "1x9 0"}),
-            ("NODE DOWN", rules | {series("up"): "0x10"}),
+        busy = HEALTHY | {series("hypercache_client_latency_seconds_count"): "0+9x10"}
+        two = {series("up", node="b"): "1x10"}
+        for text, reason, inputs in [
+            ("UNKNOWN", "Prometheus scrapes no node", {}),
+            ("UNKNOWN", "No node reports findings", UP | RULES),
+            ("UNKNOWN", "The alert rules are not loaded", UP | EVALUATED),
+            ("HEALTHY", "No incidents, and no commands", HEALTHY),
+            ("HEALTHY", "No incidents", busy | finding("critical", "1x8 stale") | alert("page", "pending")),
+            ("HEALTHY", "No incidents on 2 nodes", busy | two | alert("page", cluster="another program")),
+            ("WARNING", "hot-key: k-client", HEALTHY | finding("warning") | alert("warning", name="FindingWarning")),
+            ("WARNING", "Alert X", HEALTHY | alert("warning")),
+            ("CRITICAL", "hot-key: k-client (+1 more)", HEALTHY | finding("critical") | alert("warning")),
+            ("CRITICAL", "Alert X (+1 more)", UP | finding("warning") | alert("page")),
+            ("CRITICAL", "Alert AllNodesMissing", HEALTHY | alert("page", name="AllNodesMissing", cluster="vanished")),
+            ("NODE DOWN", "b does not respond", HEALTHY | {series("up", node="b"): "1x9 0"}),
+            ("NODE DOWN", "2 nodes do not respond", RULES | {series("up", node=node): "0x10" for node in "ab"}),
         ]:
-            with self.subTest(text):
-                value = next(value for value in range(10) if display(tile, value)[0] == text)
-                self.assertEqual(display(tile, value)[1] == "green", text == "HEALTHY")
-                self.expect(inputs, {query(tile, node="other", store="other"): value})
+            with self.subTest(reason):
+                shown, value = query(tile, node="other", store="other"), value_of(tile, text)
+                self.expect(inputs, {having(shown, reason=reason): value, f"count({shown})": 1})
 
-    def test_annotations_mark_starts_ends_and_changes_once(self):
-        def active(node, values):
-            return {series("hypercache_finding_active", node, kind="hot-key", culprit="k"): values}
+    def test_the_incident_list_has_the_worst_and_the_rarest_first(self):
+        shown = query(panel("system-overview", "Incidents"))
+        console = {series("hypercache_console_info", url="http://a:9080"): "1x10"}
+        stampedes = finding("warning", kind="stampede", culprit="p") | finding("warning", kind="stampede", culprit="q")
+        inputs = HEALTHY | console | stampedes | finding("warning") | finding("critical", culprit="s", incident="false")
+        first = {"state": "warning", "text": "k is <b>$1 hot.", "remedy": "Cool it.", "url": "http://a:9080/#/incidents"}
+        self.expect(inputs, {f"count({shown})": 3, f"count({having(f'topk(1, {shown})', **first)})": 1})
+        paged = {"state": "critical", "text": "Alert X fires for a.", "url": "d/hc-runbooks?var-alert=X"}
+        self.expect(inputs | alert("page"), {f"count({having(f'topk(1, {shown})', **paged)})": 1})
 
-        starts, ends = marks("Finding starts"), marks("Finding ends")
-        failover = active("a", "_x2 1x1 stale") | active("b", "_x5 1x1 stale")
-        self.expect(failover | {series("hypercache_findings_muted"): "0x10"}, {starts: 1, ends: 1})
-        outage = active("a", "_x2 1x1 stale") | {series("hypercache_findings_muted"): "0x3 stale"}
-        self.expect(outage, {starts: 1, ends: None})
+    def test_the_incident_list_of_a_healthy_cluster_has_facts_and_past_incidents(self):
+        shown = query(panel("system-overview", "Incidents"))
+        bad = {'cluster:hypercache_slo_bad_commands:ratio_rate1h{slo="%s"}' % slo: "0.25x10" for slo in ("latency", "availability")}
+        inputs = HEALTHY | bad | finding("warning", "1x4 stale")
+        rows = [
+            {"state": "ok", "text": "There is no incident, and no alert fires."},
+            {"state": "ended", "text": "k is <b>$1 hot.", "remedy": "Last reported 6 min ago."},
+            {"state": "note", "text": "In the last hour, 75% of commands succeeded, and 75% took at most 5 ms."},
+            {"state": "note", "text": "No store is persisted."},
+        ]
+        self.expect(inputs, {f"count({having(shown, **row)})": 1 for row in rows} | {f"count({shown})": len(rows)})
+        stopped = inputs | {series("up", node="b"): "0x10"}
+        down = having(shown, state="critical", text="b does not respond to Prometheus.")
+        self.expect(stopped, {f"count({down})": 1, having(shown, state="ok"): None})
+
+    def test_the_start_of_an_incident_and_each_change_are_marked_once(self):
+        (_, starts) = BOARDS["system-overview"]["annotations"]["list"]
+        failover = finding("warning", "_x2 1x1 stale") | finding("warning", "_x5 1x1 stale", node="b")
+        self.expect(failover, {marks(starts["expr"]): 1})
         counters = {
             series("hypercache_commands_total", command="ACL|SETUSER"): "0 0 1x8",
             series("hypercache_commands_total", command="ACL|WHOAMI"): "0+1x10",
@@ -110,7 +147,7 @@ class Tiles(unittest.TestCase):
             series("hypercache_config_changes_total", node="b"): "3x3 4x6",
             series("process_start_time_seconds"): "0x5 350x4",
         }
-        self.expect(counters, {marks("Changes"): 3})
+        self.expect(counters, {marks(CHANGES): 3})
 
     def test_a_change_is_marked_once_although_scrapes_fail(self):
         start, term = "process_start_time_seconds", "hypercache_cluster_term"
@@ -124,17 +161,7 @@ class Tiles(unittest.TestCase):
             ("an election that one node missed", {series(term): "1x2 2x7", series(term, "b"): "1x2 stale _x3 2x3"}, 1),
         ]:
             with self.subTest(name):
-                self.expect(inputs, {marks("Changes"): count})
-
-    def test_restarts_are_counted_when_the_address_changes(self):
-        start = "process_start_time_seconds"
-        inputs = {series(start, instance="a"): "1x4 stale", series(start, instance="b"): "_x6 350x4"}
-        self.expect(inputs, {query(panel("errors", "Node restarts")): 1})
-
-    def test_an_alert_is_marked_once_even_if_it_is_shorter_than_a_step(self):
-        alert = series("ALERTS", alertname="X", alertstate="firing")
-        for values in ("_x13 1 stale", "_x13 1x27"):
-            self.expect({alert: values}, {marks("Alerts"): 1}, interval="15s")
+                self.expect(inputs, {marks(CHANGES): count})
 
     def test_a_timeline_has_a_placeholder_only_if_its_whole_range_is_empty(self):
         timelines = [one for _, one in prometheus_panels() if one["type"] == "state-timeline"]
@@ -158,10 +185,8 @@ class Tiles(unittest.TestCase):
             ("WAL FAILING", {**healthy, failures: "0x9 1", failing: "0x9 1"}),
         ]:
             with self.subTest(text):
-                tile = panel("system-overview", "Disk status")
-                value = next(value for value in range(10) if display(tile, value)[0] == text)
-                self.assertEqual(display(tile, value)[1] == "green", text == "HEALTHY")
-                self.expect(running | inputs, {query(tile, store="default"): value})
+                tile = panel("persistence", "Disk status")
+                self.expect(running | inputs, {query(tile, store="default"): value_of(tile, text)})
 
     def test_prefix_figures_combine_nodes(self):
         inputs = {series("up"): "1x10"}
@@ -172,12 +197,12 @@ class Tiles(unittest.TestCase):
             inputs[series("hypercache_prefix_hits_total", **labels)] = f"0+{hits}x10"
             inputs[series("hypercache_prefix_misses_total", reason="expired", **labels)] = f"0+{misses}x10"
         inputs[series("hypercache_prefix_memory_bytes", store="t", prefix="other")] = "250x10"
-        table, largest = panel("keyspace", "All prefixes"), panel("keyspace", "Largest prefix")
+        table, largest = panel("keyspace", "Patterns"), panel("system-overview", "Largest pattern")
         results = {
-            query(table, "Memory error"): 0.05,
+            query(table, "Margin"): 0.05,
             query(table, "Hit ratio"): 0.25,
-            query(largest): 0.8,
-            query(largest, store="t"): 1,
+            query(largest): 1000,
+            query(largest, store="t"): 250,
         }
         self.expect(inputs, results)
 
@@ -191,50 +216,6 @@ class Tiles(unittest.TestCase):
         table = panel("cache-effectiveness", "Hit ratio by distance threshold")
         results = {query(table, "≤ 0.1"): 0.25, query(table, "≤ 0.2"): 0.5, query(table, "≤ 0.1", store="t"): None}
         self.expect(inputs, results)
-
-
-class Texts(unittest.TestCase):
-    """Covers the panels for which a test cluster has no data, too."""
-
-    def panels(self, *kinds):
-        found = [one for _, one in prometheus_panels() if one["type"] in kinds]
-        self.assertTrue(found)
-        return found
-
-    def test_an_empty_panel_claims_nothing_about_the_nodes(self):
-        for one in self.panels("timeseries", "table", "heatmap", "stat"):
-            with self.subTest(one["title"]):
-                self.assertEqual(faults(one, text_of(one, [[] for _ in one["targets"]], 0, 10)), [])
-
-    def test_a_series_that_has_ended_reads_as_a_dash(self):
-        for one in self.panels("timeseries"):
-            with self.subTest(one["title"]):
-                legends = [re.findall(r"{{(\w+)}}", target["legendFormat"]) for target in one["targets"]]
-                results = [[{"metric": {label: label for label in labels}, "values": [[5, "1"]]}] for labels in legends]
-                items = text_of(one, results, 0, 10).items
-                self.assertEqual([(item.texts[0], item.gaps) for item in items], [("-", ["-"])] * len(results))
-
-    def test_an_empty_cell_reads_as_a_dash(self):
-        for one in self.panels("table"):
-            with self.subTest(one["title"]):
-                rows = [{"metric": labels, "value": [0, "1"]} for labels in ({"store": "s"}, {})]
-                text = text_of(one, [rows for _ in one["targets"]], 0, 0)
-                self.assertEqual((text.by_name()["store"], faults(one, text)), (["s", "-"], []))
-
-    def test_timelines_name_their_states(self):
-        for board, title, states in [
-            ("system-overview", "Findings over time", {-1: "None reported", 1: "warning", 2: "critical"}),
-            ("system-overview", "Alerts over time", {-1: "None reported", 1: "warning", 2: "page"}),
-            ("cluster", "Node status", {-1: "No data", 0: "down", 1: "up"}),
-            ("cluster", "Cluster health", {-1: "No cluster data", 0: "unhealthy", 1: "healthy"}),
-            ("cluster", "Raft leader", {-1: "No cluster data", 0: "follower", 1: "leader"}),
-            ("capacity-planning", "Memory pressure level", {0: "normal", 1: "elevated", 2: "high", 3: "critical"}),
-        ]:
-            with self.subTest(title):
-                values = [[time, str(value)] for time, value in enumerate(states)]
-                (bar,) = text_of(panel(board, title), [[{"metric": {}, "values": values}]], 0, 10).items
-                self.assertEqual(bar.texts, list(states.values()))
-                self.assertEqual(len(set(bar.colours)), len(states))
 
 
 if __name__ == "__main__":

@@ -209,8 +209,8 @@ class Chart(unittest.TestCase):
         for original, rule in zip(ours, rendered, strict=True):
             self.assertEqual(rule["labels"]["cluster"], cluster)
             if "alert" in rule:
-                link = original["annotations"]["dashboard"].replace("http://localhost:3000", "")
-                wanted = original["annotations"] | {"dashboard": f"https://grafana.example.test{link}"}
+                moved = "http://localhost:3000", "https://grafana.example.test"
+                wanted = {name: text.replace(*moved) for name, text in original["annotations"].items()}
                 self.assertEqual(rule["annotations"], wanted)
 
         # Another release has targets, and this one never had any.

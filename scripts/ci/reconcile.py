@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 import local_prometheus
-from dashboard_panels import display, panel, query, tiles
+from dashboard_panels import panel, query, tiles, word
 from reconcile_checks import Workload
 from reconcile_client import Call, Client, HttpClient, RespClient, call
 from reconcile_nodes import Nodes
@@ -115,7 +115,7 @@ class Reconciliation:
         burst.equal(
             "rejected writes", burst.panel_counts("errors", "Rejected writes (OOM)", "store"), {"full": refused}
         )
-        burst.equal("evictions", burst.panel_counts("system-overview", "Evictions", "store"), {"evicting": evicted})
+        burst.equal("evictions", burst.panel_counts("cache-effectiveness", "Evictions", "store"), {"evicting": evicted})
 
     def store(self, store: str) -> None:
         protocols: dict[str, list[Client]] = {
@@ -153,12 +153,12 @@ class Reconciliation:
         self.measure("sampled pipelines", partial(pipelined_reads, client, self.prometheus)).check_counts({}, 0)
 
     def failed_snapshot(self) -> None:
-        tile = panel("system-overview", "Disk status")
+        tile = panel("persistence", "Disk status")
 
         def shown() -> str | None:
             # Asks at the time of a successful scrape, because the next one may time out on a busy machine.
             at = self.prometheus.next_scrapes()[self.entry]
-            return display(tile, self.prometheus.value(query(tile, node=self.entry), at))[0]
+            return word(tile, self.prometheus.value(query(tile, node=self.entry), at))
 
         before = shown()
         block(self.server.folder / "data/snapshots")
@@ -195,8 +195,10 @@ class Reconciliation:
         for server in self.nodes.servers.values():
             server.process.wait(60)
         self.prometheus.wait_for("max(up) == 0")
-        green = [tile["title"] for tile in tiles() if display(tile, self.prometheus.value(query(tile)))[1] == "green"]
-        self.report("no tile is green while all nodes are down", green)
+        values = {tile["title"]: self.prometheus.value(query(tile)) for tile in tiles()}
+        status = word(panel("system-overview", "Status"), values.pop("Status"))
+        wrong = [title for title, value in values.items() if value is not None] + ["Status"] * (status != "NODE DOWN")
+        self.report("no tile has a value while all nodes are down", wrong)
 
     def run(self) -> None:
         self.first_bursts()

@@ -94,11 +94,11 @@ class Workload:
 
     def check_counts(self, errors: dict[str, int], server_errors: int) -> None:
         self.equal("the client's errors", totals((call.error, 1) for call in self.calls if call.error), errors)
-        self.equal("Throughput", self.panel_counts("system-overview", "Throughput"), {self.node: len(self.calls)})
+        throughput = self.panel_counts("system-overview", "Throughput and errors")
+        self.equal("Throughput", throughput, {self.node: len(self.calls)})
         commands = totals((call.command, 1) for call in self.calls)
         self.equal("commands", self.panel_counts("performance", "Throughput by command", "command"), commands)
-        for board in ("system-overview", "errors"):
-            self.equal(f"errors on {board}", self.panel_counts(board, "Errors by error code", "error_type"), errors)
+        self.equal("errors", self.panel_counts("errors", "Errors by error code", "error_type"), errors)
         for slo in ("availability", "latency"):
             self.equal(f"commands in the {slo} SLO", self.slo_count("commands", slo), len(self.calls))
         self.equal("failures in the availability SLO", self.slo_count("bad_commands", "availability"), server_errors)

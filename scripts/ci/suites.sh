@@ -128,6 +128,12 @@ each_suite() {
   )
   $1
 
+  suite=dashboards about='Every dashboard in a browser. Needs the Compose stack with its load, or GRAFANA_URL.' limit=30m
+  needs='node npm chromium'
+  paths=(grafana scripts/ci/grafana scripts/test/dashboards.sh 'loadgen/src/incident*')
+  commands=('scripts/test.sh dashboards "${GRAFANA_URL:-http://localhost:3000}"')
+  $1
+
   suite=deployment about="The scripts, the manual's commands, the compose files, the Helm chart and the Debian package" limit=30m
   needs='release root git python3 venv node npm compose helm promtool-3 ip jq curl openssl bsdtar perl redis-cli redis-7.0 dpkg-deb systemd-analyze'
   paths=(

@@ -9,6 +9,6 @@ const CONSOLE = 'hypercache/crates/api/src/console/**';
 module.exports = [
   js.configs.recommended,
   { ignores: [CONSOLE], languageOptions: { globals: globals.node } },
-  // The console's tests pass functions to the browser.
-  { files: [CONSOLE, 'hypercache/tests/clients/console/**'], languageOptions: { globals: globals.browser } },
+  // The tests of the console and of the dashboards pass functions to the browser.
+  { files: [CONSOLE, 'hypercache/tests/clients/console/**', 'scripts/ci/grafana/page.js'], languageOptions: { globals: globals.browser } },
 ];

@@ -145,9 +145,9 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
-    # Where the alerts link to: your Grafana, and your copy of docs/runbooks.md.
+    # Where the alerts link to: your Grafana, and optionally your copy of docs/runbooks.md instead of the Runbooks dashboard.
     grafanaUrl: http://localhost:3000
-    runbookUrl: docs/runbooks.md
+    runbookUrl: ""
   # A ConfigMap per dashboard, for Grafana's sidecar. They show all releases, so enable them in one.
   dashboards:
     enabled: false

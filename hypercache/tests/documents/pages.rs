@@ -87,8 +87,10 @@ fn every_alert_has_its_runbook() {
     for entry in fs::read_dir(repository().join("prometheus/rules")).unwrap() {
         let rules = fs::read_to_string(entry.unwrap().path()).unwrap();
         let names = values(&rules, "alert:");
-        let expected: Vec<String> =
-            names.iter().map(|name| format!("docs/runbooks.md#{}", name.to_lowercase())).collect();
+        let expected: Vec<String> = names
+            .iter()
+            .map(|name| format!("\"http://localhost:3000/d/hc-runbooks?var-alert={name}\""))
+            .collect();
         assert_eq!(values(&rules, "runbook:"), expected);
         alerts.extend(names.into_iter().map(str::to_owned));
     }

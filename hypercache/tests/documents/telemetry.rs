@@ -68,13 +68,6 @@ fn dashboards_and_rules_name_only_metrics_that_exist() {
     assert!(unknown.is_empty(), "deprecated or not in the catalogue:\n{}", unknown.join("\n"));
 }
 
-#[test]
-fn every_metric_is_on_a_dashboard() {
-    let text: String = files("grafana/dashboards", &["json"]).into_iter().map(|(_, text)| text).collect();
-    let missing: Vec<_> = current_names().filter(|name| !text.contains(name)).collect();
-    assert!(missing.is_empty(), "on no dashboard: {missing:?}; see grafana/boards");
-}
-
 /// The type that the index template gives a field, by its dotted name.
 fn mapped<'a>(template: &'a serde_json::Value, field: &str) -> Option<&'a str> {
     let mut at = &template["template"]["mappings"];

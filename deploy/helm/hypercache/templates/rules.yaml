@@ -22,8 +22,12 @@ otherwise record each series, and fire each alert, once per release. The files a
 {{- $_ = set . "labels" (set (.labels | default dict) "cluster" $cluster) -}}
 {{- if .alert -}}
 {{- $_ = set .labels "namespace" $.Release.Namespace -}}
-{{- $_ = set .annotations "dashboard" (replace "http://localhost:3000" (trimSuffix "/" $options.grafanaUrl) .annotations.dashboard) -}}
-{{- $_ = set .annotations "runbook" (replace "docs/runbooks.md" $options.runbookUrl .annotations.runbook) -}}
+{{- $grafana := trimSuffix "/" $options.grafanaUrl -}}
+{{- $_ = set .annotations "dashboard" (replace "http://localhost:3000" $grafana .annotations.dashboard) -}}
+{{- $_ = set .annotations "runbook" (replace "http://localhost:3000" $grafana .annotations.runbook) -}}
+{{- if $options.runbookUrl -}}
+{{- $_ = set .annotations "runbook" (print $options.runbookUrl "#" (lower .alert)) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
