@@ -412,7 +412,7 @@ class CommonServices(Services):
 
     def test_4_logs_clients_and_health_checks(self) -> None:
         container = self.containers["no-command"]["Id"]
-        self.assertIn("node ready", run("docker", "logs", container))
+        self.assertIn("This node is ready", run("docker", "logs", container))
         self.assertIn("* Ready to accept connections", compose("logs", "no-command"))
         for client in ("redis-cli", "valkey-cli"):
             self.assertEqual(run("docker", "exec", "--interactive", container, client, "-x", "ECHO", text="a"), "a\n")

@@ -41,7 +41,7 @@ fn cluster_routing_and_a_new_node_are_reported() {
     for line in lines() {
         let peer = line["hypercache.cluster.node"].as_str();
         if peer.is_some() || line["hypercache.cluster.node_number"].is_u64() {
-            assert!(matches!(peer, Some("node-1" | "node-2" | "node-3" | "nobody")), "{line}");
+            assert!(matches!(peer, Some("node-1" | "node-2" | "node-3")), "{line}");
         }
     }
 }

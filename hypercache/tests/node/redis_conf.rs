@@ -57,7 +57,7 @@ fn the_flags_of_redis_server_start_a_node() {
     assert_eq!(run("AUTH hunter2; SET k v"), "OK");
     let Outcome { stdout, stderr, .. } = node.stop();
     assert!(
-        stdout.contains("node ready") && !format!("{stdout}{stderr}").contains("hunter2"),
+        stdout.contains("This node is ready") && !format!("{stdout}{stderr}").contains("hunter2"),
         "{stdout}{stderr}"
     );
     assert!(stderr.contains("* Ready to accept connections\n"), "{stderr}");

@@ -45,7 +45,7 @@ mod against_redis {
             );
             assert!(node.query("TTL b").parse::<u32>().unwrap() > 80_000);
             assert_eq!((node.query("DEL a"), node.query("SELECT 5; LPOP list")), ("1".into(), "x".into()));
-            assert!(node.stop().stdout.contains("Redis data imported"));
+            assert!(node.stop().stdout.contains("Redis data was imported"));
 
             let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
             let expected = if is_persistent { ["1", "0", "y"] } else { ["2", "1", "x\ny"] };
@@ -56,7 +56,7 @@ mod against_redis {
             );
             let Outcome { stdout, stderr, .. } = node.stop();
             assert!(
-                !stdout.contains("Redis data imported") && !stdout.contains("is not imported"),
+                !stdout.contains("Redis data was imported") && !stdout.contains("is not imported"),
                 "{stdout}"
             );
             assert_eq!(stderr.contains("a restart can lose the keys"), !is_persistent, "{stderr}");

@@ -112,9 +112,10 @@ fn a_terminal_gets_a_banner_and_readable_lines_and_files_get_json() {
     let text = terminal.stop();
     let is_unoptimized = program() == Path::new(env!("CARGO_BIN_EXE_hypercache")) && cfg!(debug_assertions);
     assert!(!is_unoptimized || text.contains("  Build        unoptimized, not for benchmarks"), "{text}");
-    for expected in
-        [&format!("Z INFO  listening network.protocol=resp server={address}\n"), "Z INFO  node stopped"]
-    {
+    for expected in [
+        &format!("Z INFO  This node listens for resp on {address} network.protocol=resp server={address}\n"),
+        "Z INFO  This node stopped in ",
+    ] {
         assert!(text.contains(expected), "{text}");
     }
     assert!(!text.contains("@timestamp") && !text.contains("RESP on"), "{text}");
@@ -173,7 +174,7 @@ fn clients_can_neither_control_nor_flood_the_terminal() {
     let text = terminal.stop();
     assert!(text.contains("forged") && !text.contains("\nforged"), "{text}");
     assert!(!text.contains(|it: char| it != '\n' && it.is_control() || it == '\u{202e}'), "{text:?}");
-    assert!(text.lines().count() < 100 && text.contains("more lines not shown"), "{text}");
+    assert!(text.lines().count() < 100 && text.contains("more INFO lines of keys-flushed"), "{text}");
 }
 
 #[test]
@@ -184,7 +185,7 @@ fn a_configured_format_wins_and_scripts_keep_their_line() {
         let mut command = node(directory.path(), "");
         command.env("HYPERCACHE_LOG_FORMAT", format);
         let terminal = OnTerminal::with_errors_in(File::create(&errors).ok(), command);
-        terminal.after("node ready");
+        terminal.after("This node is ready");
         let text = terminal.stop();
         assert!(text.lines().all(|line| is_json(line) != is_text), "{text}");
         assert!(fs::read_to_string(&errors).unwrap().contains(": RESP on 127.0.0.1:"));

@@ -98,6 +98,9 @@ pub async fn backup(context: Context, headers: HeaderMap) -> Result<Json<BackupR
     let stores = context.state.registry.names_where(|store| store.disk_id() != 0);
     let (user, client, client_id) = context.caller.audited();
     let Backup { name, directory, record, files, bytes } = result.map_err(|error| {
+        if error.must_wait() {
+            return refused(error);
+        }
         let message = &*error.to_string();
         let log = || BackupFailed { message, user, client, client_id }.emit();
         context.state.telemetry.failed(

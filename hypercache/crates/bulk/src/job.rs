@@ -153,6 +153,8 @@ pub(super) enum Stop {
     Cancelled,
     /// The reason contains no key text.
     Failed(String),
+    /// The node works, but the request is not valid or not allowed any more, or does not fit in memory.
+    Refused(String),
 }
 
 /// The counts of a job, or of one of its slot ranges.
@@ -206,7 +208,7 @@ impl Job {
         (self.state, self.error) = match result {
             Ok(()) => (State::Done, None),
             Err(Stop::Cancelled) => (State::Cancelled, None),
-            Err(Stop::Failed(reason)) => (State::Failed, Some(reason)),
+            Err(Stop::Failed(reason) | Stop::Refused(reason)) => (State::Failed, Some(reason)),
         };
         (self.ended, self.waiting) = (Some(unix_millis().max(self.started)), None);
     }

@@ -105,12 +105,14 @@ impl Task {
                 result.unwrap_or_else(|_| Err(failed("internal error; see the node's log")))
             });
             let result = ran.unwrap_or_else(|error| Err(failed(error.text)));
+            let is_refused = matches!(result, Err(Stop::Refused(_)));
             let job = self.jobs.table.update(&self.job.id, |job| {
                 job.end(result);
                 job.clone()
             })?;
             span.scope(|| self.log_end(&job, pattern.as_deref(), began.elapsed()));
             match &job.error {
+                Some(_) if is_refused => span.refuse(),
                 Some(reason) => span.fail("incomplete", reason),
                 None if job.state == State::Done => span.succeed(),
                 None => drop(span),
@@ -162,6 +164,10 @@ impl Task {
 
 fn failed(reason: impl Into<String>) -> Stop {
     Stop::Failed(reason.into())
+}
+
+fn refused(reason: impl Into<String>) -> Stop {
+    Stop::Refused(reason.into())
 }
 
 /// Sends a job's record to all nodes. Stops the job if any node has reported the job as interrupted.
@@ -268,7 +274,7 @@ impl<'a> Run<'a> {
                 && let Err(reason) = room.check(growth, keys)
             {
                 if !room.is_reclaiming || began.elapsed() >= RECLAIM_TIME_MAX {
-                    return Err(failed(reason));
+                    return Err(refused(reason));
                 }
                 self.report(Some("memory is being reclaimed for the TTLs".to_owned()));
                 latest = self.retry(|run| run.scan(range, None))?.room;
@@ -432,16 +438,16 @@ impl<'a> Run<'a> {
     /// Fails if the store or the user is no longer what the job was started with.
     fn check(&mut self) -> Result<(), Stop> {
         let Task { jobs, job, store, swaps, user, .. } = self.task;
-        let store = jobs.node.registry.selected(*store).ok_or_else(|| failed("the store was dropped"))?;
+        let store = jobs.node.registry.selected(*store).ok_or_else(|| refused("the store was dropped"))?;
         if store.swaps() != *swaps {
-            return Err(failed("SWAPDB replaced the keys of the store"));
+            return Err(refused("SWAPDB replaced the keys of the store"));
         }
         if !job.request.dry_run && jobs.node.registry.following().is_active() {
-            return Err(failed("the node became a read-only replica"));
+            return Err(refused("the node became a read-only replica"));
         }
         let account = &jobs.node.authenticator.users().of(Some(user)).account;
         if user.is_gone() || !account.is_enabled() || !permission::may_run(account, &job.request, store) {
-            return Err(failed("the user was deleted or disabled, or lost a permission that the job needs"));
+            return Err(refused("the user was deleted or disabled, or lost a permission that the job needs"));
         }
         let may_unlink = permission::may_write(account, "UNLINK", &job.request, store);
         self.delete = if may_unlink { "UNLINK" } else { "DEL" };

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hypercache_telemetry::Event;
-use hypercache_telemetry::events::cluster::{LeaderChanged, MemoryMissing};
+use hypercache_telemetry::events::cluster::{LeaderChanged, LeaderLost, MemoryMissing};
 pub use join::JoinHandler;
 use tokio::time::{Instant, MissedTickBehavior};
 pub use voters::keeps_draining_voter;
@@ -144,8 +144,10 @@ impl Controller {
 
     fn log_leader(&mut self, leader: Option<NodeId>, term: u64) {
         if leader != self.state.leader {
-            let name = leader.map(NodeId::name);
-            LeaderChanged { node: name.as_deref().unwrap_or("nobody"), term }.emit();
+            match leader {
+                Some(leader) => LeaderChanged { node: &leader.name(), term }.emit(),
+                None => LeaderLost { term }.emit(),
+            }
             self.state.leader = leader;
         }
     }

@@ -244,8 +244,8 @@ impl Cluster {
             let running = operation::CLUSTER_CHANGE.start();
             let proposed = running.instrument(propose(&raft_group, change, within)).await;
             match &proposed {
-                // A concurrent change won. That is no failure: the caller re-evaluates.
-                Err(ProposeError::Refused(Refused::Changed(_) | Refused::Superseded)) => drop(running),
+                // The change is invalid, or a concurrent change won. The caller reports that, or re-evaluates.
+                Err(ProposeError::Refused(_)) => running.refuse(),
                 _ => running.finish(&proposed, |_| "not_changed"),
             }
             proposed

@@ -584,7 +584,10 @@ impl Executor for Engine {
         let outcome = self.run(call, &session.client, &mut context, reply);
         if let Some(flushing) = flushing {
             cold_path();
-            flushing.finish(&outcome, |error| error.prefix);
+            match &outcome {
+                Err(refusal) if refusal.cause() == error::Cause::Client => flushing.refuse(),
+                _ => flushing.finish(&outcome, |error| error.prefix),
+            }
         }
         self.commit(context.locks(), session);
         // Serve other waiters before queueing this command, so that its own changes, such as a new consumer, do not

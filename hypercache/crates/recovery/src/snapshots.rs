@@ -85,7 +85,7 @@ pub enum SnapshotError {
 
 impl SnapshotError {
     /// Whether the snapshot has only to wait for another capture or a script. That does not count as a failure.
-    fn must_wait(&self) -> bool {
+    pub fn must_wait(&self) -> bool {
         matches!(self, Self::Running | Self::Busy(_))
     }
 }

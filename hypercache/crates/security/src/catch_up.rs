@@ -31,7 +31,7 @@ const NOT_CAUGHT_UP: ReplyError = ReplyError::new(
 /// The reply while the node lacks a change that other nodes have applied.
 const OUTDATED: ReplyError = ReplyError::new(
     "CLUSTERDOWN",
-    "this node cannot apply the latest cluster-wide change; use another node, and check this one's disk",
+    "this node cannot apply the latest cluster-wide change; use another node, and see this one's log",
 );
 /// The `Hold::database` of a request that waits here.
 const CATCH_UP_HOLD: usize = usize::MAX - 3;

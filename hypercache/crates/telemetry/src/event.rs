@@ -6,6 +6,7 @@ use tracing::Value;
 
 use crate::changes::ChangeEvent;
 use crate::line::Stream;
+use crate::message::{Message, Shown};
 use crate::watched::Watched;
 
 /// An event's catalogue entry.
@@ -22,9 +23,12 @@ pub struct EventInfo {
     pub kind: &'static [&'static str],
     /// `event.outcome`: success, failure or unknown.
     pub outcome: &'static str,
+    /// The format string of its message, with the optional parts in brackets.
     pub message: &'static str,
     /// ECS names of its fields, each with its JSON type: string, integer, float, boolean or address.
     pub fields: &'static [(&'static str, &'static str)],
+    /// The names that the message has for these fields, in the same order.
+    pub arguments: &'static [&'static str],
     /// Whether a diagnosis receives it. By default, only errors are watched.
     pub is_watched: bool,
 }
@@ -44,6 +48,8 @@ impl EventInfo {
 /// Something that happened. Other modules call only `emit`.
 pub trait Event {
     const INFO: EventInfo;
+    /// Writes its message.
+    fn describe(&self, message: &Message);
     /// Writes one structured line. Inside a sampled span, it also becomes a span event.
     fn log(&self);
     /// Updates the event's metrics, if it has any.
@@ -66,28 +72,35 @@ pub trait EventField {
     /// The JSON type.
     const TYPE: &'static str;
     fn value(&self) -> impl Value + '_;
+    fn shown(&self) -> Shown<'_>;
 }
 
 macro_rules! plain_fields {
-    ($json:literal: $($type:ty)*) => { $(
+    ($json:literal, $shown:expr, $($type:ty)*) => { $(
         impl EventField for $type {
             const TYPE: &'static str = $json;
             fn value(&self) -> impl Value + '_ {
                 *self
             }
+            fn shown(&self) -> Shown<'_> {
+                $shown(*self)
+            }
         }
     )* };
 }
-plain_fields!("integer": u8 u16 u32 u64 usize i64);
-plain_fields!("float": f64);
-plain_fields!("boolean": bool);
-plain_fields!("string": &str);
+plain_fields!("integer", |number| Shown::Integer(number as i128), u8 u16 u32 u64 usize i64);
+plain_fields!("float", Shown::Float, f64);
+plain_fields!("boolean", Shown::Flag, bool);
+plain_fields!("string", Shown::Text, &str);
 
 /// An address becomes two log fields: the host and the port.
 impl EventField for SocketAddr {
     const TYPE: &'static str = "address";
     fn value(&self) -> impl Value + '_ {
         tracing::field::display(*self)
+    }
+    fn shown(&self) -> Shown<'_> {
+        Shown::Address(*self)
     }
 }
 
@@ -97,14 +110,21 @@ impl<T: EventField> EventField for Option<T> {
     fn value(&self) -> impl Value + '_ {
         self.as_ref().map(EventField::value)
     }
+    fn shown(&self) -> Shown<'_> {
+        self.as_ref().map_or(Shown::Nothing, EventField::shown)
+    }
 }
 
 /// Declares events as plain structs: level, stream, categories, types, outcome, name, message, then the fields with
 /// their ECS names, then optionally whether a diagnosis watches it, what it changes, and what it measures.
+///
+/// The message is a sentence that names fields, such as `"Snapshot of store {store} failed" [": {message}"]`. The
+/// module `message` describes how the fields read.
 macro_rules! events {
     ($(
         $(#[$doc:meta])*
-        $level:ident $stream:ident [$($category:literal)*] [$($kind:literal)*] $outcome:ident $name:literal $message:literal
+        $level:ident $stream:ident [$($category:literal)*] [$($kind:literal)*] $outcome:ident $name:literal
+        $message:literal $([$optional:literal] $($rest:literal)?)*
         $event:ident $(<$life:lifetime>)? { $($(#[$field_doc:meta])* $field:ident: $type:ty as $key:literal),* $(,)? }
         $(watched $watched:literal)?
         $(changes |$changed:ident| $change:expr)?
@@ -122,17 +142,33 @@ macro_rules! events {
                     category: &[$($category),*],
                     kind: &[$($kind),*],
                     outcome: stringify!($outcome),
-                    message: $message,
+                    message: concat!($message, $("[", $optional, "]", $($rest,)?)*),
                     fields: &[$(($key, <$type as $crate::event::EventField>::TYPE)),*],
+                    arguments: &[$(stringify!($field)),*],
                     is_watched: matches!(stringify!($level).as_bytes(), b"ERROR") $(|| $watched)?,
                 };
+                fn describe(&self, out: &$crate::message::Message) {
+                    $(
+                        let shown = $crate::event::EventField::shown(&self.$field);
+                        let $field = out.argument(stringify!($field), $key, shown);
+                        // A message need not name every field.
+                        let _ = &$field;
+                    )*
+                    out.push(format_args!($message));
+                    $(
+                        out.push_optional(format_args!($optional));
+                        $(out.push(format_args!($rest));)?
+                    )*
+                }
                 fn log(&self) {
                     ::tracing::event!(
                         name: $name,
                         target: $crate::line::Stream::$stream.target(),
                         ::tracing::Level::$level,
-                        $($key = $crate::event::EventField::value(&self.$field),)*
-                        $message
+                        {
+                            message = ::tracing::field::debug($crate::message::Lazy(self)),
+                            $($key = $crate::event::EventField::value(&self.$field),)*
+                        }
                     );
                 }
                 $(fn change(&self) -> Option<$crate::ChangeEvent> { let $changed = self; $change.into() })?

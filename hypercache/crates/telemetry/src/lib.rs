@@ -27,6 +27,7 @@ pub mod line;
 mod line_buffers;
 mod lines;
 mod logging;
+mod message;
 pub mod meters;
 pub mod operation;
 mod own;

@@ -8,6 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use hypercache_protocol::named_enum;
 
+use crate::{duration, message};
+
 /// Version of the Elastic Common Schema that the names follow.
 pub const ECS_VERSION: &str = "9.4.0";
 
@@ -51,15 +53,34 @@ pub(super) struct LineWriter<'a> {
 }
 
 impl<'a> LineWriter<'a> {
-    /// Starts a line with its time, level and message. The parts of `message` are concatenated.
-    pub(super) fn begin(out: &'a mut Vec<u8>, time: SystemTime, level: &str, message: &[&str]) -> Self {
+    /// Starts a line with its time, level and message.
+    pub(super) fn begin(out: &'a mut Vec<u8>, time: SystemTime, level: &str, message: &str) -> Self {
         let mut line = Self::begin_with(out, &mut Clock::default(), time, &[]);
         line.str("log.level", level);
-        line.key("message");
-        line.out.push(b'"');
-        message.iter().for_each(|part| escape(line.out, part));
-        line.out.push(b'"');
+        line.open_message();
+        line.text(message);
+        line.close_message();
         line
+    }
+
+    /// Starts the message. Only `text`, `duration` and their pre-encoded output may follow until `close_message`.
+    pub(super) fn open_message(&mut self) {
+        self.key("message");
+        self.out.push(b'"');
+    }
+
+    pub(super) fn text(&mut self, text: &str) {
+        escape(self.out, text);
+    }
+
+    #[inline]
+    pub(super) fn duration(&mut self, ns: u64) {
+        duration::write(self.out, ns);
+    }
+
+    #[inline]
+    pub(super) fn close_message(&mut self) {
+        self.out.push(b'"');
     }
 
     /// Starts a line with its time and with pre-encoded fields, which must begin with the level and the message.
@@ -86,11 +107,12 @@ impl<'a> LineWriter<'a> {
         self.out.extend_from_slice(b"\":");
     }
 
+    /// Truncates a long value, which a client may have chosen.
     #[inline]
     pub(super) fn str(&mut self, key: &str, value: &str) {
         self.key(key);
         self.out.push(b'"');
-        escape(self.out, value);
+        escape(self.out, message::limited(key, value));
         self.out.push(b'"');
     }
 
@@ -171,7 +193,7 @@ impl<'a> LineWriter<'a> {
         self.str("event.outcome", outcome);
     }
 
-    /// Appends pre-encoded fields, each with a leading comma.
+    /// Appends the output of `fields`.
     pub(super) fn raw(&mut self, fields: &[u8]) {
         self.out.extend_from_slice(fields);
     }
@@ -213,8 +235,9 @@ impl LineContext {
     /// by their first bytes can tell them apart.
     pub(super) fn opening_line(&self, stream: Stream) -> Vec<u8> {
         let mut out = Vec::with_capacity(512);
-        let message = format!("log file {:016x} opened", rand::random::<u64>());
-        let mut line = LineWriter::begin(&mut out, SystemTime::now(), "INFO", &[&message]);
+        let message =
+            format!("Log file {:016x} was opened for the {} stream", rand::random::<u64>(), stream.label());
+        let mut line = LineWriter::begin(&mut out, SystemTime::now(), "INFO", &message);
         line.classify(stream, &["process"], &["info"], "log-opened", "success");
         self.end(line);
         out
@@ -362,7 +385,7 @@ mod tests {
             ["", "plain", "q\"uote\\", "\u{0}\u{1f}\u{7f}\n\r\t\u{8}", "snow ☃ \u{10ffff}", "{\"a\":1}"];
         for text in texts {
             let mut out = Vec::new();
-            let mut line = LineWriter::begin(&mut out, SystemTime::now(), "INFO", &[text, "", text]);
+            let mut line = LineWriter::begin(&mut out, SystemTime::now(), "INFO", text);
             line.f64("nan", f64::NAN);
             line.f64("half", 0.5);
             line.address("host", [127, 0, 0, 10].into());
@@ -371,7 +394,7 @@ mod tests {
             line.hex("id", 0xab, 4);
             line.end();
             let value: serde_json::Value = serde_json::from_slice(&out).unwrap();
-            assert_eq!(value["message"], text.repeat(2));
+            assert_eq!(value["message"], text);
             assert_eq!(value["host"], "127.0.0.10");
             assert_eq!(value["other"], "::1");
             assert_eq!(value["half"], 0.5);

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::commands::{CommandRecord, Peer};
-use crate::duration::nanoseconds;
+use crate::duration::{self, nanoseconds};
 use crate::http::HttpRecord;
 use crate::line::{Clock, LineContext, LineWriter, Stream, fields};
+use crate::message::{MESSAGE_BYTES_MAX, SHOWN_NAME_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, one_line};
 use crate::meters::Meters;
 use crate::own::{OwnMeters, Reason};
 use crate::redaction;
@@ -66,26 +67,34 @@ struct Head {
     /// `Meters::store_names_version` when the fields were encoded.
     version: u32,
     ending: Ending,
+    /// The level, and the message up to the client.
+    start: Vec<u8>,
+    /// The part of the message that names the store.
+    place: Vec<u8>,
     fields: Vec<u8>,
 }
 
 impl Head {
     fn new(record: &CommandRecord, ending: Ending, meters: &Meters) -> Self {
         let (version, command) = (meters.store_names_version(), meters.command_name(record.command));
-        let (end, kind, action) = match ending {
-            Ending::Succeeded => (" executed", "access", "command-executed"),
-            Ending::Slow => (" slow", "access", "command-slow"),
-            Ending::Aborted => (" aborted", "access", "command-executed"),
-            Ending::Failed => (" failed", "error", "command-executed"),
+        let (kind, action) = match ending {
+            Ending::Succeeded | Ending::Aborted => ("access", "command-executed"),
+            Ending::Slow => ("access", "command-slow"),
+            Ending::Failed => ("error", "command-executed"),
         };
-        let fields = fields(|line| {
+        let store = meters.store_name(record.store);
+        let start = fields(|line| {
             line.str("log.level", ending.level());
-            line.str("message", &[command, end].concat());
+            line.open_message();
+            [command, " by "].into_iter().for_each(|part| line.text(part));
+        });
+        let place = fields(|line| [" in store ", &store].into_iter().for_each(|part| line.text(part)));
+        let fields = fields(|line| {
             shape(line, ["database", kind], action, matches!(ending, Ending::Succeeded | Ending::Slow));
             line.str("db.operation.name", command);
-            line.str("hypercache.store", &meters.store_name(record.store));
+            line.str("hypercache.store", &store);
         });
-        Self { store: record.store, version, ending, fields }
+        Self { store: record.store, version, ending, start, place, fields }
     }
 
     fn fits(&self, record: &CommandRecord, ending: Ending, meters: &Meters) -> bool {
@@ -99,12 +108,18 @@ struct Tail {
     peer: Arc<Peer>,
     reason: Reason,
     ratio: Option<f64>,
+    /// The part of the message that names the client.
+    client: Vec<u8>,
     fields: Vec<u8>,
 }
 
 impl Tail {
     fn new(record: &CommandRecord) -> Self {
         let (peer, reason, ratio) = (&record.peer, record.keep.reason, record.keep.line_ratio);
+        let client = fields(|line| match peer.name.as_deref().filter(|name| !name.is_empty()) {
+            Some(name) => line.text(&one_line(name, SHOWN_NAME_BYTES_MAX)),
+            None => line.text(&peer.address.to_string()),
+        });
         let fields = fields(|line| {
             line.integer("hypercache.client.id", peer.id);
             if let Some(name) = &peer.name {
@@ -118,7 +133,7 @@ impl Tail {
             line.str("network.protocol", peer.proto.label());
             sample(line, reason, ratio);
         });
-        Self { peer: Arc::clone(peer), reason, ratio, fields }
+        Self { peer: Arc::clone(peer), reason, ratio, client, fields }
     }
 
     fn fits(&self, record: &CommandRecord) -> bool {
@@ -195,7 +210,23 @@ impl Lines {
             Some(tail) if tail.fits(record) => tail,
             other => other.insert(Tail::new(record)),
         };
-        let mut line = LineWriter::begin_with(&mut self.out, &mut self.clock, record.ended, &head.fields);
+        let mut line = LineWriter::begin_with(&mut self.out, &mut self.clock, record.ended, &head.start);
+        let error = record.error.as_deref().map(|error| (error, redaction::error_text(&error.message)));
+        line.raw(&tail.client);
+        match ending {
+            Ending::Succeeded | Ending::Slow => {
+                line.raw(b" took ");
+                line.duration(record.service_ns);
+            }
+            Ending::Aborted => line.raw(b" was aborted"),
+            Ending::Failed => line.raw(b" failed"),
+        }
+        line.raw(&head.place);
+        if let Some((error, text)) = &error {
+            line.text(&one_line(format!(": {} {text}", error.kind).trim_end(), SHOWN_TEXT_BYTES_MAX));
+        }
+        line.close_message();
+        line.raw(&head.fields);
         line.number(name!("event.duration"), record.service_ns);
         match &record.key {
             ShownKey::Nothing => {}
@@ -231,10 +262,10 @@ impl Lines {
         if let Some(reason) = record.miss_reason {
             line.str("hypercache.miss_reason", reason);
         }
-        if let Some(error) = &record.error {
+        if let Some((error, text)) = &error {
             line.str("error.type", &error.kind);
             line.str("hypercache.fault", error.fault.label());
-            line.str("error.message", &redaction::error_text(&error.message));
+            line.str("error.message", text);
         }
         match (ids, &record.parent) {
             (Some(ids), _) => trace(&mut line, ids),
@@ -249,12 +280,16 @@ impl Lines {
     /// Adds the line of an HTTP request.
     pub(super) fn http(&mut self, record: &HttpRecord, spanned: bool) {
         let failed = record.status >= 500;
-        let (ending, end, action) = match (failed, record.reason) {
-            (true, _) => (Ending::Failed, " failed", "http-request"),
-            (false, Reason::Slow) => (Ending::Slow, " slow", "http-request-slow"),
-            (false, _) => (Ending::Succeeded, " answered", "http-request"),
+        let (ending, action) = match (failed, record.reason) {
+            (true, _) => (Ending::Failed, "http-request"),
+            (false, Reason::Slow) => (Ending::Slow, "http-request-slow"),
+            (false, _) => (Ending::Succeeded, "http-request"),
         };
-        let message = [record.method, " ", &record.route, end];
+        let HttpRecord { method, route, status, .. } = record;
+        let client = record.client.map(|client| format!(" by {client}")).unwrap_or_default();
+        let took = duration::text(nanoseconds(record.took));
+        let message =
+            one_line(&format!("{method} {route}{client} returned {status} in {took}"), MESSAGE_BYTES_MAX);
         let kind = if failed { "error" } else { "access" };
         let ended = record.started + record.took;
         let mut line = LineWriter::begin(&mut self.out, ended, ending.level(), &message);

@@ -18,6 +18,7 @@ use crate::event::EventInfo;
 use crate::events;
 use crate::limiter::Limiter;
 use crate::line::{LineContext, LineWriter, Stream};
+use crate::message::{MESSAGE_BYTES_MAX, one_line};
 use crate::own::OwnMeters;
 use crate::recent::Recent;
 use crate::writer::LogWriter;
@@ -72,7 +73,7 @@ impl LogLayer {
         let level = metadata.level().as_str();
         let line = match known {
             Some((info, action)) => {
-                let mut line = LineWriter::begin(buffer, SystemTime::now(), level, &[info.message]);
+                let mut line = LineWriter::begin(buffer, SystemTime::now(), level, &message(event));
                 line.classify(info.stream, info.category, info.kind, action, info.outcome);
                 event.record(&mut Fields { line: &mut line });
                 line
@@ -99,12 +100,24 @@ impl LogLayer {
     }
 }
 
+fn message(event: &tracing::Event<'_>) -> String {
+    let mut text = String::new();
+    event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+        if field.name() == "message" {
+            text = format!("{value:?}");
+        }
+    });
+    text
+}
+
 /// The line for a third-party event. Its fields become `labels.*` strings, because we do not control their types.
 fn foreign<'a>(buffer: &'a mut Vec<u8>, event: &tracing::Event<'_>) -> LineWriter<'a> {
     let mut texts = Texts::default();
     event.record(&mut texts);
     let metadata = event.metadata();
-    let mut line = LineWriter::begin(buffer, SystemTime::now(), metadata.level().as_str(), &[&texts.message]);
+    let library = metadata.target().split("::").next().unwrap_or_default();
+    let message = one_line(&format!("Library {library} logged: {}", texts.message), MESSAGE_BYTES_MAX);
+    let mut line = LineWriter::begin(buffer, SystemTime::now(), metadata.level().as_str(), &message);
     line.classify(Stream::Node, &["process"], &["info"], "library-logged", "unknown");
     line.str("log.logger", metadata.target());
     for (name, value) in &texts.others {

@@ -50,7 +50,8 @@ impl<'a> Work<'a> {
     }
 
     pub fn start(self) -> Operation {
-        let operation = self.def.start();
+        let mut operation = self.def.start();
+        operation.store = self.store.map(Box::from);
         self.attributes().for_each(|it| operation.span.set_attribute(it.key, it.value));
         operation
     }
@@ -181,10 +182,13 @@ operations! {
 
 events! {
     /// An operation failed.
-    ERROR Node ["process"] ["error"] failure "operation.failed" "operation failed"
+    ERROR Node ["process"] ["error"] failure "operation.failed"
+    "Operation {operation}" [" of store {store}"] " failed after {duration_ns}" [": {message}"]
     OperationFailed<'a> {
         /// The operation.
         operation: &'a str as "hypercache.operation",
+        /// Its store, or several that are separated by commas.
+        store: Option<&'a str> as "hypercache.store",
         /// A fixed word for the kind of failure.
         error_type: &'a str as "error.type",
         /// What went wrong.
@@ -211,7 +215,7 @@ impl OperationDef {
             "error.type" = Empty,
             "hypercache.outcome" = Empty,
         );
-        Operation { def: self, span, began: Instant::now(), outcome: "cancelled" }
+        Operation { def: self, store: None, span, began: Instant::now(), outcome: "cancelled" }
     }
 
     /// Starts an operation that another node requested, as the server span for the caller's client span.
@@ -293,6 +297,7 @@ impl Telemetry {
 #[derive(Debug)]
 pub struct Operation {
     def: &'static OperationDef,
+    store: Option<Box<str>>,
     span: Span,
     began: Instant,
     outcome: &'static str,
@@ -330,6 +335,12 @@ impl Operation {
         self.outcome = "ok";
     }
 
+    /// Ends an operation that was refused because of its request. That is no failure of the node, so nothing is logged,
+    /// and the span has no error status.
+    pub fn refuse(mut self) {
+        self.outcome = "refused";
+    }
+
     /// Ends the operation as failed. `error_type` must come from a fixed set.
     pub fn fail(mut self, error_type: &str, message: &str) {
         self.outcome = "error";
@@ -337,7 +348,8 @@ impl Operation {
         self.span.record("otel.status_code", "ERROR");
         self.span.record("otel.status_description", message);
         let duration_ns = nanoseconds(self.began.elapsed());
-        let failed = OperationFailed { operation: self.def.name, error_type, message, duration_ns };
+        let (operation, store) = (self.def.name, self.store.as_deref());
+        let failed = OperationFailed { operation, store, error_type, message, duration_ns };
         self.span.in_scope(|| failed.emit());
     }
 

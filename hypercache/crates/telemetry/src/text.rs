@@ -28,8 +28,8 @@ pub fn is_for_people(log: &Log) -> bool {
 
 pub(super) struct TextFormat {
     on_terminal: bool,
-    /// By message, when the window began and how many lines it has had.
-    windows: BTreeMap<String, (Instant, u64)>,
+    /// By level and `event.action`, when the window began and how many lines it has had.
+    windows: BTreeMap<(String, String), (Instant, u64)>,
 }
 
 impl TextFormat {
@@ -65,9 +65,10 @@ impl TextFormat {
             "node-start-failed" => return false,
             "operation-failed" if fields.text("hypercache.operation") == "node.start" => return false,
             "library-logged" => fields.text("log.logger"),
-            _ => fields.text("message"),
+            action => action,
         };
-        let (_, lines) = self.windows.entry(kind.to_owned()).or_insert((now, 0));
+        let key = (fields.text("log.level").to_owned(), kind.to_owned());
+        let (_, lines) = self.windows.entry(key).or_insert((now, 0));
         *lines += 1;
         *lines <= LINES_MAX
     }
@@ -75,9 +76,10 @@ impl TextFormat {
     /// Ends the windows that are over. Returns a line for each that has left lines out.
     pub(super) fn summaries(&mut self, now: Instant) -> String {
         let ended = self.windows.extract_if(.., |_, (began, _)| now.duration_since(*began) >= WINDOW);
-        let summary = |(kind, (_, lines)): (String, (Instant, u64))| {
+        let summary = |((level, kind), (_, lines)): ((String, String), (Instant, u64))| {
             let (time, more) = (humantime::format_rfc3339_millis(SystemTime::now()), lines - LINES_MAX);
-            format!("{time} INFO  {}: {more} more lines not shown\n", escaped(&kind))
+            let noun = if more == 1 { "line" } else { "lines" };
+            format!("{time} INFO  The terminal omitted {more} more {level} {noun} of {}\n", escaped(&kind))
         };
         ended.filter(|(_, (_, lines))| *lines > LINES_MAX).map(summary).collect()
     }
@@ -186,11 +188,17 @@ mod tests {
 
     #[test]
     fn only_a_terminal_summarizes_repeated_lines() {
-        let flood = line("INFO", "login", r#""a":1"#).repeat(100) + &line("INFO", "other", r#""a":1"#);
+        let login = |user| line("INFO", &format!("User {user} logged in"), r#""event.action":"login""#);
+        let flood =
+            (0..100).map(login).collect::<String>() + &line("INFO", "Other", r#""event.action":"other""#);
         let (mut terminal, now) = (TextFormat::new(true), Instant::now());
         assert_eq!(terminal.convert(flood.as_bytes(), now).lines().count() as u64, LINES_MAX + 1);
         assert_eq!(terminal.summaries(now + WINDOW / 2), "");
-        assert!(terminal.summaries(now + WINDOW).ends_with("Z INFO  login: 90 more lines not shown\n"));
+        assert!(
+            terminal
+                .summaries(now + WINDOW)
+                .ends_with("Z INFO  The terminal omitted 90 more INFO lines of login\n")
+        );
         assert_eq!(terminal.convert(flood.as_bytes(), now + WINDOW).lines().count() as u64, LINES_MAX + 1);
         assert_eq!(
             terminal.convert(flood.replace("INFO", "DEBUG").as_bytes(), now + WINDOW).lines().count(),

@@ -31,11 +31,10 @@ pub struct HealthEvent {
 /// The fields that describe a problem, as far as its event has them.
 #[derive(Debug, Clone, Default)]
 pub struct HealthFields {
+    /// The message, without the error and the key.
+    pub summary: String,
     pub store: Option<String>,
-    pub partition: Option<String>,
     pub node: Option<String>,
-    pub reason: Option<String>,
-    pub file: Option<String>,
     pub operation: Option<String>,
     /// It can contain key text.
     pub error: Option<String>,
@@ -46,10 +45,7 @@ impl Visit for HealthFields {
     fn record_str(&mut self, field: &Field, value: &str) {
         let text = match field.name() {
             "hypercache.store" => &mut self.store,
-            "hypercache.cluster.partition" => &mut self.partition,
             "hypercache.cluster.node" => &mut self.node,
-            "event.reason" => &mut self.reason,
-            "file.path" => &mut self.file,
             "hypercache.operation" => &mut self.operation,
             "error.message" => &mut self.error,
             _ => return,
@@ -63,7 +59,11 @@ impl Visit for HealthFields {
         }
     }
 
-    fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        if field.name() == "message" {
+            self.summary = format!("{value:#?}");
+        }
+    }
 }
 
 #[derive(Debug, Default)]

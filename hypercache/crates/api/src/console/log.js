@@ -55,12 +55,14 @@ export async function readEvents() {
 function addOccurrence(node, event) {
   const [level, action, at] = [event['log.level'], event['event.action'], Date.parse(event['@timestamp'])];
   const names = fields(event).filter(([, value]) => typeof value !== 'number').map(([name, value]) => [name, String(value).replace(/(?<=[\d\]]):\d+$/, '')]);
-  const identity = JSON.stringify([node, level, action, event.message, names]);
+  // A message repeats the fields, with their figures. Only that of a library says more.
+  const identity = JSON.stringify([node, level, action, action === 'library-logged' ? event.message : '', names]);
   const found = entries.findIndex((entry) => entry.identity === identity && at - entry.occurrences[0].at <= REPEAT_MS);
   const isRoutine = level === 'INFO' && ROUTINE.test(action);
   const [entry] = found >= 0 ? entries.splice(found, 1)
-    : [{ identity, level, action, isRoutine, message: labelled(node, event.message), first: at, times: 0, occurrences: [], item: entryItem(level) }];
+    : [{ identity, level, action, isRoutine, first: at, times: 0, occurrences: [], item: entryItem(level) }];
   const trace = event['trace.id'] === undefined ? [] : [`trace ${event['trace.id']}`];
+  entry.message = labelled(node, event.message);
   entry.times += 1;
   entry.occurrences = [{ at, details: [...fields(event).map(detail), ...trace].join(' · ') }, ...entry.occurrences].slice(0, OCCURRENCES_MAX);
   entries.unshift(entry);

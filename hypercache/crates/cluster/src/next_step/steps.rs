@@ -83,20 +83,25 @@ pub(super) fn repair_disk(known: &Knowledge, effect: &str, nodes: &[NodeId]) -> 
         // An older release announces no trouble.
         let reported =
             || known.reports.0.get(node).filter(|_| known.map().is_live(*node))?.condition.disk_error.clone();
-        let problem = match trouble.and_then(|it| it.disk_error.clone()).or_else(reported) {
-            Some(error) => format!("The disk of {name} fails: {error}."),
-            None if trouble?.is_behind => {
-                format!("{name} cannot apply a cluster-wide change, so it refuses clients.")
-            }
+        let (problem, repair) = match trouble.and_then(|it| it.disk_error.clone()).or_else(reported) {
+            Some(error) => (
+                format!("The disk of {name} fails: {error}."),
+                format!("Free space on the disk of {name}, or repair the disk."),
+            ),
+            None if trouble?.is_behind => (
+                format!("{name} cannot apply a cluster-wide change, so it refuses clients."),
+                format!(
+                    "Give {name} what it lacks: a working disk, CPU time, or a connection to a quorum. The event \
+                     metadata-not-applied in its log says whether its disk accepts writes."
+                ),
+            ),
             None => return None,
         };
-        Some((name, problem, trouble.and_then(|it| it.data_dir.as_deref())))
+        Some((name, problem, repair, trouble.and_then(|it| it.data_dir.as_deref())))
     });
-    let (name, problem, data_dir) = faulty.min()?;
+    let (name, problem, repair, data_dir) = faulty.min()?;
     let check = if data_dir.is_some() { " To see the free space, run this command there:" } else { "" };
-    let action = format!(
-        "Free space on the disk of {name}, or repair the disk. The node then recovers by itself.{check}"
-    );
+    let action = format!("{repair} The node then recovers by itself.{check}");
     Some(NextStep {
         command: data_dir.map(|directory| format!("df -h {}", quoted(directory))),
         risk: "None, if you delete no file in the data directory and leave the node running.".to_owned(),

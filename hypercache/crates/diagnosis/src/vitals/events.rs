@@ -181,7 +181,7 @@ pub(crate) struct Logged {
     pub store: String,
     /// The other node that the event is about, if any.
     pub node: String,
-    /// The latest occurrence's message and fields, without key text.
+    /// The latest occurrence's message, without key text.
     pub detail: String,
     pub count: u64,
     pub since: UnixMillis,
@@ -241,18 +241,14 @@ impl Problems {
 }
 
 fn detail(info: &EventInfo, fields: &HealthFields, rule: &Rule) -> String {
-    let HealthFields { store, partition, node, reason, file, error, truncated_bytes: bytes, .. } = fields;
+    let HealthFields { summary, error, truncated_bytes: bytes, .. } = fields;
     if info.name == TRUNCATED.name {
         return format!("an incomplete write of {bytes} bytes was truncated from the WAL at start-up");
     }
-    let safe =
-        [("store", store), ("partition", partition), ("node", node), ("reason", reason), ("file", file)];
-    let shown = safe.into_iter().chain(rule.shows_message.then_some(("error", error)));
-    let shown = shown.filter_map(|(name, text)| {
-        let text = text.as_deref()?;
-        Some(format!("; {name} {}", &text[..text.floor_char_boundary(DETAIL_BYTES_MAX)]))
-    });
-    info.message.to_owned() + &shown.collect::<String>()
+    match error.as_deref().filter(|_| rule.shows_message) {
+        Some(error) => format!("{summary}: {}", &error[..error.floor_char_boundary(DETAIL_BYTES_MAX)]),
+        None => summary.clone(),
+    }
 }
 
 #[cfg(test)]
@@ -285,22 +281,19 @@ mod tests {
         let (mut problems, now) = (Problems::default(), Instant::now());
         let mut log = |info: &'static EventInfo, store: &str| {
             let fields = HealthFields {
+                summary: "It failed".into(),
                 store: Some(store.into()),
                 error: Some("why".into()),
                 ..HealthFields::default()
             };
             problems.note(&HealthEvent { info, fields }, now);
-            problems
-                .current(now)
-                .into_iter()
-                .map(|it| it.detail.replace(info.message, ""))
-                .collect::<Vec<_>>()
+            problems.current(now).into_iter().map(|it| it.detail).collect::<Vec<_>>()
         };
         assert!(log(&TRUNCATED, "a").is_empty());
-        assert_eq!(log(&persistence::SnapshotFailed::INFO, "a"), ["; store a; error why"]);
+        assert_eq!(log(&persistence::SnapshotFailed::INFO, "a"), ["It failed: why"]);
         assert_eq!(log(&persistence::SnapshotWritten::INFO, "b").len(), 1);
         assert!(log(&persistence::SnapshotWritten::INFO, "a").is_empty());
-        assert_eq!(log(&replication::EntryRefused::INFO, "a"), ["; store a"]);
+        assert_eq!(log(&replication::EntryRefused::INFO, "a"), ["It failed"]);
     }
 
     #[test]
@@ -323,7 +316,7 @@ mod tests {
         (0..2).for_each(|_| problems.read(&telemetry, now));
         let found = problems.current(now);
         assert_eq!(found.iter().map(|it| it.count).collect::<Vec<_>>(), [1, 1]);
-        assert!(found[0].detail.ends_with("; store a; reason save; error why"), "{found:?}");
+        assert_eq!(found[0].detail, "Snapshot of store a failed: why");
         assert!(found[1].detail.contains("of 7 bytes"), "{found:?}");
         assert_eq!(telemetry.change_events(UNIX_EPOCH)[0].detail, "the failure of n2");
     }

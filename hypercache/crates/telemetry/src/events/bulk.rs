@@ -7,7 +7,8 @@ use crate::changes::ChangeKind;
 use crate::event::events;
 
 events! {
-    INFO Audit ["database"] ["start"] success "bulk.started" "bulk job started"
+    INFO Audit ["database"] ["start"] success "bulk.started"
+    "User {user} started bulk {action} job {id} in store {store}" [" for {pattern}"] [" as a dry run{dry_run}"]
     BulkStarted<'a> {
         id: &'a str as "hypercache.bulk.id",
         /// delete or expire.
@@ -27,7 +28,10 @@ events! {
     })
     => |_e| catalogue::BULK_RUNNING.of(&[]).increment(1.0);
 
-    INFO Audit ["database"] ["end"] unknown "bulk.ended" "bulk job ended"
+    INFO Audit ["database"] ["end"] unknown "bulk.ended"
+    "Bulk {action} job {id} in store {store} ended as {state} after {duration_ns}, with {changed} of {matched} \
+     matching keys changed"
+    [" in a dry run{dry_run}"] [": {message}"]
     BulkEnded<'a> {
         id: &'a str as "hypercache.bulk.id",
         /// delete or expire.

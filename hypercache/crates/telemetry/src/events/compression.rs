@@ -3,7 +3,8 @@
 use crate::event::events;
 
 events! {
-    INFO Node ["database"] ["start"] success "compression.started" "value compression started"
+    INFO Node ["database"] ["start"] success "compression.started"
+    "Store {store} started to compress values at {used_bytes}"
     CompressionStarted<'a> {
         store: &'a str as "hypercache.store",
         used_bytes: u64 as "hypercache.used_bytes",
@@ -11,14 +12,17 @@ events! {
         limit_bytes: u64 as "hypercache.limit_bytes",
     };
 
-    INFO Node ["database"] ["end"] success "compression.stopped" "value compression stopped"
+    INFO Node ["database"] ["end"] success "compression.stopped"
+    "Store {store} stopped compressing values, with {keys:#} still compressed"
     CompressionStopped<'a> {
         store: &'a str as "hypercache.store",
         /// The keys that are still compressed.
         keys: u64 as "hypercache.keys",
     };
 
-    INFO Node ["database"] ["change"] success "compression.trained" "compression dictionary trained"
+    INFO Node ["database"] ["change"] success "compression.trained"
+    "Store {store} trained a compression dictionary with a ratio of {ratio} in {duration_ns}"
+    [", and adopted it{is_adopted}"]
     CompressionTrained<'a> {
         store: &'a str as "hypercache.store",
         bytes: u64 as "hypercache.bytes",
@@ -31,7 +35,9 @@ events! {
     };
 
     /// A value failed its checksum, because it or its dictionary has changed in memory.
-    ERROR Node ["database"] ["error"] failure "compression.value_damaged" "a compressed value is damaged"
+    ERROR Node ["database"] ["error"] failure "compression.value_damaged"
+    "A compressed value in store {store} is damaged" [": key {key_text}"] [": key hash {key_hash}"]
+    [": key prefix {key_prefix}"]
     ValueDamaged<'a> {
         store: &'a str as "hypercache.store",
         /// Set with `telemetry.log.keys: plain`.

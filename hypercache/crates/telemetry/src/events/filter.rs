@@ -4,7 +4,8 @@ use crate::event::events;
 
 events! {
     /// A store's filter was enabled, or its false positive rate has changed.
-    INFO Node ["database"] ["creation"] success "filter.built" "cuckoo filter built"
+    INFO Node ["database"] ["creation"] success "filter.built"
+    "The cuckoo filter of store {store} was built with {items:#} in {duration_ns}"
     FilterBuilt<'a> {
         store: &'a str as "hypercache.store",
         items: u64 as "hypercache.keys",
@@ -15,7 +16,8 @@ events! {
     };
 
     /// A filter has doubled in size since the last such event.
-    INFO Node ["database"] ["change"] success "filter.grown" "cuckoo filter grew"
+    INFO Node ["database"] ["change"] success "filter.grown"
+    "The cuckoo filter of store {store} grew to {bytes}"
     FilterGrown<'a> {
         store: &'a str as "hypercache.store",
         items: u64 as "hypercache.keys",
@@ -25,7 +27,8 @@ events! {
     };
 
     /// A filter has halved in size since the last such event.
-    INFO Node ["database"] ["change"] success "filter.compacted" "cuckoo filter compacted"
+    INFO Node ["database"] ["change"] success "filter.compacted"
+    "The cuckoo filter of store {store} was compacted to {bytes}"
     FilterCompacted<'a> {
         store: &'a str as "hypercache.store",
         items: u64 as "hypercache.keys",

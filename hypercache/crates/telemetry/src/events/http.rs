@@ -6,7 +6,8 @@ use crate::event::events;
 
 events! {
     /// A handler failed with a server-side error.
-    ERROR Node ["web"] ["error"] failure "request.failed" "request failed"
+    ERROR Node ["web"] ["error"] failure "request.failed"
+    "{method} {route} failed with status {status}" [": {message}"]
     RequestFailed<'a> {
         method: &'a str as "http.request.method",
         /// The route's template, never the path.
@@ -16,7 +17,8 @@ events! {
     };
 
     /// A node without a password rejected a browser request that may come from a foreign web page.
-    WARN Node ["web"] ["denied"] failure "request.blocked" "browser request blocked"
+    WARN Node ["web"] ["denied"] failure "request.blocked"
+    "A browser request from {client} was blocked" [": {message}"]
     RequestBlocked<'a> {
         client: SocketAddr as "client.address",
         /// One of: host, cross_site.

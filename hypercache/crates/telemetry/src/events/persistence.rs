@@ -8,27 +8,31 @@ use crate::changes::ChangeKind;
 use crate::event::events;
 
 events! {
-    DEBUG Node ["database"] ["change"] success "log.rotated" "WAL segment rotated"
+    DEBUG Node ["database"] ["change"] success "log.rotated"
+    "A new WAL segment starts at record {first}"
     LogRotated {
         /// The number of the new segment's first record.
         first: u64 as "hypercache.log.record",
         duration_ns: u64 as "event.duration",
     };
 
-    INFO Node ["database"] ["deletion"] success "log.shortened" "deleted WAL segments covered by snapshots"
+    INFO Node ["database"] ["deletion"] success "log.shortened"
+    "Snapshots replaced {segments:#} of the WAL ({bytes})"
     LogShortened {
         segments: u64 as "hypercache.log.segments",
         bytes: u64 as "hypercache.bytes",
     };
 
-    WARN Node ["database"] ["info"] success "log.sync_slow" "slow WAL fsync"
+    WARN Node ["database"] ["info"] success "log.sync_slow"
+    "A WAL fsync of {records:#} took {duration_ns}"
     LogSyncSlow {
         records: u64 as "hypercache.log.records",
         duration_ns: u64 as "event.duration",
     };
 
     /// Logged for the first consecutive failure, the second, the fourth, and so on.
-    ERROR Node ["database"] ["error"] failure "log.failed" "WAL I/O error"
+    ERROR Node ["database"] ["error"] failure "log.failed"
+    "A WAL {operation} failed" [": {message}"]
     LogFailed<'a> {
         /// One of: write, sync, rotate, remove.
         operation: &'a str as "hypercache.operation",
@@ -37,7 +41,10 @@ events! {
         failures: u64 as "hypercache.failures",
     };
 
-    ERROR Node ["database"] ["error"] failure "log.broken" "WAL is broken and unsynced data may be lost; rejecting writes until new snapshots are written"
+    ERROR Node ["database"] ["error"] failure "log.broken"
+    "The WAL is broken after a failed {operation}; unsynced data may be lost, and writes are rejected until new \
+     snapshots are written"
+    [": {message}"]
     LogBroken<'a> {
         /// One of: write, sync, rotate, remove.
         operation: &'a str as "hypercache.operation",
@@ -46,13 +53,15 @@ events! {
         failures: u64 as "hypercache.failures",
     };
 
-    INFO Node ["database"] ["change"] success "log.recovered" "WAL recovered"
+    INFO Node ["database"] ["change"] success "log.recovered"
+    "The WAL recovered after {duration_ns}"
     LogRecovered {
         /// Since the first failure.
         duration_ns: u64 as "event.duration",
     } watched true;
 
-    INFO Node ["database"] ["creation"] success "snapshot.written" "snapshot written"
+    INFO Node ["database"] ["creation"] success "snapshot.written"
+    "Snapshot of store {store} was written in {duration_ns}: {keys:#}, {bytes}"
     SnapshotWritten<'a> {
         store: &'a str as "hypercache.store",
         reason: &'static str as "event.reason",
@@ -62,7 +71,8 @@ events! {
     } watched true => |e| measure_snapshot(e.store, "ok", e.duration_ns);
 
     /// The previous snapshot is kept.
-    ERROR Node ["database"] ["error"] failure "snapshot.failed" "snapshot failed"
+    ERROR Node ["database"] ["error"] failure "snapshot.failed"
+    "Snapshot of store {store} failed" [": {message}"]
     SnapshotFailed<'a> {
         store: &'a str as "hypercache.store",
         reason: &'static str as "event.reason",
@@ -74,7 +84,8 @@ events! {
     };
 
     /// A snapshot, full sync or backup waits for other work on the same keys. Logged once per wait.
-    INFO Node ["database"] ["info"] success "bulk.waiting" "waiting for other bulk work"
+    INFO Node ["database"] ["info"] success "bulk.waiting"
+    "A {work:#} is waiting for a {obstacle:#} of the same keys"
     CaptureWaiting {
         /// The work that waits: `snapshot`, `full_sync`, `replica_sync`, `backup`, `redis_sync` or `reload`.
         work: &'static str as "hypercache.operation",
@@ -83,7 +94,8 @@ events! {
     };
 
     /// A snapshot, full sync or backup was cancelled. It is not a failure: the node or the client starts it again.
-    INFO Node ["database"] ["info"] success "bulk.cancelled" "bulk work cancelled"
+    INFO Node ["database"] ["info"] success "bulk.cancelled"
+    "A {work:#} was cancelled ({reason:#})"
     CaptureCancelled {
         work: &'static str as "hypercache.operation",
         /// `flush` or `memory` if it kept too much memory alive, `shutdown`, or the work that needed its keys.
@@ -91,7 +103,8 @@ events! {
     };
 
     /// A client has made a copy of the data directory.
-    INFO Audit ["database"] ["access"] success "backup.made" "backup created"
+    INFO Audit ["database"] ["access"] success "backup.made"
+    "User {user} created a backup of {bytes} in {directory}"
     BackupMade<'a> {
         directory: &'a str as "file.path",
         /// The last WAL record in the backup.
@@ -104,7 +117,8 @@ events! {
     } watched true;
 
     /// A client began to download the keys of a partition, for a backup or an export.
-    INFO Audit ["database"] ["access"] success "backup.partition_requested" "sending a partition to a backup"
+    INFO Audit ["database"] ["access"] success "backup.partition_requested"
+    "User {user} started to download partition {partition}"
     BackupPartitionRequested<'a> {
         partition: &'a str as "hypercache.cluster.partition",
         user: &'a str as "user.name",
@@ -113,7 +127,8 @@ events! {
     };
 
     /// A client began a restore or an import.
-    INFO Audit ["database"] ["change"] success "restore.started" "restore started"
+    INFO Audit ["database"] ["change"] success "restore.started"
+    "User {user} started a restore in {mode:#} mode"
     RestoreStarted<'a> {
         /// `replace` if all existing keys are deleted, `merge` if keys are added to them, otherwise `empty_target`.
         mode: &'static str as "event.reason",
@@ -123,7 +138,8 @@ events! {
     }
     changes |it| ChangeKind::Restore.of(it.mode, "the restore of a backup").by(it.client, None, it.user);
 
-    WARN Audit ["database"] ["error"] failure "backup.failed" "backup failed"
+    WARN Audit ["database"] ["error"] failure "backup.failed"
+    "A backup by user {user} failed" [": {message}"]
     BackupFailed<'a> {
         message: &'a str as "error.message",
         user: &'a str as "user.name",
@@ -131,14 +147,16 @@ events! {
         client_id: u64 as "hypercache.client.id",
     } watched true;
 
-    INFO Node ["database"] ["start"] success "recovery.started" "loading data from disk"
+    INFO Node ["database"] ["start"] success "recovery.started"
+    "This node is loading {bytes} from disk"
     RecoveryStarted {
         /// The size of the snapshots and the WAL.
         bytes: u64 as "hypercache.bytes",
     };
 
     /// The first start has imported the data of a Redis server.
-    INFO Node ["database"] ["info"] success "recovery.imported" "Redis data imported"
+    INFO Node ["database"] ["info"] success "recovery.imported"
+    "Redis data was imported from {file} in {duration_ns}"
     RedisDataImported<'a> {
         /// The RDB file, append-only file or AOF manifest.
         file: &'a str as "file.path",
@@ -146,7 +164,8 @@ events! {
     };
 
     /// With `recovery: strict` the node does not start. Otherwise it loads the intact data.
-    ERROR Node ["database"] ["error"] failure "recovery.damage_found" "corrupt data file found"
+    ERROR Node ["database"] ["error"] failure "recovery.damage_found"
+    "Data file {file} is corrupt at offset {offset}" [": {message}"]
     DamageFound<'a> {
         file: &'a str as "file.path",
         offset: u64 as "hypercache.file.offset",
@@ -154,7 +173,8 @@ events! {
     };
 
     /// The node is about to discard data that may exist nowhere else.
-    WARN Node ["database"] ["creation"] success "recovery.files_set_aside" "the previous data files were set aside"
+    WARN Node ["database"] ["creation"] success "recovery.files_set_aside"
+    "The previous data files were set aside in {directory} ({reason})"
     FilesSetAside<'a> {
         /// It is a data directory. The node never deletes it.
         directory: &'a str as "file.path",
@@ -162,18 +182,22 @@ events! {
     };
 
     /// A cluster node was started with `--recover-to`, but its files are more recent.
-    WARN Node ["database"] ["error"] failure "recovery.target_unreachable" "this node cannot go back to the recovery target; it keeps its data until other replicas supply that time"
+    WARN Node ["database"] ["error"] failure "recovery.target_unreachable"
+    "This node cannot go back to the recovery target, and keeps its data until other replicas supply that time"
+    [": {message}"]
     RecoveryTargetUnreachable<'a> {
         message: &'a str as "error.message",
     };
 
     /// A cluster node serves nothing until every member has been started with the same `--recover-to`.
-    WARN Node ["database"] ["error"] failure "recovery.awaits_nodes" "stores or function libraries have changed since the recovery target, so this node waits for all others"
+    WARN Node ["database"] ["error"] failure "recovery.awaits_nodes"
+    "This node waits for all others, because stores or function libraries have changed since the recovery target"
     RecoveryAwaitsNodes<'a> {
         message: &'a str as "error.message",
     };
 
-    INFO Node ["database"] ["end"] success "recovery.finished" "data loaded from disk"
+    INFO Node ["database"] ["end"] success "recovery.finished"
+    "This node loaded {keys:#} from disk in {duration_ns}"
     RecoveryFinished {
         keys: u64 as "hypercache.keys",
         /// The WAL records that were replayed.

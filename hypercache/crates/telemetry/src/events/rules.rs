@@ -6,7 +6,9 @@ use crate::changes::ChangeKind;
 use crate::event::events;
 
 events! {
-    INFO Audit ["configuration"] ["change"] success "rule.set" "client rule set"
+    INFO Audit ["configuration"] ["change"] success "rule.set"
+    "User {user} set {action} rule {name}" [" on client {client_name}"] " for {duration_ns}"
+    [" as a dry run{dry_run}"]
     RuleSet<'a> {
         name: &'a str as "hypercache.rule.name",
         /// One of: deny, rate, cpu.
@@ -27,7 +29,8 @@ events! {
         ChangeKind::Rule.of(it.name, &format!("RULE SET {}", it.name)).by(it.client, None, it.user)
     });
 
-    INFO Audit ["configuration"] ["change"] success "rule.deleted" "client rule deleted"
+    INFO Audit ["configuration"] ["change"] success "rule.deleted"
+    "User {user} deleted rule {name}"
     RuleDeleted<'a> {
         name: &'a str as "hypercache.rule.name",
         dry_run: bool as "hypercache.rule.dry_run",
@@ -38,7 +41,8 @@ events! {
         ChangeKind::Rule.of(it.name, &format!("RULE DEL {}", it.name)).by(it.client, None, it.user)
     });
 
-    INFO Audit ["configuration"] ["change"] success "rule.expired" "client rule expired"
+    INFO Audit ["configuration"] ["change"] success "rule.expired"
+    "Rule {name} expired"
     RuleExpired<'a> {
         name: &'a str as "hypercache.rule.name",
         dry_run: bool as "hypercache.rule.dry_run",
@@ -48,7 +52,9 @@ events! {
     });
 
     /// A rule's totals on this node: every 10 seconds while they change, and when the rule ends.
-    INFO Node ["configuration"] ["info"] success "rule.applied" "client rule applied"
+    INFO Node ["configuration"] ["info"] success "rule.applied"
+    "Rule {name} has matched {matched}, refused {refused} and delayed {delayed} commands"
+    [" in a dry run{dry_run}"]
     RuleApplied<'a> {
         name: &'a str as "hypercache.rule.name",
         /// One of: deny, rate, cpu.
@@ -62,7 +68,8 @@ events! {
     };
 
     /// The node starts without its rules.
-    WARN Node ["configuration"] ["error"] failure "rule.load_failed" "client rules could not be loaded"
+    WARN Node ["configuration"] ["error"] failure "rule.load_failed"
+    "The client rules in {path} cannot be loaded" [": {message}"]
     RulesUnreadable<'a> {
         path: &'a str as "file.path",
         message: &'a str as "error.message",

@@ -6,7 +6,8 @@ use crate::changes::{ChangeKind, shorten};
 use crate::event::events;
 
 events! {
-    INFO Audit ["configuration"] ["creation"] success "search.index_created" "search index created"
+    INFO Audit ["configuration"] ["creation"] success "search.index_created"
+    "Index {index} of store {store} was created by user {user}"
     IndexCreated<'a> {
         index: &'a str as "hypercache.search.index",
         store: &'a str as "hypercache.store",
@@ -19,7 +20,8 @@ events! {
         .by(it.client, None, it.user);
 
     /// A client ran FT.DROPINDEX, or flushed the store.
-    INFO Audit ["configuration"] ["deletion"] success "search.index_dropped" "search index dropped"
+    INFO Audit ["configuration"] ["deletion"] success "search.index_dropped"
+    "Index {index} of store {store} was dropped by a {reason} of user {user}"
     IndexDropped<'a> {
         index: &'a str as "hypercache.search.index",
         store: &'a str as "hypercache.store",
@@ -34,7 +36,8 @@ events! {
         ChangeKind::Store.of("index", &detail).in_store(it.store, "").by(it.client, None, it.user)
     });
 
-    INFO Node ["database"] ["end"] success "search.index_built" "search index built"
+    INFO Node ["database"] ["end"] success "search.index_built"
+    "Index {index} of store {store} was built with {documents:#} in {duration_ns}"
     IndexBuilt<'a> {
         index: &'a str as "hypercache.search.index",
         documents: u64 as "hypercache.search.documents",

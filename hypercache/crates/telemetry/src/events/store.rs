@@ -8,7 +8,8 @@ use crate::event::events;
 
 events! {
     /// Logged once per sweep for each store in which something expired.
-    DEBUG Node ["database"] ["deletion"] success "expiry.swept" "expired keys removed"
+    DEBUG Node ["database"] ["deletion"] success "expiry.swept"
+    "Expiry removed {keys:#} and {fields:#} from store {store}"
     ExpirySwept<'a> {
         store: &'a str as "hypercache.store",
         keys: u64 as "hypercache.keys",
@@ -22,14 +23,16 @@ events! {
         duration_ns: u64 as "event.duration",
     };
 
-    WARN Node ["database"] ["info"] failure "expiry.overrun" "expiry cycle ran out of time; expired keys are accumulating"
+    WARN Node ["database"] ["info"] failure "expiry.overrun"
+    "The expiry cycle of store {store} ran out of time after {duration_ns}; expired keys are accumulating"
     ExpiryOverrun<'a> {
         store: &'a str as "hypercache.store",
         duration_ns: u64 as "event.duration",
     };
 
     /// Aggregated over a tenth of a second.
-    INFO Node ["database"] ["deletion"] success "store.evicted" "keys evicted"
+    INFO Node ["database"] ["deletion"] success "store.evicted"
+    "Store {store} evicted {keys:#} ({bytes}) by {policy}"
     StoreEvicted<'a> {
         store: &'a str as "hypercache.store",
         policy: &'static str as "hypercache.policy",
@@ -50,7 +53,8 @@ events! {
     };
 
     /// A limit is reached, and no key may be evicted.
-    WARN Node ["database"] ["denied"] failure "store.write_refused" "write rejected: memory limit reached"
+    WARN Node ["database"] ["denied"] failure "store.write_refused"
+    "Store {store} rejected a write for lack of memory ({reason:#})"
     StoreWriteRefused<'a> {
         store: &'a str as "hypercache.store",
         /// One of: store_limit, node_limit, replica_limit, memory_pressure.
@@ -59,7 +63,8 @@ events! {
         limit_bytes: u64 as "hypercache.limit_bytes",
     } => |e| catalogue::WRITES_REFUSED.of(&[e.store, e.reason]).increment(1);
 
-    INFO Audit ["configuration"] ["creation"] success "store.created" "store created"
+    INFO Audit ["configuration"] ["creation"] success "store.created"
+    "Store {store} was created by user {user}"
     StoreCreated<'a> {
         store: &'a str as "hypercache.store",
         /// Its settings.
@@ -71,7 +76,8 @@ events! {
     changes |it| ChangeKind::Store.of("created", "the creation").in_store(it.store, "").by(it.client, None, it.user)
     => |_e| catalogue::STORE_CHANGES.of(&["created"]).increment(1);
 
-    INFO Audit ["configuration"] ["change"] success "store.altered" "store altered"
+    INFO Audit ["configuration"] ["change"] success "store.altered"
+    "Store {store} was altered by user {user}" [": {new}"]
     StoreAltered<'a> {
         store: &'a str as "hypercache.store",
         /// The previous values of the settings that changed.
@@ -86,7 +92,8 @@ events! {
         .by(it.client, None, it.user)
     => |_e| catalogue::STORE_CHANGES.of(&["altered"]).increment(1);
 
-    INFO Audit ["configuration"] ["deletion"] success "store.dropped" "store dropped"
+    INFO Audit ["configuration"] ["deletion"] success "store.dropped"
+    "Store {store} was dropped with {keys:#} by user {user}"
     StoreDropped<'a> {
         store: &'a str as "hypercache.store",
         /// Its settings.
@@ -103,7 +110,8 @@ events! {
     }
     => |_e| catalogue::STORE_CHANGES.of(&["dropped"]).increment(1);
 
-    WARN Audit ["configuration"] ["denied"] failure "store.change_refused" "store change rejected"
+    WARN Audit ["configuration"] ["denied"] failure "store.change_refused"
+    "A change of store {store} by user {user} was rejected" [": {message}"]
     StoreChangeRefused<'a> {
         /// The store, as the client named it.
         store: &'a str as "hypercache.store",
@@ -114,7 +122,9 @@ events! {
     } => |_e| catalogue::STORE_CHANGES.of(&["refused"]).increment(1);
 
     /// One key has a large share of a store's accesses. Logged at most once a minute per store.
-    WARN Node ["database"] ["info"] unknown "key.hot" "hot key detected"
+    WARN Node ["database"] ["info"] unknown "key.hot"
+    "One key has {share} of the accesses to store {store}" [": key {key_text}"] [": key hash {key_hash}"]
+    [": key prefix {key_prefix}"]
     KeyHot<'a> {
         store: &'a str as "hypercache.store",
         /// Its share of the accesses, 0 to 1.

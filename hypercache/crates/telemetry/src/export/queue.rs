@@ -7,7 +7,8 @@ use hypercache_config as config;
 use hypercache_config::otlp::Signal;
 use hypercache_system::background;
 use hypercache_system::background::Yielder;
-use opentelemetry::InstrumentationScope;
+use opentelemetry::trace::Status;
+use opentelemetry::{InstrumentationScope, Value};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SpanData;
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ use crate::export::metrics::Chunk;
 use crate::export::report::{Pending, Reporter};
 use crate::export::request;
 use crate::export::settings::Settings;
+use crate::message::limited;
 use crate::own::{OwnMeters, Reason, Stage};
 
 enum Outgoing {
@@ -27,6 +29,23 @@ enum Outgoing {
     Span(Box<SpanData>, Reason),
     Line(Vec<u8>),
     Metrics(Chunk),
+}
+
+/// Gives a span's texts the limits of log fields, because a client may have chosen them.
+fn truncate_texts(span: &mut SpanData) {
+    let of_events = span.events.events.iter_mut().flat_map(|event| &mut event.attributes);
+    for attribute in span.attributes.iter_mut().chain(of_events) {
+        if let Value::String(text) = &attribute.value
+            && let kept = limited(attribute.key.as_str(), text.as_str())
+            && kept.len() < text.as_str().len()
+        {
+            attribute.value = kept.to_owned().into();
+        }
+    }
+    if let Status::Error { description } = &mut span.status {
+        let length = limited("error.message", description).len();
+        description.to_mut().truncate(length);
+    }
 }
 
 /// The sending side. It never blocks: an item that does not fit is dropped and counted.
@@ -84,8 +103,9 @@ impl ExportQueue {
         Ok(Some(Arc::new(Self { signal, is_http: to.is_http, sender, batch, complete, stop, finished, own })))
     }
 
-    pub(crate) fn push(&self, span: SpanData, reason: Reason) {
+    pub(crate) fn push(&self, mut span: SpanData, reason: Reason) {
         self.offer(1, Some(reason), || {
+            truncate_texts(&mut span);
             if self.is_http {
                 Outgoing::Span(Box::new(span), reason)
             } else {
