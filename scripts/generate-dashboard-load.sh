@@ -13,8 +13,8 @@ Usage: generate-dashboard-load.sh [options] [-- loadgen options]
 
 Sends traffic to the running nodes until you press Ctrl-C, then prints a report.
 
-  --scenario NAME   traffic pattern (default: tour, which exercises every dashboard in turn)
-  --rate N          total requests per second (default: 3000)
+  --scenario NAME   traffic pattern (default: tour, a shop with five incidents)
+  --rate N          total requests per second (default: 1000)
   --connections N   total connections (default: 24)
   --duration TIME   length of one round, such as 90s (default: set by the scenario)
   --repeat N        number of rounds, or forever (default: forever)
@@ -27,7 +27,7 @@ LOADGEN_PASSWORD.
 HELP
 }
 
-scenario=tour rate=3000 connections=24 repeat=forever local=false
+scenario=tour rate=1000 connections=24 repeat=forever local=false
 further=()
 while [ $# -gt 0 ]; do
   case $1 in
@@ -52,7 +52,7 @@ password=${password:-${LOADGEN_PASSWORD:-}}
 
 add_target() { # RESP address, HTTP address
   targets+=(--target "$1")
-  # Only the tour has an HTTP phase, and HTTP requests cannot name a user.
+  # Only the tour has HTTP traffic, and HTTP requests cannot name a user.
   if [ "$scenario" = tour ] && [[ " ${load[*]}" != *" --user"* ]]; then
     targets+=(--http-target "$2")
   fi

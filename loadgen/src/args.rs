@@ -21,7 +21,7 @@ Examples:
   loadgen --scenario page-cache --target 127.0.0.1:8080 --target 127.0.0.1:8081
   loadgen --rate 1000..100000 --duration 2m --html report.html
   loadgen --scenario failover --target 127.0.0.1:8080 --target 127.0.0.1:8081
-  loadgen --scenario incident-hot-key --seed 7     plant an incident for DIAGNOSE to find
+  loadgen --scenario incident-hot-key              plant an incident for DIAGNOSE to find
   loadgen --protocol http --mix get=80,set=20 --rate 2000
   loadgen --scenario tour --http-target 127.0.0.1:9080 --repeat forever --metrics-addr 0.0.0.0:9100
 
@@ -133,7 +133,7 @@ pub struct RunArgs {
     /// Route each request to the key's owner, like a Redis Cluster client; --target is any node's cluster port
     #[arg(long, help_heading = "Target")]
     pub cluster: bool,
-    /// Server address for the HTTP phase of the tour scenario; the phase is skipped without it
+    /// Server address for the HTTP traffic of the tour scenario, which is skipped without it
     #[arg(long, value_name = "HOST:PORT", value_parser = target, help_heading = "Target")]
     pub http_target: Vec<String>,
     /// Protocol to use
@@ -155,8 +155,8 @@ pub struct RunArgs {
     /// Named scenario; `loadgen scenarios` lists them [default: steady]
     #[arg(long, value_name = "NAME", help_heading = "Load")]
     pub scenario: Option<String>,
-    /// Total requests per second (open loop), a linear ramp such as 1000..50000, or max (closed loop); each
-    /// phase of the tour uses a fraction of this rate; in an incident scenario, the rate of the background traffic
+    /// Total requests per second (open loop), a linear ramp such as 1000..50000, or max (closed loop); in the
+    /// tour and the incident scenarios, the rate of the healthy traffic
     #[arg(long, value_name = "N|N..M|max", help_heading = "Load")]
     pub rate: Option<Pace>,
     /// Distribution of request start times in open-loop mode
@@ -219,7 +219,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000), help_heading = "Requests")]
     pub batch: Option<u16>,
     /// Fraction of requests to trace, 0 to 1, using traceparent over HTTP and CLIENT TRACECONTEXT otherwise
-    /// [default: 0, or 0.01 in the tour scenario]
+    /// [default: 0, or up to two per second in the tour scenario]
     #[arg(long, value_name = "SHARE", value_parser = between(0.0, 1.0), help_heading = "Requests")]
     pub traced: Option<f64>,
     /// Write every key once before the run
@@ -231,9 +231,10 @@ pub struct RunArgs {
     /// Number of subscriber connections [default: 1, or 10 in the pubsub scenario]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000), help_heading = "Requests")]
     pub subscribers: Option<u16>,
-    /// Random seed; the same seed generates the same requests
-    #[arg(long, value_name = "N", default_value = "1", help_heading = "Requests")]
-    pub seed: u64,
+    /// Random seed; the same seed generates the same requests. It also gives the services of an incident scenario
+    /// random names [default: 1, with the names of a shop]
+    #[arg(long, value_name = "N", help_heading = "Requests")]
+    pub seed: Option<u64>,
 
     /// Fail if the overall p99 latency exceeds this value
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Thresholds")]
@@ -260,6 +261,12 @@ pub struct RunArgs {
     /// Do not print progress or the results table
     #[arg(long, help_heading = "Output")]
     pub quiet: bool,
+}
+
+impl RunArgs {
+    pub fn seed(&self) -> u64 {
+        self.seed.unwrap_or(1)
+    }
 }
 
 /// Validates a `HOST:PORT` address.

@@ -53,10 +53,7 @@ fn write(page: &mut String, report: &Report) -> std::fmt::Result {
         let (name, limit, reached) = (goal.goal, goal.limit, goal.reached);
         writeln!(page, "<p class=\"{verdict}\">{name} {limit}: {reached:.1}, {verdict}</p>")?;
     }
-    if report.phases.len() > 1 {
-        section(page, &report.total)?;
-    }
-    report.phases.iter().try_for_each(|phase| section(page, phase))?;
+    section(page, &report.phases[0])?;
     writeln!(page, "</body></html>")
 }
 

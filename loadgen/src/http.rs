@@ -13,6 +13,7 @@ use tokio::time::timeout_at;
 
 use crate::client::{LinkError, connect};
 use crate::plan::ClientOptions;
+use crate::trace::Trace;
 
 #[derive(Debug)]
 pub struct HttpConnection {
@@ -40,8 +41,12 @@ impl HttpConnection {
     pub async fn send(
         &mut self,
         mut request: Request<Full<Bytes>>,
+        trace: Option<Trace>,
         deadline: Instant,
     ) -> Result<u16, LinkError> {
+        if let Some(parent) = trace.and_then(|trace| trace.parent().try_into().ok()) {
+            request.headers_mut().insert("traceparent", parent);
+        }
         request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         let result = timeout_at(deadline.into(), async {
             self.sender.ready().await?;

@@ -1,4 +1,4 @@
-//! Scenarios that plant one incident among healthy traffic and report its culprit.
+//! Scenarios that plant incidents among healthy traffic: one in `scenario`, and a series in `tour`.
 //!
 //! `services` defines the simulated applications, `traffic` generates their commands, and `connection` sends them.
 
@@ -7,6 +7,7 @@ mod names;
 pub mod scenario;
 pub mod services;
 pub mod setup;
+pub mod tour;
 mod traffic;
 
 use std::fmt;

@@ -155,12 +155,9 @@ async fn http(
 ) -> Result<(), LinkError> {
     for number in 0..exchange.operations.len() {
         let operation = exchange.operations[number];
-        let mut request = generator.http(operation, &connection.host, &connection.query);
-        if let Some(parent) = exchange.trace.and_then(|trace| trace.parent().try_into().ok()) {
-            request.headers_mut().insert("traceparent", parent);
-        }
+        let request = generator.http(operation, &connection.host, &connection.query);
         exchange.sent += body_bytes(&request);
-        let status = connection.send(request, deadline).await?;
+        let status = connection.send(request, exchange.trace, deadline).await?;
         exchange.received += connection.take_received();
         exchange.responses.push(Response::from_status(operation, status, Instant::now()));
     }
@@ -179,7 +176,7 @@ pub fn evaluate(
     if operation == Operation::Scan {
         generator.set_cursor(next_cursor(raw));
     }
-    let mut response = Response::from_reply(operation, generator.expected_error(), kind, at);
+    let mut response = Response::from_reply(operation, None, kind, at);
     if let Some(fault) = generator.check(number, raw, kind, at) {
         response.verdict = Verdict::Error(fault.label().into());
     }

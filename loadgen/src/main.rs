@@ -1,6 +1,6 @@
 //! A load generator for HyperCache, Redis and Valkey.
 //!
-//! `args` parses the command line, `plan` resolves it into phases, and `run` executes them on `worker` threads.
+//! `args` parses the command line, `plan` resolves it into a phase, and `run` executes that on `worker` threads.
 //! `report`, `table` and `html` present the results, and `compare` compares two reports. `history` is a separate
 //! consistency checker.
 
@@ -80,7 +80,7 @@ fn main() -> ExitCode {
             for (name, about) in scenario::ALL {
                 println!("{name:<19}{about}");
             }
-            println!("\nIncidents for DIAGNOSE, with names generated from --seed:");
+            println!("\nIncidents for DIAGNOSE, in a shop or with random names from --seed:");
             for (name, _, about) in incident::ALL {
                 println!("{name:<27}{about}");
             }
@@ -157,8 +157,10 @@ fn execute(plan: &Plan) -> anyhow::Result<Status> {
         let interrupted = *interrupted.borrow();
         anyhow::Ok((outcome, interrupted))
     })?;
-    let report = Report::new(plan, &outcome.results, interrupted || outcome.error.is_some());
-    if !outcome.results.is_empty() {
+    let has_started = outcome.result.is_some();
+    let report =
+        Report::new(plan, &outcome.result.unwrap_or_default(), interrupted || outcome.error.is_some());
+    if has_started {
         if !plan.args.quiet {
             let table = table::render(&report);
             let is_stdout_taken = plan.args.json.as_deref().is_some_and(output::is_stdout);

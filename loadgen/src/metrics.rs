@@ -88,7 +88,7 @@ fn write_page(page: &mut String, lifetime: &Lifetime, in_flight: i64, target_rat
         page,
         name,
         "gauge",
-        "Target request rate per second; 0 in closed-loop mode and between phases.",
+        "Target request rate per second; 0 in closed-loop mode and between rounds.",
     )?;
     writeln!(page, "{name} {target_rate}")?;
 
@@ -99,7 +99,12 @@ fn write_page(page: &mut String, lifetime: &Lifetime, in_flight: i64, target_rat
 
 fn write_incident(page: &mut String, stats: &Stats) -> std::fmt::Result {
     let name = "loadgen_incident";
-    describe(page, name, "gauge", "1 while a phase causes a problem deliberately; absent otherwise.")?;
+    describe(
+        page,
+        name,
+        "gauge",
+        "1 during a deliberate incident, its remedy and its recovery; absent otherwise.",
+    )?;
     if let Some((phase, description)) = &*stats.incident.lock() {
         writeln!(page, "{name}{{phase=\"{phase}\",description=\"{description}\"}} 1")?;
     }

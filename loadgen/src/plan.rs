@@ -9,6 +9,7 @@ use crate::args::{Length, ProtocolArg, RunArgs};
 use crate::goals::Goals;
 use crate::incident::Planted;
 use crate::incident::services::Service;
+use crate::incident::tour::{self, Act};
 use crate::keys::{KeyChoice, KeySpace};
 use crate::ledger::Strictness;
 use crate::operation::{Mix, Operation};
@@ -58,7 +59,7 @@ impl Stop {
     }
 }
 
-/// A part of a run with one workload.
+/// The workload of a run. Each round repeats it.
 #[derive(Debug, Clone)]
 pub struct Phase {
     pub name: String,
@@ -75,17 +76,9 @@ pub struct Phase {
     /// The pipeline depth.
     pub pipeline: usize,
     pub preload: bool,
-    /// Maximum pipeline depth of the preload.
-    pub preload_pipeline: usize,
     /// The problem that the phase causes deliberately.
     pub incident: Option<&'static str>,
-    /// Whether a culprit runs beside the workload, and gets the remedy of its finding.
-    pub shows_remedy: bool,
-    /// The prefix of keys that the phase must not leave behind. The key pattern follows this prefix.
-    pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
-    /// Whether to request a snapshot before the phase.
-    pub snapshot: bool,
     /// The fraction of pipelines that carry a trace context.
     pub traced: f64,
     pub subscribers: usize,
@@ -93,14 +86,25 @@ pub struct Phase {
     pub services: Vec<Arc<Service>>,
     /// The incident that one of the services causes.
     pub planted: Option<Planted>,
+    /// The incidents that the services of the tour cause in turn.
+    pub acts: Vec<Act>,
+}
+
+impl Phase {
+    /// Replaces the workload by the traffic of these services.
+    pub fn simulate(&mut self, services: Vec<Service>) {
+        self.pace = Pace::PerSecond(services.iter().map(Service::target_rate).sum());
+        self.pipeline = services.iter().map(|service| service.pipeline).max().unwrap_or(1);
+        self.connections = services.iter().map(|service| service.connections).sum();
+        self.services = services.into_iter().map(Arc::new).collect();
+    }
 }
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    pub scenario: String,
     pub protocol: &'static str,
-    pub phases: Vec<Phase>,
-    /// The flags. The flags that shape a phase are already applied to `phases`.
+    pub phase: Phase,
+    /// The flags. The flags that shape the phase are already applied to it.
     pub args: RunArgs,
     pub options: ClientOptions,
     pub threads: usize,
@@ -115,9 +119,19 @@ pub fn resolve(args: RunArgs) -> Result<Plan, String> {
     if let Some(plan) = incident::scenario::resolve(&name, &args) {
         return plan;
     }
-    let drafts = scenario::drafts(&name)
+    if name == tour::NAME {
+        return tour::plan(&args);
+    }
+    let draft = scenario::draft(&name)
         .ok_or_else(|| format!("unknown scenario `{name}`; use one of {}", scenario::names()))?;
-    build_plan(name, drafts, args, Vec::new())
+    if !args.http_target.is_empty() {
+        return Err(
+            "--http-target applies only to the tour scenario; otherwise use --protocol http --target \
+             HOST:PORT"
+                .to_owned(),
+        );
+    }
+    build_plan(draft, args, Vec::new())
 }
 
 /// Builds the plan that replays a recording at `speed` times its original pace, unless `--rate` is given.
@@ -136,37 +150,11 @@ pub fn replay(recording: Recording, speed: f64, args: RunArgs) -> Result<Plan, S
     let run = RunArgs { rate: args.rate.or(Some(Pace::Recorded(speed))), ..args };
     let endless = run.duration.is_none() && run.requests.is_none();
     let run = RunArgs { duration: if endless { Some(Length::Forever) } else { run.duration }, ..run };
-    build_plan("replay".to_owned(), vec![Draft::replay(Arc::new(recording))], run, notes)
+    build_plan(Draft::replay(Arc::new(recording)), run, notes)
 }
 
-/// Applies the flags to a scenario's phases, or explains why they do not fit.
-pub fn build_plan(
-    scenario: String,
-    mut drafts: Vec<Draft>,
-    args: RunArgs,
-    mut notes: Vec<String>,
-) -> Result<Plan, String> {
-    if drafts.len() > 1 {
-        let reason = format!(
-            "with --scenario {scenario}, whose phases set their own values (use --repeat forever for an \
-             endless run)"
-        );
-        refuse(&phase_flags(&args), &reason)?;
-        let whole: Duration = drafts.iter().map(|draft| draft.duration).sum();
-        if matches!(args.duration, Some(Length::For(time)) if time < whole) {
-            drafts.retain(|draft| !draft.is_pause && !draft.shows_remedy);
-        }
-        if args.http_target.is_empty() {
-            drafts.retain(|draft| draft.transport == Transport::Resp);
-            notes.push("skipping the HTTP phase; pass --http-target HOST:PORT to run it".to_owned());
-        }
-    } else if !args.http_target.is_empty() {
-        return Err(
-            "--http-target applies only to the tour scenario; otherwise use --protocol http --target \
-             HOST:PORT"
-                .to_owned(),
-        );
-    }
+/// Applies the flags to a scenario's defaults, or explains why they do not fit.
+pub fn build_plan(draft: Draft, args: RunArgs, mut notes: Vec<String>) -> Result<Plan, String> {
     if args.timeout.is_zero() || args.give_up.is_zero() {
         return Err("--timeout and --give-up must be greater than zero".to_owned());
     }
@@ -175,22 +163,16 @@ pub fn build_plan(
             "--user cannot be used with --protocol http, where the password alone is the token".to_owned()
         );
     }
-    let total: Duration = drafts.iter().map(|draft| draft.duration).sum();
-    let mut phases = Vec::with_capacity(drafts.len());
-    for draft in drafts {
-        phases.push(phase(draft, &args, total, &mut notes)?);
-    }
+    let phase = phase(draft, &args, &mut notes)?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let widest = phases.iter().map(|phase| phase.connections).max().unwrap_or(1);
-    let threads = args.threads.map_or((cores / 2).max(1), usize::from).min(widest);
+    let threads = args.threads.map_or((cores / 2).max(1), usize::from).min(phase.connections);
     Ok(Plan {
-        scenario,
         protocol: match args.protocol {
             ProtocolArg::Resp2 => "resp2",
             ProtocolArg::Resp3 => "resp3",
             ProtocolArg::Http => "http",
         },
-        phases,
+        phase,
         options: ClientOptions {
             resp3: args.protocol == ProtocolArg::Resp3,
             login: args.password.clone().map(|password| (args.user.clone(), password)),
@@ -211,20 +193,6 @@ pub fn refuse(flags: &[(&str, bool)], reason: &str) -> Result<(), String> {
         Some((flag, _)) => Err(format!("{flag} cannot be used {reason}")),
         None => Ok(()),
     }
-}
-
-/// The flags that a multi-phase scenario rejects.
-fn phase_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
-    let mut flags = request_flags(args);
-    flags.extend([
-        ("--requests", args.requests.is_some()),
-        ("--warmup", args.warmup.is_some()),
-        ("--pipeline", args.pipeline.is_some()),
-        ("--protocol http", args.protocol == ProtocolArg::Http),
-        ("--rate max", args.rate == Some(Pace::Max)),
-        ("--duration forever", args.duration == Some(Length::Forever)),
-    ]);
-    flags
 }
 
 /// The flags that a replay rejects.
@@ -256,9 +224,9 @@ pub fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
     ]
 }
 
-fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>) -> Result<Phase, String> {
-    let transport = if args.protocol == ProtocolArg::Http { Transport::Http } else { draft.transport };
-    let stop = stop(&draft, args, total);
+fn phase(draft: Draft, args: &RunArgs, notes: &mut Vec<String>) -> Result<Phase, String> {
+    let transport = if args.protocol == ProtocolArg::Http { Transport::Http } else { Transport::Resp };
+    let stop = stop(&draft, args);
     let pace = pace(&draft, args, stop)?;
     let mix = mix(&draft, args, transport, notes)?;
     let (count, choice) = (args.keys.unwrap_or(draft.keys), args.key_dist.unwrap_or(draft.key_dist));
@@ -296,14 +264,13 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
     Ok(Phase {
         name: draft.name.to_owned(),
         transport,
-        targets: targets(args, transport, draft.transport),
+        targets: targets(args, transport),
         workload: Arc::new(Workload {
             mix,
             keys,
             values,
             ttl: args.ttl.unwrap_or(draft.ttl),
             batch,
-            expected_error: draft.expected_error,
             verify,
             recording: draft.recording,
             began: Instant::now(),
@@ -315,50 +282,40 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         connections,
         pipeline: if transport == Transport::Http { 1 } else { pipeline },
         preload: args.preload.unwrap_or(draft.preload),
-        preload_pipeline: draft.preload_pipeline,
-        incident: draft.incident,
-        shows_remedy: draft.shows_remedy,
-        leftovers: draft.leftovers,
+        incident: None,
         store: draft.store,
-        snapshot: draft.snapshot,
-        traced: args.traced.unwrap_or(draft.traced),
+        traced: args.traced.unwrap_or(0.0),
         subscribers: args.subscribers.map_or(draft.subscribers, usize::from),
         services: Vec::new(),
         planted: None,
+        acts: Vec::new(),
     })
 }
 
 fn values(draft: &Draft, args: &RunArgs) -> Result<Values, String> {
     match &args.value_file {
         Some(file) => Values::from_file(file),
-        None => Ok(Values::new(args.value_size.unwrap_or(draft.value_size), args.seed)),
+        None => Ok(Values::new(args.value_size.unwrap_or(draft.value_size), args.seed())),
     }
 }
 
-fn stop(draft: &Draft, args: &RunArgs, total: Duration) -> Stop {
+fn stop(draft: &Draft, args: &RunArgs) -> Stop {
     match (args.requests, args.duration) {
         (Some(requests), _) => Stop::Requests(requests),
         (None, Some(Length::Forever)) => Stop::Never,
-        // Divide the given duration among the phases in proportion to their default durations.
-        (None, Some(Length::For(time))) => {
-            Stop::After(time.mul_f64(draft.duration.as_secs_f64() / total.as_secs_f64()))
-        }
+        (None, Some(Length::For(time))) => Stop::After(time),
         (None, None) => Stop::After(draft.duration),
     }
 }
 
 fn pace(draft: &Draft, args: &RunArgs, stop: Stop) -> Result<Pace, String> {
-    Ok(match args.rate {
-        None => Pace::PerSecond(scaled(scenario::RATE_DEFAULT, draft.rate_share)),
-        Some(Pace::PerSecond(rate)) => Pace::PerSecond(scaled(rate, draft.phase_share)),
+    match args.rate {
+        None => Ok(Pace::PerSecond((scenario::RATE_DEFAULT as f64 * draft.rate_share).round() as u64)),
         Some(Pace::Ramp(..)) if !matches!(stop, Stop::After(_)) => {
-            return Err("a --rate ramp requires a finite --duration".to_owned());
+            Err("a --rate ramp requires a finite --duration".to_owned())
         }
-        Some(Pace::Ramp(from, to)) => {
-            Pace::Ramp(scaled(from, draft.phase_share), scaled(to, draft.phase_share))
-        }
-        Some(pace @ (Pace::Recorded(_) | Pace::Max)) => pace,
-    })
+        Some(pace) => Ok(pace),
+    }
 }
 
 /// Resolves the mix. With `--cluster`, cross-slot operations are dropped from a scenario and rejected in `--mix`.
@@ -437,27 +394,22 @@ fn check_http(mix: &Mix, args: &RunArgs) -> Result<(), String> {
     Ok(())
 }
 
-fn targets(args: &RunArgs, transport: Transport, drafted: Transport) -> Arc<[String]> {
-    let (given, default) = match transport {
-        Transport::Resp => (&args.target, "127.0.0.1:8080"),
-        Transport::Http if drafted == Transport::Http => (&args.http_target, "127.0.0.1:9080"),
-        Transport::Http => (&args.target, "127.0.0.1:9080"),
+fn targets(args: &RunArgs, transport: Transport) -> Arc<[String]> {
+    let default = match transport {
+        Transport::Resp => "127.0.0.1:8080",
+        Transport::Http => "127.0.0.1:9080",
     };
-    if given.is_empty() { Arc::new([default.to_owned()]) } else { given.clone().into() }
-}
-
-fn scaled(rate: u64, share: f64) -> u64 {
-    ((rate as f64 * share).round() as u64).max(1)
+    if args.target.is_empty() { Arc::new([default.to_owned()]) } else { args.target.clone().into() }
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use clap::Parser;
 
     use super::*;
     use crate::args::Args;
 
-    fn plan(line: &str) -> Result<Plan, String> {
+    pub fn plan(line: &str) -> Result<Plan, String> {
         let words = std::iter::once("loadgen").chain(line.split_whitespace());
         resolve(Args::try_parse_from(words).unwrap().run)
     }
@@ -466,35 +418,11 @@ mod tests {
     fn flags_change_the_scenario() {
         let plan =
             plan("--rate 500 --keys 7 --connections 3 --duration 2s --pipeline 4 --preload=false").unwrap();
-        let phase = &plan.phases[0];
+        let phase = &plan.phase;
         assert_eq!(phase.pace, Pace::PerSecond(500));
         assert_eq!((phase.connections, phase.pipeline, phase.workload.keys.count), (3, 4, 7));
         assert_eq!((phase.stop, phase.preload), (Stop::After(Duration::from_secs(2)), false));
         assert_eq!(&*phase.targets, ["127.0.0.1:8080"]);
-    }
-
-    #[test]
-    fn the_tour_divides_its_duration_and_needs_a_target_for_http() {
-        let without = plan("--scenario tour").unwrap();
-        assert!(without.phases.iter().all(|phase| phase.transport == Transport::Resp));
-        assert!(without.notes[0].contains("--http-target"));
-        let with = plan("--scenario tour --http-target h:1 --duration 10s").unwrap();
-        assert_eq!(with.phases.iter().filter(|phase| phase.transport == Transport::Http).count(), 1);
-        let total: Duration = with
-            .phases
-            .iter()
-            .map(|phase| match phase.stop {
-                Stop::After(time) => time,
-                other => panic!("{other:?}"),
-            })
-            .sum();
-        assert!(total.abs_diff(Duration::from_secs(10)) < Duration::from_millis(1));
-        let pauses = |plan: &Plan| plan.phases.iter().any(|phase| phase.name.starts_with("recovery"));
-        assert!(
-            pauses(&without) && !pauses(&with) && pauses(&plan("--scenario tour --duration 1h").unwrap())
-        );
-        let remedies = |plan: &Plan| plan.phases.iter().filter(|phase| phase.shows_remedy).count();
-        assert_eq!((remedies(&without), remedies(&with)), (1, 0));
     }
 
     #[test]
@@ -529,9 +457,9 @@ mod tests {
     fn every_scenario_resolves_for_resp_and_many_for_http() {
         let mut over_http = 0;
         for (name, _) in scenario::ALL {
-            plan(&format!("--scenario {name}")).unwrap();
+            assert_eq!(plan(&format!("--scenario {name}")).unwrap().phase.name, *name);
             if let Ok(plan) = plan(&format!("--scenario {name} --protocol http")) {
-                assert_eq!(&*plan.phases[0].targets, ["127.0.0.1:9080"]);
+                assert_eq!(&*plan.phase.targets, ["127.0.0.1:9080"]);
                 over_http += 1;
             }
         }
@@ -549,9 +477,9 @@ mod tests {
             replay(recording, 2.0, Args::try_parse_from(words).unwrap().run)
         };
         let plan = replay("").unwrap();
-        let phase = &plan.phases[0];
+        let phase = &plan.phase;
         assert_eq!((phase.pace, phase.stop, phase.connections), (Pace::Recorded(2.0), Stop::Never, 2));
-        assert_eq!(replay("--rate max --pipeline 4").unwrap().phases[0].pace, Pace::Max);
+        assert_eq!(replay("--rate max --pipeline 4").unwrap().phase.pace, Pace::Max);
         for line in ["--mix get=1", "--scenario tour", "--protocol http", "--pipeline 4"] {
             assert!(replay(line).is_err(), "{line}");
         }

@@ -18,6 +18,8 @@ use crate::worker::Job;
 /// The maximum size of a pipeline, unless a single value is larger.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
+const PIPELINE_MAX: usize = 256;
+
 /// The targets that each need a preload.
 pub fn independent_targets<'p>(phase: &'p Phase, options: &ClientOptions) -> &'p [String] {
     if options.cluster { &phase.targets[..1] } else { &phase.targets }
@@ -33,7 +35,7 @@ pub async fn preload(
     let mut workload = Workload::clone(&phase.workload);
     workload.mix = "set".parse().expect("the operation exists");
     workload.keys.choice = KeyChoice::Sequential;
-    let group = (GROUP_BYTES / workload.values.size().max().max(1)).clamp(1, phase.preload_pipeline);
+    let group = (GROUP_BYTES / workload.values.size().max().max(1)).clamp(1, PIPELINE_MAX);
     let workload = Arc::new(workload);
     let mut errors = BTreeMap::new();
     // Without `--cluster`, the targets may be independent servers, so each gets every key.

@@ -1,4 +1,4 @@
-//! Prepares the servers for a phase: creates its store, requests a snapshot, and deletes leftover keys.
+//! Prepares the servers for a phase: finds those that are reachable, and creates its stores.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,9 +10,7 @@ use tokio::time::timeout;
 
 use crate::client::{LinkError, RespConnection};
 use crate::incident;
-use crate::link::Link;
 use crate::plan::{ClientOptions, Phase, Plan, Transport};
-use crate::preload::independent_targets;
 
 /// The connect timeout for a server that was reachable earlier.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,7 +27,7 @@ pub struct DedicatedStore {
 
 /// Removes unreachable targets from the phase, unless all are unreachable.
 ///
-/// Applies after the first phase: a user who stops one node wants to see the others continue. Each later phase tries
+/// Applies after the first round: a user who stops one node wants to see the others continue. Each later round tries
 /// all targets again.
 pub async fn with_reachable_targets(phase: &Phase) -> Phase {
     let mut reachable = Vec::new();
@@ -42,27 +40,23 @@ pub async fn with_reachable_targets(phase: &Phase) -> Phase {
     Phase { targets, ..phase.clone() }
 }
 
-/// Returns the client options for `phase`, creating its dedicated store if necessary. All phases share one store if the
-/// user chose one, or if the server has no named stores, like Redis.
+/// Returns the client options for `phase`, creating its dedicated store if necessary. It has none if the user chose
+/// a store, or if the server has no named stores, like Redis.
 pub async fn options(
     plan: &Plan,
-    phase: &Phase,
+    phase: &mut Phase,
     interrupted: &watch::Receiver<bool>,
 ) -> Result<ClientOptions, LinkError> {
     incident::setup::create_stores(plan, phase, interrupted).await?;
     let usual = &plan.options;
     let mut own = phase.store.filter(|_| usual.store.is_none());
-    if phase.transport == Transport::Http || (own.is_none() && !phase.snapshot) {
+    if phase.transport == Transport::Http || own.is_none() {
         return Ok(usual.clone());
     }
     let until = Instant::now() + plan.args.wait;
     for target in phase.targets.iter() {
         let mut connection = open(target, plan, until, interrupted).await?;
         let deadline = Instant::now() + plan.args.timeout;
-        if phase.snapshot {
-            // A server rejects this if persistence is off or a snapshot is in progress.
-            accepts(&mut connection, &["BGSAVE"], deadline).await?;
-        }
         if let Some(store) = own {
             let exists = ensure_store(&mut connection, store.name, store.settings, deadline).await?;
             own = own.filter(|_| exists);
@@ -70,33 +64,6 @@ pub async fn options(
     }
     let store = own.map(|own| own.name.to_owned()).or_else(|| usual.store.clone());
     Ok(ClientOptions { store, ..usual.clone() })
-}
-
-/// Deletes the keys that `phase` must not leave behind. It does nothing where the phase's store cannot be selected, or
-/// a server is unreachable or refuses: the phase itself reports that.
-pub async fn delete_leftovers(plan: &Plan, phase: &Phase) {
-    let Some(prefix) = phase.leftovers else { return };
-    let store = plan.options.store.clone().or_else(|| phase.store.map(|own| own.name.to_owned()));
-    let options = ClientOptions { store, ..plan.options.clone() };
-    let keys = &phase.workload.keys;
-    for target in independent_targets(phase, &options) {
-        let deadline = Instant::now() + plan.args.timeout;
-        if let Some(name) = options.store.as_ref().filter(|_| plan.options.store.is_none())
-            && let Ok(mut connection) = RespConnection::open(target, &plan.options, deadline).await
-            && matches!(lacks_store(&mut connection, name, deadline).await, Ok(true))
-        {
-            continue;
-        }
-        let Ok(mut link) = Link::open(phase.transport, target, &options, deadline).await else { continue };
-        // One at a time, because a cluster client cannot delete the keys of several slots.
-        for number in 0..keys.count {
-            let mut key = Vec::new();
-            keys.pattern.write(prefix.as_bytes(), number, &mut key);
-            if link.require("DEL", &[b"DEL", &key], Instant::now() + plan.args.timeout).await.is_err() {
-                break;
-            }
-        }
-    }
 }
 
 /// Connects, retrying until `until`.
@@ -145,6 +112,19 @@ pub async fn ensure_store(
         }
     }
     Ok(true)
+}
+
+/// Waits at most `patience` for a store that another node has created. Creating it again would log an error.
+pub async fn await_store(
+    connection: &mut RespConnection,
+    name: &str,
+    patience: Duration,
+) -> Result<(), LinkError> {
+    let until = Instant::now() + patience;
+    while Instant::now() < until && lacks_store(connection, name, Instant::now() + patience).await? {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Whether the server lists its stores, and this one is not among them. A `SELECT` that fails would count as a client

@@ -1,129 +1,92 @@
-//! The tour's remedy: a client runs an expensive script in a loop, and an operator applies the rule that `DIAGNOSE` offers.
+//! The operator of the tour: marks each incident and its remedy, and applies the rules that `DIAGNOSE` offers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use hypercache_protocol::resp::frame::{Frame, Kind};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until, timeout_at};
 
 use crate::client::RespConnection;
 use crate::plan::ClientOptions;
 use crate::progress::Progress;
 use crate::worker::Job;
 
-/// The client name of the culprit.
-const CULPRIT: &str = "tour-report";
-
-/// A script of 3 ms on any machine: long enough to be expensive, and short enough for a rule's delay to limit.
-const SCRIPT: &[u8] = b"local finish = os.clock() + 0.003 repeat until os.clock() > finish";
-
-/// The culprit pauses for this multiple of a script's duration, which leaves it a third of a core.
-const PAUSE_FACTOR: u32 = 2;
-
-/// The culprit's longest pause, so that a rule's delay is not multiplied.
-const PAUSE_MAX: Duration = Duration::from_millis(10);
-
-/// The rule outlasts the phase, but expires before the next round even if the tour is killed.
-const RULE_DURATION: &str = "2m";
-
 /// The interval between the operator's `DIAGNOSE` commands.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How many times the operator sees the finding before applying its remedy, so that the history and the dashboards show
-/// the finding.
-const SIGHTINGS: u32 = 8;
-
-/// Starts the culprit and the operator, if the phase shows a remedy. Dropping the set stops them.
-pub fn start(job: &Arc<Job>, progress: &Progress) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    if job.phase.shows_remedy {
-        let (job, progress) = (Arc::clone(job), progress.clone());
-        tasks.spawn(async move {
-            let note = |text: &str| progress.note(&format!("{}: {text}", job.phase.name));
-            let (target, options) = (&job.phase.targets[0], &job.options);
-            let demo = Demo { target, options, timeout: job.timeout, interval: POLL_INTERVAL, note: &note };
-            demo.run().await;
-        });
-    }
+/// Follows the acts of a round that begins at `start`. Dropping the set stops that.
+pub fn start(job: &Arc<Job>, start: Instant, progress: &Progress) -> JoinSet<()> {
+    let (job, progress, mut tasks) = (Arc::clone(job), progress.clone(), JoinSet::new());
+    tasks.spawn(async move {
+        for act in &job.phase.acts {
+            let note = |text: &str| progress.note(&format!("{}: {text}", act.kind));
+            let mark = |description| {
+                *job.stats.incident.lock() = Some((act.kind.to_owned(), description));
+                note(description);
+            };
+            let [problem, remedy, end] = act.times.map(|time| start + time);
+            sleep_until(problem.into()).await;
+            mark(act.problem);
+            sleep_until(remedy.into()).await;
+            let operator =
+                Operator { targets: &job.phase.targets, options: &job.options, timeout: job.timeout };
+            match act.limited_client {
+                None => mark(act.remedy),
+                Some(client) => match timeout_at(end.into(), operator.limit(client, end)).await {
+                    Ok(Ok(rule)) => {
+                        mark(act.remedy);
+                        note(&rule);
+                    }
+                    Ok(Err(error)) => note(&format!("skipping the remedy: {error}")),
+                    Err(_) => note(&format!("skipping the remedy: DIAGNOSE offers no rule for {client}")),
+                },
+            }
+            sleep_until(end.into()).await;
+            *job.stats.incident.lock() = None;
+        }
+    });
     tasks
 }
 
-struct Demo<'a> {
-    target: &'a str,
+struct Operator<'a> {
+    targets: &'a [String],
     options: &'a ClientOptions,
     timeout: Duration,
-    /// The interval between `DIAGNOSE` commands.
-    interval: Duration,
-    note: &'a (dyn Fn(&str) + Sync),
 }
 
-impl Demo<'_> {
-    /// Runs until an error occurs. The culprit continues after its finding has ended, so that only the rule ends the harm.
-    async fn run(&self) {
-        let scripts = AtomicU64::new(0);
-        if let Err(error) = tokio::try_join!(self.operate(&scripts), self.offend(&scripts)) {
-            (self.note)(&format!("skipping the remedy: {error}"));
-        }
-    }
-
+impl Operator<'_> {
     fn deadline(&self) -> Instant {
         Instant::now() + self.timeout
     }
 
-    /// Runs the script in a loop, and counts its successful runs in `scripts`.
-    async fn offend(&self, scripts: &AtomicU64) -> anyhow::Result<()> {
-        let options = ClientOptions { name: Some(CULPRIT.to_owned()), ..self.options.clone() };
-        let mut connection = RespConnection::open(self.target, &options, self.deadline()).await?;
+    /// Waits until `DIAGNOSE` offers a rule for `client`, and applies it until `end`, so that it expires even if the
+    /// tour is killed. Returns the command.
+    async fn limit(&self, client: &str, end: Instant) -> anyhow::Result<String> {
+        let mut connection = self.connect().await?;
         loop {
-            let began = Instant::now();
-            connection.require("EVAL", &[b"EVAL", SCRIPT, b"0"], self.deadline()).await?;
-            scripts.fetch_add(1, Ordering::Relaxed);
-            sleep((began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
-        }
-    }
-
-    /// Waits for the culprit's finding, applies its remedy, and waits for the finding to end.
-    async fn operate(&self, scripts: &AtomicU64) -> anyhow::Result<()> {
-        let mut connection = RespConnection::open(self.target, self.options, self.deadline()).await?;
-        let began = Instant::now();
-        let mut sightings = 0;
-        let finding = loop {
-            if let Some(finding) = self.next_finding(&mut connection).await? {
-                sightings += 1;
-                if sightings == SIGHTINGS {
-                    break finding;
-                }
+            let report = connection.query(&[b"DIAGNOSE"], self.deadline()).await?;
+            if let Frame::Error(reply) = &report {
+                bail!("the server rejected DIAGNOSE: {}", String::from_utf8_lossy(reply));
             }
-        };
-        let rate = |since: Instant| scripts.swap(0, Ordering::Relaxed) as f64 / since.elapsed().as_secs_f64();
-        let before = rate(began);
-        (self.note)(&format!("DIAGNOSE reports: {}", text(&finding, "headline").unwrap_or(CULPRIT)));
-        let line = own_remedy(&finding).with_context(|| format!("DIAGNOSE offers no rule for {CULPRIT}"))?;
-        (self.note)(&format!("DIAGNOSE offers: {line}"));
-        let (rule, _) = line.rsplit_once(" FOR ").context("the rule has no duration")?;
-        self.apply(&mut connection, &format!("{rule} FOR {RULE_DURATION}")).await?;
-        (self.note)(&format!("applied that rule for {RULE_DURATION}"));
-        let applied = Instant::now();
-        while self.next_finding(&mut connection).await?.is_some() {}
-        let (seconds, after) = (applied.elapsed().as_secs(), rate(applied));
-        (self.note)(&format!(
-            "the finding ended after {seconds} s; {CULPRIT} runs {after:.0} scripts per second instead of {before:.0}"
-        ));
-        Ok(())
+            if let Some(offer) = remedy_for(client, &report) {
+                let (rule, _) = offer.rsplit_once(" FOR ").context("the rule has no duration")?;
+                let line =
+                    format!("{rule} FOR {}s", end.saturating_duration_since(Instant::now()).as_secs() + 1);
+                return self.apply(&mut connection, &line).await.map(|()| line);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
-    /// Waits for one interval, and returns the culprit's finding if `DIAGNOSE` lists it.
-    async fn next_finding(&self, connection: &mut RespConnection) -> anyhow::Result<Option<Frame>> {
-        sleep(self.interval).await;
-        let report = connection.query(&[b"DIAGNOSE"], self.deadline()).await?;
-        if let Frame::Error(reply) = &report {
-            bail!("the server rejected DIAGNOSE: {}", String::from_utf8_lossy(reply));
+    async fn connect(&self) -> anyhow::Result<RespConnection> {
+        for target in self.targets {
+            if let Ok(connection) = RespConnection::open(target, self.options, self.deadline()).await {
+                return Ok(connection);
+            }
         }
-        let Some(Frame::Array(findings)) = field(&report, "findings") else { return Ok(None) };
-        Ok(findings.iter().find(|finding| text(finding, "culprit") == Some(CULPRIT)).cloned())
+        bail!("no target accepts a connection")
     }
 
     /// Sends `line` as an inline command, which the server unquotes as `redis-cli` does.
@@ -139,11 +102,13 @@ impl Demo<'_> {
     }
 }
 
-/// The finding's remedy, if the remedy is a rule for the culprit alone. The tour must not limit other clients of the
-/// server.
-fn own_remedy(finding: &Frame) -> Option<&str> {
-    let rule = field(field(finding, "remedy-details")?, "rule")?;
-    text(finding, "remedy").filter(|_| text(rule, "client-name") == Some(CULPRIT))
+/// The first remedy that is a rule for `client` alone. The tour must not limit other clients of the server.
+fn remedy_for<'f>(client: &str, report: &'f Frame) -> Option<&'f str> {
+    let Frame::Array(findings) = field(report, "findings")? else { return None };
+    findings.iter().find_map(|finding| {
+        let rule = field(field(finding, "remedy-details")?, "rule")?;
+        text(finding, "remedy").filter(|_| text(rule, "client-name") == Some(client))
+    })
 }
 
 /// A field of a map, which RESP2 sends as a flat array.

@@ -10,7 +10,7 @@ use crate::goals::Status;
 use crate::histogram::Latency;
 use crate::incident::Planted;
 use crate::operation::Operation;
-use crate::plan::Plan;
+use crate::plan::{Phase, Plan};
 use crate::run::PhaseResult;
 use crate::schedule::Pace;
 use crate::tally::Tally;
@@ -32,27 +32,26 @@ pub struct Report {
     pub interrupted: bool,
     /// The incident that an `incident-…` scenario planted.
     pub incident: Option<Planted>,
-    /// The sum of all phases.
     pub total: Section,
-    pub phases: Vec<Section>,
+    /// The same results under the scenario's name, with their timeline.
+    pub phases: [Section; 1],
     pub goals: Vec<goals::Outcome>,
     /// Whether every threshold was met.
     pub met: bool,
 }
 
-/// The results of one phase, or the total.
+/// The results of all rounds.
 #[derive(Debug, Serialize)]
 pub struct Section {
-    /// Name of the phase, or `total`.
+    /// Name of the scenario, or `total`.
     pub name: String,
-    /// `resp` or `http`. The total may be `mixed`.
+    /// `resp` or `http`.
     #[serde(rename = "door")]
     pub transport: &'static str,
-    /// The total has the maximum of any phase.
     pub connections: usize,
-    /// The pipeline depth. The total has the maximum of any phase.
+    /// The pipeline depth.
     pub pipeline: usize,
-    /// `constant`, `ramp`, `recorded` or `max` (closed loop). The total may be `mixed`.
+    /// `constant`, `ramp`, `recorded` or `max` (closed loop).
     pub pace: &'static str,
     /// The mean target rate per second. `None` for a closed loop or recorded timing.
     pub rate_asked: Option<f64>,
@@ -145,58 +144,35 @@ impl From<&Latency> for Quantiles {
 }
 
 impl Report {
-    pub fn new(plan: &Plan, results: &[PhaseResult], interrupted: bool) -> Self {
-        let mut all = Tally::default();
-        let mut elapsed = Duration::ZERO;
-        let mut phases = Vec::with_capacity(results.len());
-        for result in results {
-            all.add(&result.tally);
-            elapsed += result.elapsed;
-            phases.push(phase_section(plan, result));
-        }
-        let (mut total, latency) = section("total", &all, elapsed);
-        total.connections = phases.iter().map(|phase| phase.connections).max().unwrap_or(0);
-        total.pipeline = phases.iter().map(|phase| phase.pipeline).max().unwrap_or(0);
-        let common = |label: fn(&Section) -> &'static str| match phases.as_slice() {
-            [] => "none",
-            [first, rest @ ..] if rest.iter().all(|phase| label(phase) == label(first)) => label(first),
-            _ => "mixed",
-        };
-        total.transport = common(|phase| phase.transport);
-        let asked = |phase: &Section| phase.rate_asked.map(|rate| rate * phase.elapsed_seconds);
-        total.rate_asked = phases
-            .iter()
-            .map(asked)
-            .sum::<Option<f64>>()
-            .filter(|_| !elapsed.is_zero())
-            .map(|requests| requests / elapsed.as_secs_f64());
-        total.pace = common(|phase| phase.pace);
+    pub fn new(plan: &Plan, result: &PhaseResult, interrupted: bool) -> Self {
+        let (total, latency) = phase_section("total", &plan.phase, result);
+        let (mut phase, _) = phase_section(&plan.phase.name, &plan.phase, result);
+        phase.timeline.clone_from(&result.timeline);
         let mut goals = plan.goals.evaluate(latency.quantile(0.99), total.errors, total.rate_reached);
         goals.extend(total.verified.as_ref().map(|verified| goals::verified(verified.faults)));
-        let mut targets: Vec<String> = plan.phases.iter().flat_map(|p| p.targets.iter().cloned()).collect();
+        let mut targets = plan.phase.targets.to_vec();
         targets.sort_unstable();
         targets.dedup();
         Self {
             version: env!("CARGO_PKG_VERSION"),
             ended_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
-            scenario: plan.scenario.clone(),
+            scenario: plan.phase.name.clone(),
             protocol: plan.protocol,
             targets,
-            seed: plan.args.seed,
+            seed: plan.args.seed(),
             threads: plan.threads,
             interrupted,
-            incident: plan.phases.iter().find_map(|phase| phase.planted.clone()),
+            incident: plan.phase.planted.clone(),
             met: goals::status(&goals) == Status::Met,
             total,
-            phases,
+            phases: [phase],
             goals,
         }
     }
 }
 
-fn phase_section(plan: &Plan, result: &PhaseResult) -> Section {
-    let phase = &plan.phases[result.phase];
-    let (mut section, _) = section(&phase.name, &result.tally, result.elapsed);
+fn phase_section(name: &str, phase: &Phase, result: &PhaseResult) -> (Section, Latency) {
+    let (mut section, latency) = section(name, &result.tally, result.elapsed);
     section.connections = phase.connections;
     section.pipeline = phase.pipeline;
     section.transport = phase.transport.name();
@@ -207,8 +183,7 @@ fn phase_section(plan: &Plan, result: &PhaseResult) -> Section {
         Pace::Max => "max",
     };
     section.rate_asked = phase.pace.mean();
-    section.timeline.clone_from(&result.timeline);
-    section
+    (section, latency)
 }
 
 /// Builds a section from a tally. Also returns the merged latencies of all operations.
@@ -293,8 +268,8 @@ mod tests {
         }
         tally.record(&Response::failed(Operation::Set, "TIMEOUT", start), Duration::from_millis(1), 1);
         tally.unanswered = 1;
-        let result = PhaseResult { phase: 0, elapsed: Duration::from_secs(2), tally, timeline: Vec::new() };
-        serde_json::to_value(Report::new(&plan, &[result], false)).unwrap()
+        let result = PhaseResult { elapsed: Duration::from_secs(2), tally, timeline: Vec::new() };
+        serde_json::to_value(Report::new(&plan, &result, false)).unwrap()
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub const CHANNEL: &[u8] = b"loadgen:news";
 const BACKLOG: &[u8] = b"-1000";
 
 /// In seconds.
-const BLPOP_TIMEOUT: &[u8] = b"0.05";
+pub const BLPOP_TIMEOUT: &[u8] = b"0.05";
 
 /// The number of sorted sets that members are spread over.
 const LEADERBOARDS: u64 = 16;
@@ -40,7 +40,7 @@ const LEADERBOARDS: u64 = 16;
 const POINTS_MAX: u64 = 100;
 
 /// A script that increments a counter, which expires when idle.
-const COUNTER: &[u8] =
+pub const COUNTER: &[u8] =
     b"local count = redis.call('INCR', KEYS[1]) redis.call('EXPIRE', KEYS[1], 60) return count";
 
 /// A script that computes for more than 10 ms.
@@ -54,8 +54,6 @@ pub struct Workload {
     pub ttl: Ttl,
     /// Keys per `MGET` or `MSET`.
     pub batch: usize,
-    /// An error code that the workload causes deliberately, in addition to the operations that always fail.
-    pub expected_error: Option<&'static str>,
     pub verify: Option<Strictness>,
     /// Commands to replay instead of the mix.
     pub recording: Option<Arc<Recording>>,
@@ -146,10 +144,6 @@ impl Generator {
     /// See [`Ledger::take_results`]. Returns `None` if verification is off.
     pub fn take_results(&mut self) -> Option<(u64, Vec<String>)> {
         self.ledger.as_mut().map(Ledger::take_results)
-    }
-
-    pub fn expected_error(&self) -> Option<&'static str> {
-        self.workload.expected_error
     }
 
     pub fn set_cursor(&mut self, cursor: u64) {
@@ -259,9 +253,7 @@ impl Generator {
                 argument(out, &self.key);
             }
             Operation::Publish => {
-                command(out, 3, b"PUBLISH");
-                argument(out, CHANNEL);
-                message(out, workload.began.elapsed(), workload.values.pick(&mut self.rng));
+                write_publish(out, CHANNEL, workload.began.elapsed(), workload.values.pick(&mut self.rng));
             }
             Operation::Eval => {
                 self.draw_key(b"counter:");
@@ -403,8 +395,10 @@ fn number(out: &mut Vec<u8>, number: u64) {
     argument(out, itoa::Buffer::new().format(number).as_bytes());
 }
 
-/// Appends a message that starts with its send time, in nanoseconds since `Workload::began`.
-fn message(out: &mut Vec<u8>, sent: Duration, text: &[u8]) {
+/// Appends a `PUBLISH` of a message that starts with its send time, in nanoseconds since `Workload::began`.
+pub fn write_publish(out: &mut Vec<u8>, channel: &[u8], sent: Duration, text: &[u8]) {
+    command(out, 3, b"PUBLISH");
+    argument(out, channel);
     let mut buffer = itoa::Buffer::new();
     let sent = buffer.format(u64::try_from(sent.as_nanos()).unwrap_or(u64::MAX));
     write_header(out, b'$', (sent.len() + 1 + text.len()) as i64);
@@ -445,7 +439,6 @@ pub mod tests {
             values: Values::new("3".parse().unwrap(), 1),
             ttl: ttl.parse().unwrap(),
             batch: 2,
-            expected_error: None,
             verify: None,
             recording: None,
             began: Instant::now(),
@@ -491,7 +484,7 @@ pub mod tests {
         assert_eq!(sent(&mut generator, Operation::Zrevrank), ["ZREVRANK", "board:0", "k0"]);
         assert_eq!(sent(&mut generator, Operation::Eval)[2..], ["1", "counter:k0"]);
         assert_eq!(sent(&mut generator, Operation::Answer)[..2], ["HSET", "answer:k0"]);
-        assert_eq!(sent(&mut generator, Operation::Knn)[..2], ["FT.SEARCH", "loadgen"]);
+        assert_eq!(sent(&mut generator, Operation::Knn)[..2], ["FT.SEARCH", "answers"]);
         let message = &sent(&mut generator, Operation::Publish)[2];
         assert!(sent_at(message.as_bytes()).unwrap() <= generator.workload.began.elapsed());
         assert_eq!(message.split(':').nth(1).unwrap().len(), 3);

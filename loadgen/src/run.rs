@@ -1,4 +1,4 @@
-//! Runs the phases of a plan in order.
+//! Runs the rounds of a plan.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,6 @@ use crate::schedule::Pace;
 use crate::tally::{Stats, Tally};
 use crate::timeline::{Point, Timeline};
 use crate::trace::Tracer;
-use crate::values::Ttl;
 use crate::worker::{Event, Job, Signal};
 use crate::{incident, prepare, remedy, semantic, subscriber, timeline, worker};
 
@@ -25,10 +24,8 @@ const TICK: Duration = Duration::from_millis(500);
 const LEAD: Duration = Duration::from_millis(5);
 
 /// The results of a phase, summed over its repetitions.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PhaseResult {
-    /// The index in the plan.
-    pub phase: usize,
     /// The measured time.
     pub elapsed: Duration,
     pub tally: Tally,
@@ -39,13 +36,13 @@ pub struct PhaseResult {
 /// The results of a run, which are partial if it ended early.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The phases that ran at least in part.
-    pub results: Vec<PhaseResult>,
+    /// `None` if the first round never started.
+    pub result: Option<PhaseResult>,
     /// Why the run ended early, such as a server that was unreachable or rejected the client.
     pub error: Option<String>,
 }
 
-/// Runs all phases as often as the plan says, or until interrupted.
+/// Runs the phase as often as the plan says, or until interrupted.
 pub async fn run(
     plan: &Plan,
     stats: &Arc<Stats>,
@@ -53,75 +50,51 @@ pub async fn run(
     interrupted: &watch::Receiver<bool>,
     tracer: &Tracer,
 ) -> Outcome {
-    let mut results: Vec<PhaseResult> = Vec::new();
+    let mut outcome = Outcome { result: None, error: None };
     let mut round = 0_u32;
     let (repeat, timeout) = (plan.args.repeat, plan.args.timeout);
-    while repeat == Repeat::Forever || matches!(repeat, Repeat::Times(times) if round < times) {
-        for (number, phase) in plan.phases.iter().enumerate() {
-            if *interrupted.borrow() {
-                return Outcome { results, error: None };
+    if let Some(description) = plan.phase.incident {
+        *stats.incident.lock() = Some((plan.phase.name.clone(), description));
+        progress.note(&format!("{}: {description}", plan.phase.name));
+    }
+    while (repeat == Repeat::Forever || matches!(repeat, Repeat::Times(times) if round < times))
+        && outcome.error.is_none()
+        && !*interrupted.borrow()
+    {
+        // Each repetition generates different requests, or the cache would see the same ones again.
+        let seed = plan.args.seed().wrapping_add(u64::from(round).wrapping_mul(0x2545_f491_4f6c_dd1d));
+        let mut phase =
+            if round == 0 { plan.phase.clone() } else { prepare::with_reachable_targets(&plan.phase).await };
+        let prepared = async {
+            let options = prepare::options(plan, &mut phase, interrupted).await?;
+            semantic::create_index(&mut phase, &options, timeout, progress).await.map(|()| options)
+        };
+        let prepared = prepared.await;
+        let Ended { elapsed, timeline, error } = match prepared {
+            Ok(options) => {
+                let job = Job::new(&plan.args, phase, options, seed, Arc::clone(stats), tracer.clone());
+                run_phase(&Arc::new(job), plan.threads, progress, interrupted).await
             }
-            *stats.incident.lock() = phase.incident.map(|description| (phase.name.clone(), description));
-            if let Some(description) = phase.incident {
-                progress.note(&format!("{}: {description}", phase.name));
+            Err(_) if *interrupted.borrow() => Ended::default(),
+            Err(error) => {
+                let text = format!("could not prepare {}: {error}", phase.name);
+                Ended { error: Some(text), ..Ended::default() }
             }
-            // Each repetition generates different requests, or the cache would see the same ones again.
-            let seed = plan.args.seed.wrapping_add(u64::from(round).wrapping_mul(0x2545_f491_4f6c_dd1d));
-            let mut phase =
-                if results.is_empty() { phase.clone() } else { prepare::with_reachable_targets(phase).await };
-            let prepared = async {
-                let options = prepare::options(plan, &phase, interrupted).await?;
-                semantic::create_index(&mut phase, &options, timeout, progress).await.map(|()| options)
-            };
-            let prepared = prepared.await;
-            let Ended { elapsed, timeline, error } = match prepared {
-                Ok(options) => {
-                    let job = Job::new(&plan.args, phase, options, seed, Arc::clone(stats), tracer.clone());
-                    let job = Arc::new(job);
-                    let ended = run_phase(&job, plan.threads, progress, interrupted).await;
-                    if ended.error.is_none() {
-                        clean_up(plan, &job.phase, results.is_empty()).await;
-                    }
-                    ended
-                }
-                Err(_) if *interrupted.borrow() => Ended::default(),
-                Err(error) => {
-                    let text = format!("could not prepare {}: {error}", phase.name);
-                    Ended { error: Some(text), ..Ended::default() }
-                }
-            };
-            let tally = stats.take_phase();
-            match results.iter_mut().find(|result| result.phase == number) {
-                Some(result) => {
-                    let before = result.elapsed.as_secs_f64();
-                    let later = |point: Point| Point { at_seconds: before + point.at_seconds, ..point };
-                    result.timeline.extend(timeline.into_iter().map(later));
-                    timeline::downsample(&mut result.timeline);
-                    result.elapsed += elapsed;
-                    result.tally.add(&tally);
-                }
-                None if elapsed.is_zero() => {}
-                None => results.push(PhaseResult { phase: number, elapsed, tally, timeline }),
-            }
-            if error.is_some() {
-                return Outcome { results, error };
-            }
+        };
+        let tally = stats.take_phase();
+        if outcome.result.is_some() || !elapsed.is_zero() {
+            let result = outcome.result.get_or_insert_default();
+            let before = result.elapsed.as_secs_f64();
+            let later = |point: Point| Point { at_seconds: before + point.at_seconds, ..point };
+            result.timeline.extend(timeline.into_iter().map(later));
+            timeline::downsample(&mut result.timeline);
+            result.elapsed += elapsed;
+            result.tally.add(&tally);
         }
+        outcome.error = error;
         round = round.wrapping_add(1);
     }
-    Outcome { results, error: None }
-}
-
-/// Deletes the leftovers of a phase, unless they expire. The first phase has shown that the servers are ready, so the
-/// leftovers of an earlier run are deleted after the first phase.
-async fn clean_up(plan: &Plan, ended: &Phase, is_first: bool) {
-    if is_first {
-        for phase in &plan.phases {
-            prepare::delete_leftovers(plan, phase).await;
-        }
-    } else if ended.workload.ttl == Ttl::None {
-        prepare::delete_leftovers(plan, ended).await;
-    }
+    outcome
 }
 
 #[derive(Debug, Default)]
@@ -169,9 +142,10 @@ async fn run_phase(
         let measured_from = start + phase.warmup;
         let mut watched = Timeline::new(measured_from);
         progress.start_phase(phase, measured_from);
-        let remedy = remedy::start(job, progress);
+        let remedy = remedy::start(job, start, progress);
         error = monitor(job, (progress, &mut watched), &signal, &mut events, &mut interrupted).await;
         drop(remedy);
+        stats.incident.lock().take_if(|_| !phase.acts.is_empty());
         if !subscribers.is_empty() {
             tokio::time::sleep(subscriber::DRAIN_TIMEOUT).await;
         }

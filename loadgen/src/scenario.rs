@@ -1,7 +1,5 @@
 //! The built-in scenarios. Flags override their settings.
 
-mod tour;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +7,6 @@ use crate::incident;
 use crate::keys::{KeyChoice, KeyPattern};
 use crate::ledger::Strictness;
 use crate::operation::Mix;
-use crate::plan::Transport;
 use crate::prepare::DedicatedStore;
 use crate::recording::Recording;
 use crate::values::{Ttl, ValueSize};
@@ -19,8 +16,6 @@ pub const RATE_DEFAULT: u64 = 1_000;
 
 /// The most connections that a replay uses, unless `--connections` is given.
 const REPLAY_CONNECTIONS_MAX: usize = 50;
-
-const PRELOAD_PIPELINE: usize = 256;
 
 /// Each scenario's name and description.
 pub const ALL: &[(&str, &str)] = &[
@@ -43,11 +38,7 @@ pub const ALL: &[(&str, &str)] = &[
         "errors",
         "normal traffic with deliberate errors: wrong type, not a number, unknown command, script or user",
     ),
-    (
-        "tour",
-        "ten minutes of varied traffic that exercises the dashboards, with seven deliberate incidents for DIAGNOSE \
-         to find",
-    ),
+    (incident::tour::NAME, "twelve minutes of a shop's traffic, with five incidents and their remedies"),
 ];
 
 /// The scenario names, for error messages.
@@ -56,12 +47,10 @@ pub fn names() -> String {
     ALL.iter().map(|(name, _)| *name).chain(incidents).collect::<Vec<_>>().join(", ")
 }
 
-/// A scenario's defaults for one phase, before flags are applied.
+/// A scenario's defaults, before flags are applied.
 #[derive(Debug, Clone)]
 pub struct Draft {
     pub name: &'static str,
-    /// The default transport, which `--protocol http` overrides.
-    pub transport: Transport,
     pub mix: Mix,
     /// `None` if the scenario is not available over HTTP.
     pub http_mix: Option<Mix>,
@@ -77,27 +66,9 @@ pub struct Draft {
     pub pipeline: usize,
     /// The multiple of [`RATE_DEFAULT`] to use without `--rate`.
     pub rate_share: f64,
-    /// The multiple of `--rate` to use. It differs from 1 only in the tour.
-    pub phase_share: f64,
     pub duration: Duration,
     pub preload: bool,
-    /// Maximum pipeline depth of the preload.
-    pub preload_pipeline: usize,
-    /// The problem that the phase causes deliberately, for dashboard annotations.
-    pub incident: Option<&'static str>,
-    /// Whether the phase only lets time pass. A shortened tour leaves it out.
-    pub is_pause: bool,
-    /// Whether a culprit runs beside the workload, and gets the remedy of its finding. A shortened tour leaves the phase out.
-    pub shows_remedy: bool,
-    /// The prefix of keys that the phase must not leave behind. The key pattern follows this prefix.
-    pub leftovers: Option<&'static str>,
     pub store: Option<DedicatedStore>,
-    /// An error code that the phase causes deliberately.
-    pub expected_error: Option<&'static str>,
-    /// Whether to request a snapshot before the phase.
-    pub snapshot: bool,
-    /// The fraction of pipelines that carry a trace context.
-    pub traced: f64,
     pub verify: Option<Strictness>,
     pub subscribers: usize,
     /// Commands to replay instead of the mix.
@@ -108,7 +79,6 @@ impl Draft {
     fn new(name: &'static str, mix: &str) -> Self {
         Self {
             name,
-            transport: Transport::Resp,
             mix: constant(mix),
             http_mix: None,
             key_pattern: constant("key:#"),
@@ -121,18 +91,9 @@ impl Draft {
             connections: 10,
             pipeline: 1,
             rate_share: 1.0,
-            phase_share: 1.0,
             duration: Duration::from_secs(30),
             preload: true,
-            preload_pipeline: PRELOAD_PIPELINE,
-            incident: None,
-            is_pause: false,
-            shows_remedy: false,
-            leftovers: None,
             store: None,
-            expected_error: None,
-            snapshot: false,
-            traced: 0.0,
             verify: None,
             subscribers: 1,
             recording: None,
@@ -202,9 +163,9 @@ fn constant<T: std::str::FromStr<Err = String>>(text: &str) -> T {
     text.parse().expect("scenarios are constants, and a test resolves each of them")
 }
 
-/// The phases of a scenario, or `None` for an unknown name.
-pub fn drafts(name: &str) -> Option<Vec<Draft>> {
-    let one = match name {
+/// The defaults of a scenario that has no services, or `None` for any other name.
+pub fn draft(name: &str) -> Option<Draft> {
+    Some(match name {
         "steady" => steady(),
         "web-sessions" => web_sessions(),
         "page-cache" => page_cache(),
@@ -221,10 +182,8 @@ pub fn drafts(name: &str) -> Option<Vec<Draft>> {
         "failover" => failover(),
         "write-heavy" => write_heavy(),
         "errors" => errors(),
-        "tour" => return Some(tour::phases()),
         _ => return None,
-    };
-    Some(vec![one])
+    })
 }
 
 fn steady() -> Draft {
@@ -322,18 +281,3 @@ fn errors() -> Draft {
 
 /// Settings of a store that evicts constantly.
 const PRESSURE: &[&str] = &["MAXMEMORY", "16mb", "EVICTION", "lru"];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_listed_scenario_exists_and_no_other() {
-        for (name, about) in ALL {
-            let drafts = drafts(name).unwrap();
-            assert_eq!(drafts.len() > 1, *name == "tour");
-            assert!(!about.is_empty());
-        }
-        assert!(drafts("other").is_none());
-    }
-}

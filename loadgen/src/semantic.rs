@@ -3,17 +3,20 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_protocol::resp::frame::Frame;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 
 use crate::client::{LinkError, RespConnection};
+use crate::incident::services::Behaviour;
+use crate::incident::setup;
 use crate::operation::Operation;
 use crate::plan::{ClientOptions, Phase};
 use crate::progress::Progress;
 use crate::request::write_command;
 
 pub const PREFIX: &str = "answer:";
-const INDEX: &str = "loadgen";
+const INDEX: &str = "answers";
 const DIMENSION: usize = 64;
 
 /// The length of the noise in a rephrased question, relative to its vector. It gives cosine distances up to about 0.2.
@@ -57,6 +60,19 @@ pub async fn create_index(
     timeout: Duration,
     progress: &Progress,
 ) -> Result<(), LinkError> {
+    if let Some(at) = phase.services.iter().position(|service| service.behaviour == Behaviour::Searches) {
+        // The targets of services are one cluster.
+        return match create_at(&phase.targets[0], &setup::options(&phase.services[at], options), timeout)
+            .await
+        {
+            Err(error @ LinkError::Refused { .. }) => {
+                progress.note(&format!("{}: skipping the searches; {error}", phase.name));
+                phase.connections -= phase.services.remove(at).connections;
+                Ok(())
+            }
+            result => result,
+        };
+    }
     let searches = |operation| operation == Operation::Knn;
     if !phase.workload.mix.operations().any(searches) {
         return Ok(());
@@ -83,6 +99,13 @@ async fn create_at(target: &str, options: &ClientOptions, timeout: Duration) -> 
     let words: Vec<_> = command.split(' ').map(str::as_bytes).collect();
     let until = Instant::now() + timeout;
     let mut connection = RespConnection::open(target, options, until).await?;
+    // The node would log an attempt to create the index again as an error.
+    let is_index = |name: &Frame| matches!(name, Frame::Bulk(name) | Frame::Simple(name) if name == INDEX);
+    if let Frame::Array(names) | Frame::Set(names) = connection.query(&[b"FT._LIST"], until).await?
+        && names.iter().any(is_index)
+    {
+        return Ok(());
+    }
     loop {
         match connection.require("FT.CREATE", &words, Instant::now() + timeout).await {
             Err(LinkError::Refused { reply, .. }) if reply.contains("already exists") => return Ok(()),

@@ -8,34 +8,44 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::client::RespConnection;
+use crate::incident::services::Behaviour;
 use crate::operation::Operation;
-use crate::plan::Transport;
+use crate::plan::{ClientOptions, Transport};
 use crate::request::{CHANNEL, sent_at};
 use crate::worker::Job;
 
 /// How long to wait for the last messages of a phase.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The client name of those that subscribe to a service's channel.
+const SERVICE: &str = "storefront";
+
 /// Starts the subscribers, spread over the targets, and waits until all have subscribed. Starts none if the phase does
 /// not publish. Dropping the set stops them.
 pub async fn start(job: &Arc<Job>) -> JoinSet<()> {
     let mut subscribers = JoinSet::new();
     let publishes = job.phase.workload.mix.operations().any(|operation| operation == Operation::Publish);
-    if job.phase.transport == Transport::Http || !publishes {
-        return subscribers;
-    }
+    let publisher =
+        job.phase.services.iter().find(|service| matches!(service.behaviour, Behaviour::Publishes(_)));
+    let (channel, name) = match publisher {
+        Some(publisher) => (publisher.prefix.as_bytes(), Some(SERVICE.to_owned())),
+        None if publishes && job.phase.transport == Transport::Resp => (CHANNEL, None),
+        None => return subscribers,
+    };
     let (subscribed, mut waiting) = mpsc::unbounded_channel::<()>();
     let deadline = Instant::now() + job.timeout;
     for number in 0..job.phase.subscribers {
         let (job, subscribed) = (Arc::clone(job), subscribed.clone());
+        let (channel, options) =
+            (channel.to_vec(), ClientOptions { name: name.clone(), ..job.options.clone() });
         subscribers.spawn(async move {
             let target = &job.phase.targets[number % job.phase.targets.len()];
             // A missing subscriber is no reason to abort the run.
-            let Ok(mut connection) = RespConnection::open(target, &job.options, deadline).await else {
+            let Ok(mut connection) = RespConnection::open(target, &options, deadline).await else {
                 return;
             };
             let mut subscribed = Some(subscribed);
-            let received = connection.listen(CHANNEL, |frame, at| {
+            let received = connection.listen(&channel, |frame, at| {
                 // The first frame confirms the subscription. Dropping the sender signals that.
                 drop(subscribed.take());
                 let sent = message(&frame).and_then(sent_at);

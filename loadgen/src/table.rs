@@ -16,12 +16,7 @@ pub fn render(report: &Report) -> String {
 }
 
 fn write(text: &mut String, report: &Report) -> std::fmt::Result {
-    for phase in &report.phases {
-        section(text, phase)?;
-    }
-    if report.phases.len() > 1 {
-        section(text, &report.total)?;
-    }
+    section(text, &report.phases[0])?;
     if let Some(planted) = &report.incident {
         writeln!(text, "{planted}")?;
     }

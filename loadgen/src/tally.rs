@@ -256,7 +256,7 @@ pub struct Stats {
     slots: Vec<Slot>,
     /// The current target rate per second. 0 in a closed loop.
     pub target_rate: AtomicU64,
-    /// Name and description of the running phase, if it is a deliberate incident.
+    /// Name and description of the deliberate incident that is in progress.
     pub incident: Mutex<Option<(String, &'static str)>>,
 }
 

@@ -66,7 +66,7 @@ pub struct Job {
     open_connections: AtomicUsize,
     /// When the last open connection closed.
     all_lost: Mutex<Option<Instant>>,
-    tracer: Tracer,
+    pub tracer: Tracer,
 }
 
 impl Job {
@@ -167,23 +167,15 @@ pub fn spawn(
     })
 }
 
-/// Connects, reports that, and waits for the start time. Returns `None` if the run is stopped first.
+/// Reports that the connection is ready, and waits for the start time. Returns `None` if the run is stopped first.
 pub async fn await_start(
-    job: &Job,
-    options: &ClientOptions,
-    number: usize,
     signal: &mut watch::Receiver<Signal>,
     events: &UnboundedSender<Event>,
-) -> Result<Option<(Link, Instant)>, String> {
-    let link = tokio::select! {
-        link = first_link(job, options, number) => link?,
-        _ = signal.wait_for(|signal| *signal == Signal::Stop) => return Ok(None),
-    };
-    job.connected();
+) -> Option<Instant> {
     events.send(Event::Ready).ok();
     match signal.wait_for(|signal| *signal != Signal::Prepare).await.as_deref() {
-        Ok(Signal::Start(start)) => Ok(Some((link, *start))),
-        _ => Ok(None),
+        Ok(Signal::Start(start)) => Some(*start),
+        _ => None,
     }
 }
 
@@ -197,9 +189,8 @@ async fn connection(
     let timer = Timer::new().map_err(|error| {
         format!("cannot create a timer: {error}; lower --connections or raise the open file limit")
     })?;
-    let Some((link, start)) = await_start(job, &job.options, number, &mut signal, events).await? else {
-        return Ok(());
-    };
+    let Some(link) = first_link(job, &job.options, number, &mut signal).await? else { return Ok(()) };
+    let Some(start) = await_start(&mut signal, events).await else { return Ok(()) };
     let before =
         if job.filled.load(Ordering::Relaxed) { InitialState::Preloaded } else { InitialState::Unknown };
     let workload = Arc::clone(&job.phase.workload);
@@ -258,8 +249,23 @@ impl Clock {
     }
 }
 
-/// Opens the initial connection. Retries while the server is unreachable, but not if it rejects the client.
-async fn first_link(job: &Job, options: &ClientOptions, number: usize) -> Result<Link, String> {
+/// Opens the initial connection. Returns `None` if the run is stopped first.
+pub async fn first_link(
+    job: &Job,
+    options: &ClientOptions,
+    number: usize,
+    signal: &mut watch::Receiver<Signal>,
+) -> Result<Option<Link>, String> {
+    let link = tokio::select! {
+        link = open_patiently(job, options, number) => link?,
+        _ = signal.wait_for(|signal| *signal == Signal::Stop) => return Ok(None),
+    };
+    job.connected();
+    Ok(Some(link))
+}
+
+/// Retries while the server is unreachable, but not if it rejects the client.
+async fn open_patiently(job: &Job, options: &ClientOptions, number: usize) -> Result<Link, String> {
     let target = &job.phase.targets[number % job.phase.targets.len()];
     let mut backoff = BACKOFF;
     loop {

@@ -1,13 +1,15 @@
-"""Checks that a cluster like that of docker-compose.yml is healthy under the tour, except during its marked incidents.
+"""Checks that the tour tells its story on a cluster like that of docker-compose.yml.
 
-Each incident must be found in every round, by DIAGNOSE and in Prometheus, and must end before its mark does.
+In every round, each marked period must have one incident with the expected culprit, for long enough to be seen in
+Grafana. Between them there must be no finding, no alert, and no logged warning or error.
 """
 
 import argparse
 import contextlib
 import dataclasses
+import datetime
 import itertools
-import math
+import json
 import pathlib
 import re
 import subprocess
@@ -18,7 +20,6 @@ from collections.abc import Iterable
 from typing import Any
 
 import local_prometheus
-from dashboard_panels import BOARDS, display, panel, query
 from harness.api import Api
 from harness.cluster import Cluster
 from harness.network import Loopback
@@ -31,31 +32,25 @@ COMPOSE = {"max_memory": "320MB", "memory_limit": "512MB", "replication_factor":
 # The scrape and evaluation interval of prometheus/prometheus.yml, and the interval of DIAGNOSE, in seconds.
 INTERVAL = 5
 DIAGNOSE_INTERVAL = 2
-# The finding that each incident must cause, and then those that it may cause, depending on the machine's speed.
-FINDINGS = {
-    "errors": ["commands-failing", "authentication-failing"],
-    "refusals": ["store-full"],
-    "hot-key": ["hot-key", "traffic-surge"],
-    "expiry": ["stampede", "hot-key", "poor-hit-ratio"],
-    # With the evictions that follow, its large replies raise the network traffic for long enough to be a shift.
-    "slow-and-large": ["expensive-client", "traffic-surge", "harmful-shift"],
-    "evictions": ["needs-memory", "poor-hit-ratio"],
-    # The comparison of periods can report the client's CPU time for a few seconds after the rule has lowered it.
-    "remedy": ["expensive-client", "harmful-shift"],
+# The story: the kind of each incident, which is also its mark, and its culprit.
+CULPRITS = {
+    "expensive-client": "report-exporter",
+    "queue-stalled": "queue:emails",
+    "hot-key": "deal:1000",
+    "commands-failing": "coupons",
+    "missing-ttl": "recommendation:*",
 }
-# The client that the tour limits with the offered rule.
-LIMITED_CLIENT = "tour-report"
-# The alert that an incident must fire. All others must stay silent, except those for findings.
-ALERTS = {"refusals": ["WritesRefused"]}
-# Marks that covered most of the tour would make it healthy by definition.
-UNMARKED_SHARE_MIN = 0.45
+# The incidents that the offered rule must end.
+LIMITED = ("expensive-client", "hot-key")
+# Three refreshes of a dashboard.
+VISIBLE_SECONDS_MIN = 45
 
 
 @dataclasses.dataclass
 class Sample:
     second: int
-    # The phases that loadgen marks at this time.
-    marks: set[str]
+    # The incident that loadgen marks at this time, or an empty string.
+    mark: str
     problems: set[str]
 
 
@@ -79,8 +74,8 @@ def start_nodes(
 
 
 def watch(loadgen: subprocess.Popen[bytes], metrics: str, apis: list[Api], started: int) -> list[Sample]:
-    """Asks the nodes in turn for DIAGNOSE, as the console does, until the load ends. Prints each new finding."""
-    samples = [Sample(0, set(), set())]
+    """Asks the nodes in turn for DIAGNOSE, as the console does, until the load ends. Prints each new incident."""
+    samples = [Sample(0, "", set())]
     for api in itertools.cycle(apis):
         time.sleep(DIAGNOSE_INTERVAL)
         report = api.ask("/api/diagnose", timeout=30)
@@ -90,100 +85,85 @@ def watch(loadgen: subprocess.Popen[bytes], metrics: str, apis: list[Api], start
             if loadgen.poll() is None:
                 continue
             break
-        marks = set(re.findall(r'^loadgen_incident\{phase="(.*?)"', page, re.MULTILINE))
-        no_reply = {"kind": "no-reply", "culprit": str(api), "evidence": ""}
-        roots: list[dict[str, Any]] = report["findings"] if report else [no_reply]
-        findings = [finding for root in roots for finding in (root, *root.get("symptoms", []))]
+        mark = "".join(re.findall(r'^loadgen_incident\{phase="(.*?)"', page, re.MULTILINE))
+        no_reply = {"kind": "no-reply", "culprit": str(api), "headline": ""}
+        incidents: list[dict[str, Any]] = report["findings"] if report else [no_reply]
+        headlines = {f"{incident['kind']} {incident['culprit']}": incident["headline"] for incident in incidents}
         second = int(time.time()) - started
-        for finding in findings:
-            if finding["kind"] not in samples[-1].problems:
-                print(f"      {second} s: {finding['kind']} {finding['culprit']}: {finding['evidence']}", flush=True)
-        samples.append(Sample(second, marks, {finding["kind"] for finding in findings}))
+        for problem in headlines.keys() - samples[-1].problems:
+            print(f"      {second} s: {problem}: {headlines[problem]}", flush=True)
+        samples.append(Sample(second, mark, set(headlines)))
     return samples
 
 
 def recorded(prometheus: local_prometheus.Prometheus, period: range, expression: str, label: str) -> list[Sample]:
-    """The values of a label at each step, beside the dashboards' annotation."""
+    """The values of a label at each step, beside loadgen's mark."""
 
     def values(expression: str, label: str) -> list[set[str]]:
         reply = prometheus.get("query_range", query=expression, start=period.start, end=period[-1], step=period.step)
         series = [(one["metric"][label], {at for at, _ in one["values"]}) for one in reply["result"]]
         return [{value for value, times in series if at in times} for at in period]
 
-    annotations = {one["name"]: one for one in BOARDS["system-overview"]["annotations"]["list"]}
-    steps = zip(period, values(annotations["Demo incidents"]["expr"], "phase"), values(expression, label), strict=True)
-    return [Sample(at - period.start, marks, problems) for at, marks, problems in steps]
+    steps = zip(period, values("loadgen_incident", "phase"), values(expression, label), strict=True)
+    return [Sample(at - period.start, "".join(marks), problems) for at, marks, problems in steps]
 
 
-def judge(source: str, samples: list[Sample], causes: dict[str, list[str]], rounds: int) -> Iterable[Result]:
-    """One result per marked or unmarked period. Each incident must cause its first problem `rounds` times."""
-    found = dict.fromkeys(causes, 0)
-    for is_marked, group in itertools.groupby(samples, lambda sample: bool(sample.marks)):
+def logged(directory: pathlib.Path, started: int, diagnoses: list[Sample]) -> list[Sample]:
+    """The warnings and errors that the nodes logged before each of the samples."""
+    samples = [Sample(sample.second, sample.mark, set()) for sample in diagnoses]
+    files = list(directory.rglob("*.ndjson"))
+    assert files, "the nodes wrote no log"
+    for line in (json.loads(text) for file in files for text in file.read_text().splitlines()):
+        second = datetime.datetime.fromisoformat(line["@timestamp"]).timestamp() - started
+        if line["log.level"].upper() in ("WARN", "ERROR") and 0 <= second < samples[-1].second:
+            next(sample for sample in samples if sample.second > second).problems.add(line["event.action"])
+    return samples
+
+
+def judge(source: str, samples: list[Sample], expected: dict[str, str]) -> Iterable[Result]:
+    """One result per period. An unmarked one has no problem. A marked one shows what `expected` has for its mark."""
+    for mark, group in itertools.groupby(samples, lambda sample: sample.mark):
         period = list(group)
-        marks = list(dict.fromkeys(mark for sample in period for mark in sample.marks))
         seen: dict[str, list[int]] = {}
         for sample in period:
             for problem in sample.problems:
                 seen.setdefault(problem, []).append(sample.second)
-        for mark in marks:
-            if mark in causes and causes[mark][0] in seen:
-                found[mark] += 1
-        unexplained = set(seen).difference(*(causes.get(mark, []) for mark in marks))
+        passed = bool(mark) or not seen
+        if mark in expected:
+            # The metrics also have the symptoms of an incident, and are what Grafana shows.
+            times = seen.get(expected[mark], [0])
+            is_visible = times[-1] - times[0] >= VISIBLE_SECONDS_MIN
+            passed = is_visible if source == "metrics" else list(seen) == [expected[mark]]
         problems = ", ".join(f"{problem} {times[0]}-{times[-1]} s" for problem, times in seen.items())
-        when = f"{period[0].second}-{period[-1].second} s ({', '.join(marks) if is_marked else 'unmarked'})"
-        yield not unexplained, f"{source} {when}: {problems or 'none'}"
-    for mark, times in found.items():
-        if rounds:
-            yield times == rounds, f"{source} showed {causes[mark][0]} for {mark} in {times} of {rounds} rounds"
-
-
-def judge_remedy(prometheus: local_prometheus.Prometheus, period: range, api: Api, rounds: int) -> Iterable[Result]:
-    """In each round, the client's findings must end while its rule is in force. The dashboard must show the rule."""
-    history = api.ask(f"/api/diagnose?since={period.start}", timeout=30) or {"findings": []}
-    limited = [finding for finding in history["findings"] if finding["culprit"] == LIMITED_CLIENT]
-    outcomes = [(finding["kind"], remedy["outcome"]) for finding in limited for remedy in finding["remedies"]]
-    required, optional = ((kind, "ended") for kind in FINDINGS["remedy"])
-    has_ended = [outcome for outcome in outcomes if outcome != optional] == [required] * rounds
-    yield has_ended, f"outcomes of the remedy in the history: {outcomes}"
-    for title in ("Commands under client rules", "Delay by client rules", "Time until a client rule ends"):
-        samples = recorded(prometheus, period, query(panel("performance", title)), "rule")
-        rules = {rule for sample in samples for rule in sample.problems}
-        yield bool(rules), f"panel {title}: {', '.join(rules) or 'empty'}"
+        yield passed, f"{source} {period[0].second}-{period[-1].second} s ({mark or 'healthy'}): {problems or 'none'}"
 
 
 def check(
     prometheus: local_prometheus.Prometheus, started: int, diagnoses: list[Sample], api: Api, rounds: int
-) -> bool:
+) -> Iterable[Result]:
     period = range(started, int(time.time()), INTERVAL)
-    results = list(judge("DIAGNOSE", diagnoses, FINDINGS, rounds))
-    results += judge_remedy(prometheus, period, api, rounds)
-    for source, expression, label, causes, times in (
-        ("findings", "hypercache_finding_active > 0", "kind", FINDINGS, rounds),
-        ("alerts for findings", 'ALERTS{alertstate="firing",alertname=~"Finding.*"}', "kind", FINDINGS, 0),
-        ("other alerts", 'ALERTS{alertstate="firing",alertname!~"Finding.*"}', "alertname", ALERTS, rounds),
-    ):
-        results += judge(source, recorded(prometheus, period, expression, label), causes, times)
-    unmarked = sum(not sample.marks for sample in diagnoses) / len(diagnoses)
-    results.append((unmarked >= UNMARKED_SHARE_MIN and not diagnoses[-1].marks, f"unmarked time: {unmarked:.0%}"))
-    # Green SLO tiles also mean that BudgetShrinks, which waits for an hour, will not fire.
-    for title in ("Status", "Availability (1h)", "Latency ≤ 5 ms (1h)", "Max memory usage", "Disk status"):
-        tile = panel("system-overview", title)
-        value = prometheus.value(query(tile))
-        text, colour = display(tile, value)
-        results.append((colour == "green", f"tile {title}: {text or format(value, '.2%')}"))
-    for passed, text in results:
-        print(f"{'ok  ' if passed else 'FAIL'}  {text}")
-    phases = query(panel("performance", "Where the time went"), window=f"{math.ceil(time.time() - started)}s")
-    for labels, seconds in prometheus.vector(phases):
-        print(f"      mean time in {labels['phase']}: {seconds * 1000:.3f} ms")
-    return all(passed for passed, _ in results)
+    marks = [mark for mark, _ in itertools.groupby(sample.mark for sample in diagnoses)]
+    story = [mark for kind in CULPRITS for mark in ("", kind)] * rounds
+    yield marks in (story, [*story, ""]), f"each incident follows a healthy period: {marks}"
+    yield from judge("DIAGNOSE", diagnoses, {kind: f"{kind} {who}" for kind, who in CULPRITS.items()})
+    findings = recorded(prometheus, period, "hypercache_finding_active > 0", "kind")
+    yield from judge("metrics", findings, {kind: kind for kind in CULPRITS})
+    yield from judge("alerts", recorded(prometheus, period, 'ALERTS{alertstate="firing"}', "alertname"), {})
+    history = (api.ask(f"/api/diagnose?since={started}", timeout=30) or {"findings": []})["findings"]
+    for kind in LIMITED:
+        outcomes = [remedy["outcome"] for one in history if one["kind"] == kind for remedy in one["remedies"]]
+        yield outcomes == ["ended"] * rounds, f"outcomes of the rule for {kind}: {outcomes}"
+    # Within the budget, BudgetShrinks, which waits for an hour, will not fire either.
+    for labels, budget in prometheus.vector("slo:hypercache_budget:ratio"):
+        bad = prometheus.value(f'cluster:hypercache_slo_bad_commands:ratio_rate1h{{slo="{labels["slo"]}"}}')
+        yield bad is not None and bad <= budget, f"{labels['slo']} SLO: a share of {bad} is bad, and {budget} may be"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--node", required=True, help="path of the hypercache binary")
     parser.add_argument("--loadgen", required=True, help="path of the loadgen binary")
-    parser.add_argument("--rate", type=int, default=3000, help="requests per second (default: %(default)s)")
+    parser.add_argument("--rate", type=int, default=1000, help="requests per second (default: %(default)s)")
     parser.add_argument("--repeat", type=int, default=2, help="rounds of the tour (default: %(default)s)")
     parser.add_argument("--standalone", action="store_true", help="use one standalone node instead")
     options = parser.parse_args()
@@ -205,10 +185,13 @@ def main() -> int:
         loadgen = stack.enter_context(subprocess.Popen([options.loadgen, *load]))
         stack.callback(loadgen.kill)
         diagnoses = watch(loadgen, metrics, apis, started)
-        status = loadgen.wait()
-        print(f"{'FAIL' if status else 'ok  '}  loadgen exited with status {status}")
+        results = [(loadgen.wait() == 0, f"loadgen exited with status {loadgen.returncode}")]
         prometheus.next_scrapes()
-        return 0 if check(prometheus, started, diagnoses, apis[0], options.repeat) and status == 0 else 1
+        results += check(prometheus, started, diagnoses, apis[0], options.repeat)
+        results += judge("log", logged(directory, started, diagnoses), {})
+        for passed, text in results:
+            print(f"{'ok  ' if passed else 'FAIL'}  {text}")
+        return 0 if all(passed for passed, _ in results) else 1
 
 
 if __name__ == "__main__":

@@ -137,7 +137,7 @@ if [ "${SMOKE_BUILD:-true}" != false ]; then
 fi
 
 scripts/certs.sh --folder "$SMOKE_FOLDER/certificates" node-1 >/dev/null
-# Some parts of the tour take a second.
+# The incidents of a shortened tour take a few seconds.
 sed 's/^  scrape_interval: .*/  scrape_interval: 1s/' prometheus/prometheus.yml >"$SMOKE_FOLDER/prometheus.yml"
 # Containers run as other users, who are to read all of it.
 chmod -R a+rX "$SMOKE_FOLDER"
@@ -234,11 +234,9 @@ for node in node-1 node-2 node-3; do succeeds "$node serves all restored keys" h
 step "backup and restore of the running cluster"
 succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/backup.hcb"
 each_key node-1 'DEL smoke:backup:&' >/dev/null
-# The tour leaves these stores at their limits, and a restore refuses data that may not fit.
+# The tour fills this store, and a restore refuses data that may not fit.
 address=$(host_port node-1 8080)
-for store in tour-pages tour-full; do
-  redis-cli -h "${address%:*}" -p "${address##*:}" STORE ALTER "$store" MAXMEMORY 32mb >/dev/null
-done
+redis-cli -h "${address%:*}" -p "${address##*:}" STORE ALTER pages MAXMEMORY 32mb >/dev/null
 succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/backup.hcb" --force
 succeeds "the cluster serves all restored keys" has_all_keys node-2
 

@@ -4,23 +4,29 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hypercache_protocol::resp::frame::Kind;
+use rand::RngExt;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 
 use super::services::{Behaviour, Service};
 use super::setup;
 use super::traffic::{Pipeline, Traffic};
-use crate::client::{LinkError, RespConnection};
+use crate::client::LinkError;
 use crate::link::Link;
-use crate::plan::ClientOptions;
+use crate::plan::{ClientOptions, Transport};
+use crate::request::write_command;
 use crate::response::Response;
 use crate::schedule::Schedule;
 use crate::tally::{Group, Slot};
 use crate::timer::Timer;
-use crate::worker::{Event, Job, Signal, await_start};
+use crate::trace::Trace;
+use crate::worker::{Event, Job, Signal, await_start, first_link};
 
-/// The longest pause between two sorts.
-const SORT_PAUSE_MAX: Duration = Duration::from_millis(200);
+/// Sorts start at intervals of this multiple of the fastest one, so they take a sixth of a core on any machine.
+const SORT_INTERVAL_FACTOR: u32 = 6;
+
+/// An offender that waited this long for a reply is probably delayed by a client rule, and pauses as long.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Runs connection `number` of the phase until the phase ends.
 pub async fn serve(
@@ -37,10 +43,14 @@ pub async fn serve(
         assignments.nth(number).expect("the phase has as many connections as its services");
     let timer = Timer::new().map_err(|error| format!("cannot create a timer: {error}"))?;
     let options = setup::options(service, &job.options);
-    let Some((link, start)) = await_start(job, &options, number, &mut signal, events).await? else {
-        return Ok(());
+    // A temporary service connects when its time has come. So does one over HTTP, whose targets may be down.
+    let link = if service.is_temporary() || service.http_targets.is_some() {
+        None
+    } else {
+        let Some(link) = first_link(job, &options, number, &mut signal).await? else { return Ok(()) };
+        Some(link)
     };
-    let Link::Resp(connection) = link else { unreachable!("these scenarios refuse --cluster and HTTP") };
+    let Some(start) = await_start(&mut signal, events).await else { return Ok(()) };
     let seed = job.seed.wrapping_add((number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let mut client = Client {
         job,
@@ -50,12 +60,20 @@ pub async fn serve(
         signal,
         timer,
         traffic: Traffic::new(Arc::clone(service), index, seed, first_unused_id()),
-        connection: Some(*connection),
+        link,
         target: number,
-        measure_from: start + job.phase.warmup,
+        start,
+        fastest: Duration::MAX,
     };
     let Service { rate, pipeline, connections, .. } = **service;
-    client.follow(Schedule::new(start, job.phase.arrivals, rate, pipeline, index, connections)).await
+    client.follow(Schedule::new(start, job.phase.arrivals, rate, pipeline, index, connections)).await?;
+    if service.is_temporary() {
+        for pipeline in client.traffic.deletions() {
+            client.send(&pipeline, Instant::now()).await?;
+        }
+    }
+    client.disconnect();
+    Ok(())
 }
 
 /// The Unix time in microseconds, so that a second run with the same seed still adds new keys.
@@ -71,15 +89,17 @@ struct Client<'j> {
     signal: watch::Receiver<Signal>,
     timer: Timer,
     traffic: Traffic,
-    connection: Option<RespConnection>,
+    link: Option<Link>,
     /// Index of the target, modulo their number. Advances when a target cannot be reached.
     target: usize,
-    measure_from: Instant,
+    start: Instant,
+    /// The shortest time that a pipeline has taken.
+    fastest: Duration,
 }
 
 impl Client<'_> {
     async fn follow(&mut self, mut schedule: Schedule) -> Result<(), String> {
-        let end = self.job.phase.stop.duration().map(|time| self.measure_from + time);
+        let end = self.job.phase.stop.duration().map(|time| self.start + self.job.phase.warmup + time);
         // An application that is computing sends nothing, and does not catch up afterwards.
         let mut busy_until = None;
         loop {
@@ -87,13 +107,16 @@ impl Client<'_> {
             if end.is_some_and(|end| intended >= end) {
                 return Ok(());
             }
-            if busy_until.is_some_and(|until| intended < until) {
+            if busy_until.is_some_and(|until| intended < until)
+                || !self.service.hours.contains(intended - self.start)
+            {
                 continue;
             }
             if !self.wait_until(intended).await? {
                 return Ok(());
             }
             let pipeline = self.traffic.scheduled();
+            let sent = Instant::now();
             let missed = self.send(&pipeline, intended).await?;
             if !missed.is_empty() {
                 if !self.wait_until(Instant::now() + self.service.recompute).await? {
@@ -104,9 +127,8 @@ impl Client<'_> {
                 self.send(&refill, Instant::now()).await?;
                 busy_until = (!self.service.recompute.is_zero()).then(Instant::now);
             }
-            if matches!(self.service.behaviour, Behaviour::Sorts(_)) {
-                // Takes about a quarter of a core on a fast server, and does not saturate a slow one.
-                busy_until = Some(Instant::now() + (intended.elapsed() * 3).min(SORT_PAUSE_MAX));
+            if let Some(pause) = self.pause(sent.elapsed()) {
+                busy_until = Some(Instant::now() + pause);
             }
             if self.service.reconnects {
                 self.disconnect();
@@ -114,12 +136,24 @@ impl Client<'_> {
         }
     }
 
+    /// The pause after a pipeline that took this long, if the service does not follow its schedule then.
+    fn pause(&mut self, took: Duration) -> Option<Duration> {
+        self.fastest = self.fastest.min(took);
+        let sorts = matches!(self.service.behaviour, Behaviour::Sorts(_));
+        if took >= PAUSE_MAX && (sorts || self.service.is_temporary()) {
+            return Some(PAUSE_MAX);
+        }
+        sorts.then(|| (self.fastest * SORT_INTERVAL_FACTOR).saturating_sub(took).min(PAUSE_MAX))
+    }
+
     /// Sends a pipeline and records its replies. Returns the IDs of the keys that missed and must be written.
     async fn send(&mut self, pipeline: &Pipeline, intended: Instant) -> Result<Vec<u64>, String> {
         let size = pipeline.requests.len();
         let mut responses = Vec::with_capacity(size);
         self.slot.move_in_flight(size as i64);
-        let result = self.exchange(pipeline, intended, &mut responses).await;
+        let (share, rng, began) = (self.job.phase.traced, self.traffic.rng(), SystemTime::now());
+        let trace = (share > 0.0 && rng.random_bool(share)).then(|| Trace::draw(rng));
+        let result = self.exchange(pipeline, trace, intended, &mut responses).await;
         self.slot.move_in_flight(-(size as i64));
         let unanswered = &pipeline.requests[responses.len()..];
         if let Err(error) = &result {
@@ -128,13 +162,16 @@ impl Client<'_> {
                 unanswered.iter().map(|(operation, _)| Response::failed(*operation, error.label(), at)),
             );
         }
+        if let Some(trace) = trace {
+            self.job.tracer.record(trace, &responses, self.target().1, began);
+        }
         self.slot.record(Group {
             responses: &responses,
             unanswered: unanswered.len() as u64,
             intended,
-            measured: intended >= self.measure_from,
+            measured: intended >= self.start + self.job.phase.warmup,
             sent: if result.is_ok() { pipeline.bytes.len() as u64 } else { 0 },
-            received: self.connection.as_mut().map_or(0, RespConnection::take_received),
+            received: *result.as_ref().unwrap_or(&0),
         });
         if let Err(error) = result
             && self.job.should_give_up()
@@ -145,42 +182,76 @@ impl Client<'_> {
         Ok(missed.filter_map(|(_, (_, refill))| *refill).collect())
     }
 
-    /// Connects if necessary, and collects replies until all have arrived or the connection fails.
+    fn target(&self) -> (Transport, &str) {
+        let (transport, targets) = match &self.service.http_targets {
+            Some(targets) => (Transport::Http, targets),
+            None => (Transport::Resp, &self.job.phase.targets),
+        };
+        (transport, &targets[self.target % targets.len()])
+    }
+
+    /// Connects if necessary, and collects replies until all have arrived or the connection fails. Returns their size.
     async fn exchange(
         &mut self,
         pipeline: &Pipeline,
+        trace: Option<Trace>,
         intended: Instant,
         responses: &mut Vec<Response>,
-    ) -> Result<(), LinkError> {
+    ) -> Result<u64, LinkError> {
         if intended.elapsed() >= self.job.timeout {
             return Err(LinkError::Timeout);
         }
         // A late pipeline gets the whole timeout. Otherwise a backlog would make a healthy service reconnect for
         // every pipeline, which is an incident of its own.
         let deadline = Instant::now() + self.job.timeout;
-        let connection = match &mut self.connection {
-            Some(connection) => connection,
-            None => {
-                let targets = &self.job.phase.targets;
-                let target = &targets[self.target % targets.len()];
-                let opened = RespConnection::open(target, &self.options, deadline).await;
-                let opened = opened.inspect_err(|_| {
-                    self.slot.record_connect_error();
-                    self.target += 1;
-                })?;
-                self.job.connected();
-                self.connection.insert(opened)
+        if self.link.is_none() {
+            let (transport, target) = self.target();
+            let opened = Link::open(transport, target, &self.options, deadline).await;
+            self.link = Some(opened.inspect_err(|_| {
+                self.slot.record_connect_error();
+                self.target += 1;
+            })?);
+            self.job.connected();
+        }
+        let result = match &mut self.link {
+            Some(Link::Resp(connection)) => {
+                let expected_error = (self.service.behaviour == Behaviour::WrongType).then_some("WRONGTYPE");
+                let mut context = Vec::new();
+                if let Some(trace) = trace.filter(|_| connection.accepts_traces) {
+                    write_command(&mut context, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
+                }
+                let (ahead, mut refused) = (usize::from(!context.is_empty()), false);
+                let on_reply = |number: usize, _: &[u8], kind: Kind<'_>, at| match number.checked_sub(ahead) {
+                    Some(number) => {
+                        responses.push(Response::from_reply(
+                            pipeline.requests[number].0,
+                            expected_error,
+                            kind,
+                            at,
+                        ));
+                    }
+                    None => refused = matches!(kind, Kind::Error(_)),
+                };
+                let (bytes, replies) =
+                    ([&context[..], &pipeline.bytes].concat(), ahead + pipeline.requests.len());
+                let result = connection.exchange(&bytes, replies, deadline, on_reply).await;
+                connection.accepts_traces &= !refused;
+                result.map(|()| connection.take_received())
             }
+            Some(Link::Http(connection)) => {
+                let request = pipeline.over_http(&connection.host, &connection.query);
+                connection.send(request, trace, deadline).await.map(|status| {
+                    responses.push(Response::from_status(pipeline.requests[0].0, status, Instant::now()));
+                    connection.take_received()
+                })
+            }
+            _ => unreachable!("these scenarios refuse --cluster"),
         };
-        let on_reply = |number: usize, _: &[u8], kind: Kind<'_>, at| {
-            responses.push(Response::from_reply(pipeline.requests[number].0, None, kind, at));
-        };
-        let result = connection.exchange(&pipeline.bytes, pipeline.requests.len(), deadline, on_reply).await;
         result.inspect_err(|_| self.disconnect())
     }
 
     fn disconnect(&mut self) {
-        if self.connection.take().is_some() {
+        if self.link.take().is_some() {
             self.job.disconnected();
         }
     }

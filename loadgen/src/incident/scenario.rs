@@ -1,6 +1,5 @@
 //! Builds the plan of an incident scenario.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::names::Names;
@@ -29,40 +28,41 @@ fn build(
     about: &'static str,
     args: &RunArgs,
 ) -> Result<Plan, String> {
-    plan::refuse(&fixed_flags(args), &format!("with --scenario {name}, which defines its own clients"))?;
+    let mut fixed = fixed_flags(args);
+    fixed.extend([
+        ("--connections", args.connections.is_some()),
+        ("--traced", args.traced.is_some()),
+        ("--http-target", !args.http_target.is_empty()),
+    ]);
+    plan::refuse(&fixed, &format!("with --scenario {name}, which defines its own clients"))?;
     let rate = args.rate.map_or(services::BACKGROUND_RATE, |pace| pace.after(0.0));
     // The background depends on the seed alone, so that an incident can follow a healthy run of the same services.
-    let mut all = services::background(&mut Names::new(args.seed, HEALTHY), rate);
+    let mut all = services::background(args.seed.map(|seed| Names::new(seed, HEALTHY)), rate);
     let mut planted = None;
     if let Some(incident) = incident {
-        let offender = services::offender(&mut Names::new(args.seed, name), incident);
+        let offender = match args.seed {
+            Some(seed) => services::random_offender(Names::new(seed, name), incident),
+            None => services::shop_offender(incident),
+        };
         planted = Some(describe(name.trim_start_matches(PREFIX), incident, &offender, args));
         all.push(offender);
     }
     let connections = all.iter().map(|service| service.connections).sum();
-    let mut draft = Draft::simulated(name, connections, DURATION);
-    draft.incident = incident.map(|_| about);
-    let mut plan = plan::build_plan(name.to_owned(), vec![draft], args.clone(), Vec::new())?;
-    for phase in &mut plan.phases {
-        phase.pace = Pace::PerSecond(all.iter().map(Service::target_rate).sum());
-        phase.pipeline = all.iter().map(|service| service.pipeline).max().unwrap_or(1);
-        phase.services = all.iter().cloned().map(Arc::new).collect();
-        phase.planted.clone_from(&planted);
-    }
+    let mut plan = plan::build_plan(Draft::simulated(name, connections, DURATION), args.clone(), Vec::new())?;
+    plan.phase.simulate(all);
+    plan.phase.incident = incident.map(|_| about);
+    plan.phase.planted = planted;
     Ok(plan)
 }
 
-/// The flags that these scenarios do not accept, and whether each was given.
-fn fixed_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
+/// The flags that no scenario with services accepts, and whether each was given.
+pub(super) fn fixed_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
     let mut flags = plan::request_flags(args);
     flags.extend([
         ("--requests", args.requests.is_some()),
-        ("--connections", args.connections.is_some()),
         ("--pipeline", args.pipeline.is_some()),
-        ("--traced", args.traced.is_some()),
         ("--cluster", args.cluster),
         ("--protocol http", args.protocol == ProtocolArg::Http),
-        ("--http-target", !args.http_target.is_empty()),
         ("--rate max", args.rate == Some(Pace::Max)),
         ("a --rate ramp", matches!(args.rate, Some(Pace::Ramp(..)))),
     ]);
@@ -70,7 +70,7 @@ fn fixed_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
 }
 
 fn describe(kind: &'static str, incident: Incident, offender: &Service, args: &RunArgs) -> Planted {
-    let store = offender.own_store.as_deref().or(args.store.as_deref()).unwrap_or("default").to_owned();
+    let store = offender.store().or(args.store.as_deref()).unwrap_or("default").to_owned();
     let (client, pattern) = (offender.client.clone(), offender.pattern());
     let (culprit_type, culprit) = match incident {
         Incident::ExpensiveClient | Incident::ConnectionChurn => (CulpritType::Client, Some(client.clone())),
@@ -89,16 +89,13 @@ fn describe(kind: &'static str, incident: Incident, offender: &Service, args: &R
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
-
-    use clap::Parser;
+    use std::sync::Arc;
 
     use super::*;
-    use crate::args::Args;
     use crate::plan::Phase;
 
     fn phase(line: &str) -> Result<Phase, String> {
-        let words = std::iter::once("loadgen").chain(line.split_whitespace());
-        Ok(plan::resolve(Args::try_parse_from(words).unwrap().run)?.phases.remove(0))
+        Ok(plan::tests::plan(line)?.phase)
     }
 
     fn names(services: &[Arc<Service>]) -> Vec<String> {
@@ -128,6 +125,17 @@ mod tests {
                 }
                 assert!(seen.insert(name));
             }
+        }
+    }
+
+    #[test]
+    fn without_a_seed_the_culprit_is_a_service_of_a_shop_that_shares_no_name_with_the_others() {
+        let planted = phase("--scenario incident-expensive-client").unwrap().planted.unwrap();
+        assert_eq!((&*planted.client, &*planted.pattern), ("report-exporter", "orders:*"));
+        for (name, ..) in &ALL[1..] {
+            let names = names(&phase(&format!("--scenario {name}")).unwrap().services);
+            let (background, offender) = names.split_at(names.len() - 2);
+            assert!(offender.iter().all(|name| !background.contains(name)), "{names:?}");
         }
     }
 

@@ -2,13 +2,18 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::Request;
+use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::services::{Behaviour, Service};
 use crate::keys::{KeyPicker, KeySpace};
 use crate::operation::Operation;
-use crate::request::write_command;
+use crate::request::{BLPOP_TIMEOUT, COUNTER, write_command, write_publish};
+use crate::semantic;
 use crate::values::{ValueSize, Values};
 
 /// List elements per `RPUSH` of the preload.
@@ -16,8 +21,11 @@ const ELEMENTS_PER_PUSH: u64 = 1000;
 
 const FIELDS: [&str; 4] = ["name", "address", "plan", "settings"];
 
-/// Share of the requests for records that are writes.
+/// Share of the requests for records, or for searched hashes, that are writes.
 const RECORD_UPDATES: f64 = 0.2;
+
+/// Keys per `DEL` of a service that cleans up.
+const KEYS_PER_DELETE: usize = 100;
 
 /// Commands that are sent together.
 #[derive(Debug, Default)]
@@ -33,6 +41,25 @@ impl Pipeline {
         write_command(&mut self.bytes, words);
         self.requests.push((Operation::of_command(words[0]), refill));
     }
+
+    /// The HTTP form of a pipeline that is one `GET`, or one `SET` with a TTL. `query` is empty or starts with `?`.
+    pub fn over_http(&self, host: &str, query: &str) -> Request<Full<Bytes>> {
+        let Ok(Some((Frame::Array(words), _))) = decode(&self.bytes, &FrameLimits::default()) else {
+            unreachable!("a pipeline starts with a command")
+        };
+        let word = |at| if let Some(Frame::Bulk(word)) = words.get(at) { word.clone() } else { Bytes::new() };
+        let path = format!("/api/cache/{}{query}", word(1).escape_ascii());
+        let request = if self.requests[0].0 == Operation::Set {
+            let separator = if query.is_empty() { '?' } else { '&' };
+            Request::put(format!("{path}{separator}ttl_seconds={}", word(4).escape_ascii()))
+        } else {
+            Request::get(path)
+        };
+        let request = request.header("host", host).header("content-type", "application/octet-stream");
+        request
+            .body(Full::new(word(2)))
+            .expect("the keys of services need no escaping, and the host was checked")
+    }
 }
 
 #[derive(Debug)]
@@ -43,6 +70,8 @@ pub struct Traffic {
     values: Values,
     /// The next ID that no other connection of the service uses.
     unused_id: u64,
+    /// The first such ID.
+    first_new_id: u64,
 }
 
 impl Traffic {
@@ -60,6 +89,7 @@ impl Traffic {
             picker: KeyPicker::new(&space, index, service.connections),
             values: Values::new(service.value_size, seed),
             unused_id: first_unused_id + index as u64,
+            first_new_id: first_unused_id + index as u64,
             service,
         }
     }
@@ -78,15 +108,17 @@ impl Traffic {
 
     fn request(&mut self, out: &mut Pipeline) {
         let id = self.service.first_id + self.picker.pick(&mut self.rng);
-        let key = self.service.key(id);
+        let (key, prefix) = (self.service.key(id), self.service.prefix.as_bytes());
         match self.service.behaviour {
             Behaviour::Cache { updates, .. } if self.rng.random_bool(updates) => self.write(id, out),
             Behaviour::Cache { unique, .. } => {
                 let id = if self.rng.random_bool(unique) { self.new_id() } else { id };
                 out.push(&[b"GET", self.service.key(id).as_bytes()], Some(id));
             }
-            Behaviour::Counters => self.write(id, out),
-            Behaviour::Records if self.rng.random_bool(RECORD_UPDATES) => self.write(id, out),
+            Behaviour::Counters | Behaviour::Scripts => self.write(id, out),
+            Behaviour::Records | Behaviour::Searches if self.rng.random_bool(RECORD_UPDATES) => {
+                self.write(id, out)
+            }
             Behaviour::Records => out.push(&[b"HGETALL", key.as_bytes()], None),
             Behaviour::Inserts => {
                 let id = self.new_id();
@@ -96,7 +128,31 @@ impl Traffic {
             Behaviour::Sorts(_) => {
                 out.push(&[b"SORT_RO", key.as_bytes(), b"LIMIT", b"0", b"20", b"DESC"], None);
             }
+            Behaviour::Searches => {
+                semantic::write_lookup(&mut out.bytes, Some(id), &mut self.rng);
+                out.requests.push((Operation::Knn, None));
+            }
+            Behaviour::Publishes(began) => {
+                write_publish(&mut out.bytes, prefix, began.elapsed(), self.values.pick(&mut self.rng));
+                out.requests.push((Operation::Publish, None));
+            }
+            Behaviour::Produces => out.push(&[b"RPUSH", prefix, self.values.pick(&mut self.rng)], None),
+            Behaviour::Consumes => out.push(&[b"BLPOP", prefix, BLPOP_TIMEOUT], None),
+            Behaviour::WrongType => out.push(&[b"GET", key.as_bytes()], None),
         }
+    }
+
+    /// Commands that delete the keys that this connection has added.
+    pub fn deletions(&self) -> Vec<Pipeline> {
+        let ids = (self.first_new_id..self.unused_id).step_by(self.service.connections);
+        let keys: Vec<_> = ids.map(|id| self.service.key(id)).collect();
+        let delete = |keys: &[String]| {
+            let words: Vec<_> = [&b"DEL"[..]].into_iter().chain(keys.iter().map(String::as_bytes)).collect();
+            let mut pipeline = Pipeline::default();
+            pipeline.push(&words, None);
+            pipeline
+        };
+        keys.chunks(KEYS_PER_DELETE).map(delete).collect()
     }
 
     /// Appends the commands that write the key with this ID.
@@ -124,6 +180,15 @@ impl Traffic {
                 out.push(&words, None);
             }
             Behaviour::Sorts(length) => self.write_list(key, length, out),
+            Behaviour::Scripts => out.push(&[b"EVAL", COUNTER, b"1", key], None),
+            Behaviour::Searches => {
+                semantic::write_answer(&mut out.bytes, key, id, self.values.pick(&mut self.rng));
+                out.requests.push((Operation::Answer, None));
+            }
+            // They have no keys of their own.
+            Behaviour::Publishes(_) | Behaviour::Produces | Behaviour::Consumes | Behaviour::WrongType => {
+                return;
+            }
         }
         if let Some(ttl) = self.ttl_seconds() {
             out.push(&[b"EXPIRE", key, ttl.as_bytes()], None);
@@ -156,11 +221,9 @@ impl Traffic {
 mod tests {
     use std::collections::HashSet;
 
-    use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
-
     use super::*;
     use crate::incident::names::Names;
-    use crate::incident::services::{background, offender};
+    use crate::incident::services::{background, random_offender, shop_offender};
     use crate::incident::{ALL, Incident};
 
     /// The first commands of each of the service's connections.
@@ -193,10 +256,11 @@ mod tests {
     #[test]
     fn services_use_only_their_own_keys_and_repeat_with_the_seed() {
         for seed in 0..2 {
-            let mut names = Names::new(seed, "test");
-            let mut services = background(&mut names, 200);
-            services
-                .extend(ALL.iter().filter_map(|(_, incident, _)| Some(offender(&mut names, (*incident)?))));
+            let names = || Names::new(seed, "test");
+            let mut services = background(Some(names()), 200);
+            services.extend(
+                ALL.iter().filter_map(|(_, incident, _)| Some(random_offender(names(), (*incident)?))),
+            );
             for service in services {
                 let sent = commands(&service, seed);
                 assert_eq!(sent, commands(&service, seed));
@@ -212,7 +276,7 @@ mod tests {
     #[test]
     fn growing_services_never_reuse_a_key_and_differ_in_their_ttl() {
         for (incident, words_per_set) in [(Incident::MissingTtl, 3), (Incident::MemoryGrowth, 5)] {
-            let sent = commands(&offender(&mut Names::new(1, "test"), incident), 1);
+            let sent = commands(&shop_offender(incident), 1);
             let mut keys = HashSet::new();
             for pair in sent.chunks(2) {
                 assert_eq!((pair[0][0].as_str(), pair[0].len()), ("SET", words_per_set));
@@ -220,5 +284,21 @@ mod tests {
                 assert!(keys.insert(&pair[0][1]));
             }
         }
+    }
+
+    #[test]
+    fn a_cache_has_an_http_form() {
+        let service = Service { keys: 1, ttl: "7s".parse().unwrap(), ..Service::named("app", "review") };
+        let mut traffic = Traffic::new(Arc::new(service), 0, 1, 0);
+        let get = traffic.scheduled().over_http("h:1", "");
+        assert_eq!(format!("{} {}", get.method(), get.uri()), "GET /api/cache/review:1000");
+        let mut refill = Pipeline::default();
+        traffic.write(1000, &mut refill);
+        let put = refill.over_http("h:1", "?store=a");
+        assert_eq!(
+            format!("{} {}", put.method(), put.uri()),
+            "PUT /api/cache/review:1000?store=a&ttl_seconds=7"
+        );
+        assert!(crate::http::body_bytes(&put) >= 100);
     }
 }

@@ -1,19 +1,19 @@
-//! The operator against a mock server, whose finding ends when a rule is set.
+//! The operator against a mock server.
 
 use hypercache_protocol::resp::Protocol;
 use hypercache_protocol::resp::frame::{FrameLimits, decode};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
 
 use super::*;
 
-const LINE: &str = "RULE SET expensive-client:tour-report NAME tour-report COMMANDS eval CPU 1 FOR 1h";
+const CULPRIT: &str = "exporter";
+const LINE: &str = "RULE SET limit-exporter NAME exporter COMMANDS sort_ro CPU 1 FOR 1h";
 
 struct Server {
     protocol: Protocol,
-    /// The reply to `DIAGNOSE` while no rule is set.
+    /// The reply to `DIAGNOSE`.
     report: Frame,
     /// The reply to `RULE SET`.
     reply: Frame,
@@ -44,15 +44,12 @@ impl Server {
             return Some(self.reply.clone());
         }
         let (command, _) = decode(request, &FrameLimits::default()).unwrap()?;
-        Some(match command == Frame::Array(vec![bulk("DIAGNOSE")]) {
-            true if self.lines.lock().is_empty() => self.report.clone(),
-            true => report(&[]),
-            false => Frame::Integer(0),
-        })
+        let is_diagnose = command == Frame::Array(vec![bulk("DIAGNOSE")]);
+        Some(if is_diagnose { self.report.clone() } else { Frame::Integer(0) })
     }
 
-    /// Runs the demo until its last notice. Returns the notices, and the inline commands received.
-    async fn run(self) -> (Vec<String>, Vec<String>) {
+    /// Limits the culprit until a time that has passed. Returns the outcome, and the inline commands received.
+    async fn run(self) -> (Result<String, String>, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (target, server) = (listener.local_addr().unwrap().to_string(), Arc::new(self));
         let shared = Arc::clone(&server);
@@ -61,19 +58,9 @@ impl Server {
                 tokio::spawn(Arc::clone(&shared).serve(stream));
             }
         });
-        let (sender, mut receiver) = mpsc::unbounded_channel();
-        tokio::spawn(async move {
-            let note = |text: &str| sender.send(text.to_owned()).unwrap();
-            let (options, timeout) = (&ClientOptions::default(), Duration::from_mins(1));
-            Demo { target: &target, options, timeout, interval: Duration::ZERO, note: &note }.run().await;
-        });
-        let mut notes = Vec::new();
-        while !notes.last().is_some_and(|note: &String| note.starts_with("the finding ended"))
-            && let Some(note) = receiver.recv().await
-        {
-            notes.push(note);
-        }
-        (notes, server.lines.lock().clone())
+        let (options, timeout) = (&ClientOptions::default(), Duration::from_mins(1));
+        let outcome = Operator { targets: &[target], options, timeout }.limit(CULPRIT, Instant::now()).await;
+        (outcome.map_err(|error| error.to_string()), server.lines.lock().clone())
     }
 }
 
@@ -91,7 +78,6 @@ fn report(findings: &[(&str, Frame)]) -> Frame {
     let finding = |(culprit, client_name): &(&str, Frame)| {
         map([
             ("culprit", bulk(culprit)),
-            ("headline", bulk(&format!("{culprit} is expensive."))),
             ("remedy", bulk(&LINE.replace(CULPRIT, culprit))),
             ("remedy-details", map([("rule", map([("client-name", client_name.clone())]))])),
         ])
@@ -100,24 +86,19 @@ fn report(findings: &[(&str, Frame)]) -> Frame {
 }
 
 #[tokio::test]
-async fn the_offered_rule_is_printed_and_applied_for_a_short_time() {
+async fn the_offered_rule_is_applied_until_the_act_ends() {
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         let report = report(&[("shop", bulk("shop")), (CULPRIT, bulk(CULPRIT))]);
-        let (notes, lines) = Server { protocol, ..Server::new(report) }.run().await;
-        assert_eq!(lines, [LINE.replace("FOR 1h", "FOR 2m")]);
-        let offer = format!("DIAGNOSE offers: {LINE}");
-        assert_eq!(notes[..2], ["DIAGNOSE reports: tour-report is expensive.", &offer]);
-        assert!(notes[3].starts_with("the finding ended after"), "{notes:?}");
+        let line = LINE.replace("FOR 1h", "FOR 1s");
+        assert_eq!(Server { protocol, ..Server::new(report) }.run().await, (Ok(line.clone()), vec![line]));
     }
 }
 
-#[tokio::test]
-async fn no_rule_is_set_that_could_limit_another_client() {
-    let older_node = map([("findings", Frame::Array(vec![map([("culprit", bulk(CULPRIT))])]))]);
-    for report in [report(&[(CULPRIT, Frame::Null)]), report(&[(CULPRIT, bulk("tour-*"))]), older_node] {
-        let (notes, lines) = Server::new(report).run().await;
-        assert_eq!(notes.last().unwrap(), "skipping the remedy: DIAGNOSE offers no rule for tour-report");
-        assert!(lines.is_empty(), "{lines:?}");
+#[test]
+fn no_rule_is_chosen_that_could_limit_another_client() {
+    let no_remedy = map([("findings", Frame::Array(vec![map([("culprit", bulk(CULPRIT))])]))]);
+    for report in [report(&[(CULPRIT, Frame::Null)]), report(&[(CULPRIT, bulk("export*"))]), no_remedy] {
+        assert_eq!(remedy_for(CULPRIT, &report), None);
     }
 }
 
@@ -126,7 +107,6 @@ async fn a_rejected_command_is_reported() {
     let error = Frame::Error("NOPERM denied".into());
     let without_rules = Server { reply: error.clone(), ..Server::new(report(&[(CULPRIT, bulk(CULPRIT))])) };
     for (server, command) in [(Server::new(error), "DIAGNOSE"), (without_rules, "RULE SET")] {
-        let expected = format!("skipping the remedy: the server rejected {command}: NOPERM denied");
-        assert_eq!(server.run().await.0.last(), Some(&expected));
+        assert_eq!(server.run().await.0, Err(format!("the server rejected {command}: NOPERM denied")));
     }
 }

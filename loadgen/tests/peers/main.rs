@@ -43,20 +43,3 @@ fn every_scenario_runs_without_an_error() {
         assert_eq!(total["verified"].is_null(), name != "failover", "{name}");
     }
 }
-
-#[test]
-fn every_phase_of_the_tour_runs_twice() {
-    let redis = Redis::start(REDIS_7, &[]);
-    let flags = "--scenario tour --duration 2s --repeat 2 --max-errors 0";
-    let ended = crate::support::run(&format!("--target {} {flags}", redis.address));
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
-    let report = ended.report.unwrap();
-    let phases = report["phases"].as_array().unwrap();
-    assert_eq!(phases.len(), 14);
-    assert!(ended.stderr.contains("search: skipping the searches"), "{}", ended.stderr);
-    for phase in phases {
-        assert!(phase["requests"].as_u64().unwrap() > 0, "{}", phase["name"]);
-    }
-    let elapsed = report["total"]["elapsed_seconds"].as_f64().unwrap();
-    assert!(elapsed > 3.5, "{elapsed}");
-}
