@@ -43,7 +43,8 @@ class Nodes:
             "stores": STORES,
             "telemetry": {
                 "log": {"stdout": False, "command_budget": SAMPLING_BUDGET},
-                "tracing": {"endpoint": endpoint, "span_budget": SAMPLING_BUDGET, "queue": 65536},
+                # A sampled command has up to five spans.
+                "tracing": {"endpoint": endpoint, "span_budget": 5 * SAMPLING_BUDGET, "queue": 65536},
             },
         }
         self.servers: dict[str, RespServer]

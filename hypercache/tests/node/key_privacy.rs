@@ -3,7 +3,7 @@
 use hypercache_test_support::Cluster;
 
 use crate::support::key_privacy::{
-    ask, assert_private, check_reports, check_telemetry, load_until, start, try_all_commands, try_all_routes,
+    ask, check, check_reports, check_telemetry, start, try_all_commands, try_all_routes,
 };
 
 #[test]
@@ -24,11 +24,11 @@ fn the_prefix_of_a_foreign_key_is_hidden_too() {
 }
 
 #[test]
-fn hashed_labels_are_shown_to_every_user() {
+fn by_default_a_user_sees_hashed_labels_but_no_foreign_pattern() {
     let cluster = start(Cluster::builder().standalone(), "hashed");
-    load_until(&cluster[0], "both queues have a series", || {
-        let page = ask(&cluster[0], "alice", "/metrics");
-        assert_private("/metrics", &page);
-        page.matches("\nhypercache_queue_depth{").count() == 2
-    });
+    let node = &cluster[0];
+    // `alice` is a person's name, so her pattern and her queue are hashed.
+    check(&[node], "/metrics", ("prometheus", "prefix=\"zebra:*\""), "\nhypercache_prefix_keys{");
+    check(&[node], "/metrics", ("prometheus", "queue=\"zebra:queue:"), "\nhypercache_queue_depth{");
+    assert!(!ask(node, "prometheus", "/metrics").contains("=\"alice:"));
 }

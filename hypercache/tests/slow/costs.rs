@@ -94,7 +94,7 @@ fn evictions_and_their_misses_count_for_their_pattern() {
 #[test]
 fn labels_show_patterns_only_where_keys_may_be_logged() {
     for (keys, has_text, has_series) in
-        [("prefix", true, true), ("hashed", false, true), ("off", false, false)]
+        [("prefix", true, true), ("hashed", true, true), ("off", false, false)]
     {
         let node = start(keys);
         assert_eq!(node.client().text("SET hush\"\\:1 v"), "OK");

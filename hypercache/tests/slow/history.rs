@@ -54,7 +54,18 @@ fn incidents_survive_a_crash() {
         (logged(&node, "finding-started", "big-value").len(), findings(&node, "node-crashed", "").len()),
         (2, 1)
     );
-    assert!(!format!("{:?}{}", node.lines("node"), node.metrics()).contains("public:"));
+    assert!(!format!("{:?}{}", node.lines("node"), node.metrics()).contains(":stays"));
+    let [started, ended] =
+        ["finding-started", "finding-ended"].map(|it| logged(&node, it, "big-value").remove(0));
+    let text =
+        |line: &Value, name: &str| line[format!("hypercache.finding.{name}")].as_str().unwrap().to_owned();
+    let headline = text(&started, "headline");
+    assert!(started["message"] == headline && headline.contains(&text(&started, "culprit")), "{started}");
+    assert!(text(&started, "remedy").starts_with("Compress or split the value"), "{started}");
+    assert!(ended["message"].as_str().unwrap().ends_with(&text(&ended, "headline")), "{ended}");
+    let gauge = &gauges(&node, "big-value")[0];
+    assert!(gauge.contains(" (public:*) ") && gauge.ends_with(",incident=\"true\"} 1"), "{gauge}");
+    assert!(node.metrics().contains("\nhypercache_console_info{url=\"http://127."));
     let outcome = node.cli(&["diagnose", "--since", "1h"]);
     assert!(
         outcome.code == Some(3) && outcome.stdout.contains("big-value: private:ends"),

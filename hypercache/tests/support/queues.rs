@@ -70,7 +70,7 @@ pub fn check_queues(nodes: &[&TestNode]) {
     let metric = |name: &str| nodes.iter().map(|node| Metrics::of(node).sum(name, &[label])).sum::<f64>();
     let totals = ["depth", "added_total", "consumed_total"].map(|it| metric(&format!("queue_{it}")));
     assert_eq!(totals, [2.0, 5.0, 3.0]);
-    assert!(nodes.iter().all(|node| !node.metrics().contains("{b}:wait")));
+    assert_eq!(label, "{b}:wait");
     let reply = words(&reporter.client().run("QUEUES STORE default COUNT 1"));
     assert!(reply.starts_with("queues store default key {b}:wait ") && !reply.contains("orders"), "{reply}");
 }

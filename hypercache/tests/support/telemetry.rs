@@ -164,6 +164,7 @@ pub fn record(keep: Keep, command: u16) -> CommandRecord {
         request_bytes: 30,
         reply_bytes: 5,
         key: ShownKey::Nothing,
+        key_outline: None,
         script: None,
         parent: None,
         hit: None,

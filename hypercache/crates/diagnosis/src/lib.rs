@@ -16,6 +16,7 @@ pub mod findings;
 mod headline;
 pub mod history;
 pub mod kind;
+mod labels;
 mod locks;
 mod metrics;
 mod monitor;

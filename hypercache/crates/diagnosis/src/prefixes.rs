@@ -16,7 +16,7 @@ use crate::compression::Compression;
 use crate::document::Field;
 use crate::profile::{Profile, Writer, Writes};
 pub use crate::role::Role;
-use crate::{Diagnoser, Document, Report, Viewer};
+use crate::{Diagnoser, Document, Report, Viewer, labels};
 
 /// What patterns can be sorted by.
 const ORDERS: [(&str, &[Figure]); 9] = [
@@ -248,8 +248,10 @@ impl Diagnoser {
     /// A store's patterns on this node.
     pub(super) fn patterns(&self, store: &Store, snapshot: &Snapshot, now: UnixMillis) -> Vec<Pattern> {
         let mut patterns = Pattern::all_of(store, snapshot, self.sources.registry.prefix_settings(), now);
-        for Pattern { text, label, .. } in &mut patterns {
-            *label = self.sources.telemetry.commands().pattern_label(text, text != OTHER);
+        let queues = self.queue_summary();
+        for Pattern { store, text, label, .. } in &mut patterns {
+            *label =
+                labels::pattern(self.sources.telemetry.commands(), text, queues.has(store, text.as_bytes()));
         }
         patterns
     }

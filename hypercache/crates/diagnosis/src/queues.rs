@@ -33,7 +33,7 @@ use crate::findings::printable;
 use crate::locks::{LockWatch, StuckLock};
 use crate::queues::reading::Reading;
 use crate::queues::watch::{Related, Watch};
-use crate::{Diagnoser, Document, Report, Viewer};
+use crate::{Diagnoser, Document, Report, Viewer, labels};
 
 /// The problems of each kind in one node's evidence.
 const PROBLEMS_MAX: usize = 64;
@@ -311,7 +311,7 @@ impl Query for Request {
         let queues = watches.queues().into_iter().filter(|(store, _)| is_wanted(store));
         let row = |(store, watch): (&str, &Watch)| {
             let key = &*watch.reading.activity.key;
-            let (store, label) = (store.to_owned(), sources.telemetry.commands().key_label(key));
+            let (store, label) = (store.to_owned(), labels::queue(sources.telemetry.commands(), key));
             (key.into(), Queue { store, key: printable(key), label, ..watch.queue(now) })
         };
         Ok(queues.map(row).collect())

@@ -12,6 +12,7 @@ mod sampler;
 mod signals;
 pub mod timeline;
 pub(super) mod trends;
+mod wording;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

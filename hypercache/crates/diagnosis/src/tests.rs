@@ -11,7 +11,7 @@ use hypercache_cluster::survey::Survey;
 use hypercache_command::Call;
 use hypercache_command::context::Effects;
 use hypercache_command::table::table;
-use hypercache_config::Config;
+use hypercache_config::{Config, KeyRedaction};
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_engine::{Disposal, Engine, Executor};
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
@@ -20,14 +20,19 @@ use hypercache_telemetry::{NodeIdentity, TelemetryGuard};
 use super::*;
 use crate::findings;
 
-/// A standalone node without a WAL, after it has run these commands.
-fn node_after(commands: &[&str]) -> (Arc<Diagnoser>, TelemetryGuard) {
-    let mut config = Config::default();
-    (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
+/// Telemetry that writes no logs.
+pub(crate) fn telemetry(keys: KeyRedaction) -> (Telemetry, TelemetryGuard) {
+    let mut config = Config::default().telemetry;
+    (config.log.stdout, config.log.files, config.log.keys) = (false, false, keys);
     let identity = NodeIdentity { id: "test".to_owned(), version: "0" };
     let names = table().all().iter().map(|command| command.name.clone()).collect();
-    let (telemetry, guard) =
-        Telemetry::builder(&config.telemetry, &identity, names, vec!["default".to_owned()]).build().unwrap();
+    Telemetry::builder(&config, &identity, names, vec!["default".to_owned()]).build().unwrap()
+}
+
+/// A standalone node without a WAL, after it has run these commands.
+fn node_after(commands: &[&str]) -> (Arc<Diagnoser>, TelemetryGuard) {
+    let config = Config::default();
+    let (telemetry, guard) = telemetry(config.telemetry.log.keys);
     let registry = Arc::new(Registry::new(&config.stores, &config.cache, HashSeed(7)));
     let (clients, profiler) =
         (Arc::<Clients>::default(), Arc::new(Profiler::new(config.telemetry.slow_command)));

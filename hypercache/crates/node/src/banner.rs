@@ -43,7 +43,7 @@ pub(super) fn render(state: &NodeState) -> String {
 }
 
 /// The address at which a client on this machine reaches a listener.
-fn reachable(addresses: &Addresses) -> SocketAddr {
+pub(crate) fn reachable(addresses: &Addresses) -> SocketAddr {
     let is_local = |it: &SocketAddr| it.ip().is_loopback() || it.ip().is_unspecified();
     let address = addresses.iter().find(is_local).unwrap_or(addresses.first);
     match address.ip() {

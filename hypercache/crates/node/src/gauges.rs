@@ -3,6 +3,7 @@
 mod backup;
 mod cluster;
 mod compression;
+mod console;
 pub mod persistence;
 mod redis_replication;
 mod zeros;
@@ -70,6 +71,9 @@ fn set(state: &NodeState, http: &HttpState) {
     catalogue::MEMORY_USED.of(&[]).set(state.registry.used_bytes() as f64);
     catalogue::MEMORY_REPLICA.of(&[]).set(state.registry.replica_bytes() as f64);
     catalogue::MEMORY_LIMIT.of(&[]).set(state.registry.limit_bytes() as f64);
+    if let Some(url) = console::url(&state.config) {
+        catalogue::CONSOLE_INFO.of(&[&url]).set(1.0);
+    }
     memory(state);
     persistence::set(state);
     backup::set(state);

@@ -37,11 +37,19 @@ pub use writers::{WriteCounts, Writer};
 
 use crate::prefixes::census::Schedule;
 use crate::prefixes::table::Table;
+use crate::prefixes::vocabulary::{Origin, Vocabulary};
 use crate::{Registry, Store};
 
 thread_local! {
     static EVICTIONS: Sampler = const { Sampler::new() };
     static EXPIRATIONS: Sampler = const { Sampler::new() };
+}
+
+/// A key with `*` for the parts that look like identifiers, without regard to the other keys of its store.
+pub fn without_identifiers(key: &[u8]) -> String {
+    let mut pattern = String::new();
+    Vocabulary::default().classify(key, Origin::Lookup, &mut pattern);
+    pattern
 }
 
 /// The patterns of one store.

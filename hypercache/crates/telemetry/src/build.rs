@@ -44,7 +44,7 @@ use crate::slow_traces::SlowTraces;
 use crate::spans::SpanBuilder;
 use crate::text::{TextFormat, is_for_people};
 use crate::watched::Watched;
-use crate::worker::Worker;
+use crate::worker::{Tally, Worker};
 use crate::writer::{LogWriter, Outputs};
 use crate::{Inner, NodeIdentity, Telemetry, TelemetryGuard, catalogue, spans, writer};
 
@@ -135,7 +135,15 @@ impl<'a> Builder<'a> {
         });
         set_capacities(&inner);
         let stop = Arc::<AtomicBool>::default();
-        let worker = Worker { shared: inner.clone(), receiver, sampler, lines, limiter, stop: stop.clone() };
+        let worker = Worker {
+            shared: inner.clone(),
+            receiver,
+            sampler,
+            lines,
+            limiter,
+            stop: stop.clone(),
+            tally: Tally::default(),
+        };
         let worker_done = worker.start()?;
         let telemetry = Telemetry { inner };
         exports.collect_metrics(&telemetry)?;

@@ -635,6 +635,9 @@ catalogue! {
     GaugeDef BUILD_INFO ["version"] Facade "hypercache_build_info";
     "HyperCache version, in the version label; the value is always 1."
 
+    GaugeDef CONSOLE_INFO ["url"] Facade "hypercache_console_info";
+    "Base URL at which a browser reaches this node's console, in the url label; the value is always 1."
+
     HistogramDef OPERATION_DURATION ["operation", "outcome"] Facade
     "hypercache_operation_duration_seconds" buckets &LATENCY_SECONDS;
     "Duration of background and administrative operations."
@@ -680,8 +683,9 @@ catalogue! {
     "hypercache_telemetry_render_duration_seconds" buckets &LATENCY_SECONDS;
     "Time taken to render the /metrics response."
 
-    GaugeDef FINDING_ACTIVE ["kind", "severity", "store", "culprit"] Collected "hypercache_finding_active";
-    "1 while a finding lasts and is not muted, on the node that evaluates; culprit follows telemetry.log.keys."
+    GaugeDef FINDING_ACTIVE ["kind", "severity", "store", "culprit", "headline", "actor", "remedy", "incident"] Collected
+    "hypercache_finding_active";
+    "1 while a finding lasts and is not muted, on the node that evaluates; incident is false once it has become a symptom, and the texts follow telemetry.log.keys."
 
     GaugeDef FINDINGS_MUTED [] Collected "hypercache_findings_muted";
     "Current findings that are muted, on the node that evaluates."

@@ -114,6 +114,8 @@ pub struct CommandRecord {
     pub reply_bytes: u64,
     /// The first key.
     pub key: ShownKey,
+    /// The outline of the first key, if the command gets a span.
+    pub key_outline: Option<Box<str>>,
     /// The digest of the script that the command calls, or the name of the function.
     pub script: Option<Box<str>>,
     /// The caller's trace.
@@ -320,10 +322,19 @@ impl CommandTelemetry {
         self.redaction.path(route, path)
     }
 
-    /// The label value for a key pattern, or `None` if patterns get no series. The pattern is hashed only if
-    /// `is_private` is set.
-    pub fn pattern_label(&self, pattern: &str, is_private: bool) -> Option<String> {
-        self.redaction.pattern(pattern, is_private)
+    /// The label value for a key pattern, or `None` if patterns get no series.
+    pub fn pattern_label(&self, pattern: &str) -> Option<String> {
+        self.redaction.pattern(pattern)
+    }
+
+    /// The label value for a queue; none if queues get no series. `name` is the key with `*` for its identifiers.
+    pub fn queue_label(&self, key: &[u8], name: &str) -> Option<String> {
+        self.redaction.queue(key, name)
+    }
+
+    /// A coarse pattern that says what kind of key it is, such as `orders:*`. It is safe to show beside the key's hash.
+    pub fn key_outline(&self, key: &[u8]) -> Option<String> {
+        self.redaction.outline(key)
     }
 
     /// The label value for a key; none if keys get no series. It holds the whole key only if keys are logged in plain.

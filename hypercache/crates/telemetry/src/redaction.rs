@@ -1,5 +1,7 @@
 //! Redacts keys, URL paths and error messages. Values never reach telemetry.
 
+mod words;
+
 use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -54,17 +56,6 @@ impl ShownKey {
     }
 }
 
-/// Whether a pattern has no `*` that hides an identifier, or has a segment like `first.last` or `user@host`.
-fn reveals_key(pattern: &str) -> bool {
-    let is_personal = |segment: &str| {
-        let is_word = |word: &str| word.starts_with(char::is_alphabetic);
-        segment.contains('@') || segment.split('.').count() == 2 && segment.split('.').all(is_word)
-    };
-    // Django puts its version number in front of every key.
-    let named = pattern.split_once(":*:").filter(|(before, _)| before.is_empty()).map_or(pattern, |it| it.1);
-    !named.contains('*') || pattern.split([':', '/']).skip(1).any(is_personal)
-}
-
 impl Redaction {
     pub(super) fn new(mode: KeyRedaction) -> Self {
         Self { mode, secret: rand::random::<[u64; 2]>().map(AtomicU64::new) }
@@ -75,14 +66,34 @@ impl Redaction {
         self.secret.iter().zip(secret).for_each(|(half, new)| half.store(new, Relaxed));
     }
 
-    /// Redacts a key pattern. A pattern that reveals a key is treated as a key.
-    pub(super) fn pattern(&self, pattern: &str, is_private: bool) -> Option<String> {
+    /// Redacts a key pattern. One that stands for a single key, or may be private, is treated as a key.
+    pub(super) fn pattern(&self, pattern: &str) -> Option<String> {
         match self.mode {
             KeyRedaction::Off => None,
-            KeyRedaction::Hashed if is_private => self.label(pattern.as_bytes()),
-            KeyRedaction::Prefix if is_private && reveals_key(pattern) => self.label(pattern.as_bytes()),
-            _ => Some(pattern.to_owned()),
+            KeyRedaction::Plain => Some(pattern.to_owned()),
+            _ if words::stands_for_many(pattern) && !words::may_be_private(pattern) => {
+                Some(pattern.to_owned())
+            }
+            _ => self.label(pattern.as_bytes()),
         }
+    }
+
+    /// Redacts the key of a queue. `name` is the key with `*` for its identifiers. Different queues get different labels,
+    /// so a name that is not the whole key gets a hash.
+    pub(super) fn queue(&self, key: &[u8], name: &str) -> Option<String> {
+        let is_readable = matches!(self.mode, KeyRedaction::Hashed | KeyRedaction::Prefix)
+            && name.contains(char::is_alphabetic)
+            && !words::may_be_private(name);
+        match is_readable {
+            true if name.as_bytes() == key => Some(name.to_owned()),
+            true => Some(format!("{name}:{:016x}", self.hash(key))),
+            false => self.label(key),
+        }
+    }
+
+    /// A coarse pattern of a key, which has only words from a fixed list.
+    pub(super) fn outline(&self, key: &[u8]) -> Option<String> {
+        (self.mode != KeyRedaction::Off).then(|| words::outline(key))?
     }
 
     /// Redacts a key for a label. Different keys get different labels, so prefix mode adds a hash.
@@ -91,6 +102,7 @@ impl Redaction {
         match (self.mode, self.key(Some(key))) {
             (KeyRedaction::Off, _) => None,
             (_, ShownKey::Text(text)) if text.as_bytes() == key => Some(text.into()),
+            (_, ShownKey::Prefix(part)) if words::may_be_private(&part) => Some(hash),
             (_, ShownKey::Text(part) | ShownKey::Prefix(part)) => Some(format!("{part}:{hash}")),
             _ => Some(hash),
         }
@@ -192,12 +204,12 @@ mod tests {
         // The name has letters that no hexadecimal hash contains.
         let [plain, prefix] = [KeyRedaction::Plain, KeyRedaction::Prefix].map(Redaction::new);
         for pattern in ["login:failures:zoe.king", "login:zoe.king:*", "zoe", ":*:zoe", "login:zoe@host:*"] {
-            let label = prefix.pattern(pattern, true).unwrap();
-            assert!(!label.contains("zoe") && label != prefix.pattern(&format!("{pattern}x"), true).unwrap());
-            assert_eq!(plain.pattern(pattern, true).unwrap(), pattern);
+            let label = prefix.pattern(pattern).unwrap();
+            assert!(!label.contains("zoe") && label != prefix.pattern(&format!("{pattern}x")).unwrap());
+            assert_eq!(plain.pattern(pattern).unwrap(), pattern);
         }
         for pattern in ["user:*:profile", "Order-*", ":*:django.contrib.sessions.*"] {
-            assert_eq!(prefix.pattern(pattern, true).unwrap(), pattern);
+            assert_eq!(prefix.pattern(pattern).unwrap(), pattern);
         }
         assert!(prefix.label(b"queue:*").is_some_and(|it| it.starts_with("queue:") && !it.contains('*')));
         assert_ne!(plain.label(b"\xfe"), plain.label(b"\xff"));

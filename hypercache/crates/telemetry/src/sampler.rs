@@ -3,7 +3,7 @@
 //! A class is one ordinary command or one `Special` population (failed, slow, traced by the caller, HTTP). Classes are
 //! disjoint. Each thread counts down to its next sample, from a geometrically distributed start, so the choice is
 //! independent of the command. `Plan` sets the probabilities once per second from the observed rates. In between, a
-//! class that bursts throttles itself.
+//! class that bursts throttles itself. Spans and log lines have separate probabilities.
 
 mod budget;
 
@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, Weak};
 
 pub(super) use budget::Plan;
+use budget::{Counts, Quota, Quotas};
 use parking_lot::Mutex;
 #[cfg(not(test))]
 use rand::random;
@@ -72,44 +73,71 @@ pub(super) struct Sampler {
 struct Class {
     /// Incremented when the probabilities change.
     version: AtomicU32,
-    span: AtomicU64,
-    line: AtomicU64,
+    span: Signal,
+    line: Signal,
     /// The commands since the last adjustment.
     seen: AtomicU64,
-    /// The samples since the last adjustment. Beyond `allowed`, the class throttles itself.
+    first_seen: AtomicBool,
+}
+
+/// The sampling of a class's spans, or of its log lines.
+#[derive(Debug, Default)]
+struct Signal {
+    probability: AtomicU64,
+    /// The samples since the last adjustment. Beyond `allowed`, the signal throttles itself.
     samples: AtomicU64,
     allowed: AtomicU64,
     /// The increase of `allowed` each time it throttles.
     step: AtomicU64,
-    first_seen: AtomicBool,
 }
 
-impl Class {
-    fn probabilities(&self) -> (f64, f64) {
-        (f64::from_bits(self.span.load(Relaxed)), f64::from_bits(self.line.load(Relaxed)))
+impl Signal {
+    fn probability(&self) -> f64 {
+        f64::from_bits(self.probability.load(Relaxed))
     }
 
-    fn allow(&self, allowed: u64) {
-        self.samples.store(0, Relaxed);
+    fn set(&self, Quota { probability, allowed }: Quota) {
+        self.probability.store(probability.to_bits(), Relaxed);
         self.allowed.store(allowed, Relaxed);
         self.step.store((allowed / 4).max(8), Relaxed);
     }
 
-    fn set(&self, span: f64, line: f64) {
-        self.span.store(span.to_bits(), Relaxed);
-        self.line.store(line.to_bits(), Relaxed);
-        self.version.fetch_add(1, Relaxed);
+    /// Counts a sample, and halves the probability if the allowance is exceeded. Returns whether it did so.
+    fn throttle(&self) -> bool {
+        let allowed = self.allowed.load(Relaxed);
+        if allowed == u64::MAX {
+            return false;
+        }
+        let samples = self.samples.fetch_add(1, Relaxed) + 1;
+        let more = allowed.saturating_add(self.step.load(Relaxed));
+        let halves =
+            samples > allowed && self.allowed.compare_exchange(allowed, more, Relaxed, Relaxed).is_ok();
+        if halves {
+            self.probability.store((self.probability() / 2.0).to_bits(), Relaxed);
+        }
+        halves
+    }
+}
+
+impl Class {
+    fn probabilities(&self) -> (f64, f64) {
+        (self.span.probability(), self.line.probability())
     }
 
-    /// Counts a sample, and halves the probabilities if the class has exceeded its allowance.
-    fn throttle(&self) {
-        let samples = self.samples.fetch_add(1, Relaxed) + 1;
-        let allowed = self.allowed.load(Relaxed);
-        let more = allowed.saturating_add(self.step.load(Relaxed));
-        if samples > allowed && self.allowed.compare_exchange(allowed, more, Relaxed, Relaxed).is_ok() {
-            let (span, line) = self.probabilities();
-            self.set(span / 2.0, line / 2.0);
+    fn set(&self, Quotas { span, line }: Quotas) {
+        let has_changed = self.probabilities() != (span.probability, line.probability);
+        self.span.set(span);
+        self.line.set(line);
+        // A new version also makes the threads report their counts so far.
+        if has_changed || span.probability.max(line.probability) < 1.0 {
+            self.version.fetch_add(1, Relaxed);
         }
+    }
+
+    /// The counts since the last call.
+    fn take_counts(&self) -> Counts {
+        self.line.samples.store(0, Relaxed);
+        Counts { seen: self.seen.swap(0, Relaxed), spanned: self.span.samples.swap(0, Relaxed) }
     }
 }
 
@@ -172,10 +200,8 @@ impl Sampler {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let classes = (0..commands + Special::COUNT)
             .map(|index| {
-                let start = plan.start(index, commands);
                 let class = Class::default();
-                class.set(start.span, start.line);
-                class.allow(start.allowed);
+                class.set(plan.start(index, commands));
                 class
             })
             .collect();
@@ -249,19 +275,21 @@ impl Sampler {
         })
     }
 
-    /// Handles a sampled command. The rarer of span and line is drawn as a subset of the other, so that most lines have
-    /// a span.
+    /// Handles a sampled command. The rarer of span and line is drawn as a subset of the other, so that a span
+    /// and a line share their commands.
     fn keep(&self, countdown: &mut Countdown, class: &Class) -> Option<Sampled> {
         let (span, line) = (countdown.span, countdown.line);
         let peak = span.max(line);
-        if peak < 1.0 || class.allowed.load(Relaxed) < u64::MAX {
-            class.throttle();
-        }
-        countdown.draw(class);
-        let wins = |probability: f64| {
-            probability >= peak || (probability > 0.0 && random::<f64>() < probability / peak)
+        let draw = |probability: f64, signal: &Signal| {
+            let wins = probability >= peak || (probability > 0.0 && random::<f64>() < probability / peak);
+            if wins && signal.throttle() {
+                class.version.fetch_add(1, Relaxed);
+            }
+            wins.then_some(probability)
         };
-        Some(Sampled { span: wins(span).then_some(span), line: wins(line).then_some(line), first: false })
+        let sampled = Sampled { span: draw(span, &class.span), line: draw(line, &class.line), first: false };
+        countdown.draw(class);
+        Some(sampled)
     }
 
     fn adopt(&self, locals: &mut Vec<Local>) -> usize {
@@ -271,21 +299,13 @@ impl Sampler {
         locals.len() - 1
     }
 
-    /// Sets the probabilities from the counts of the last `seconds`. Returns the share of ordinary commands that get a
-    /// span.
-    pub(super) fn adjust(&self, seconds: f64) -> f64 {
+    /// Sets the probabilities from the counts of the last `seconds`, in which a sampled command yielded
+    /// `spans_per_sample` spans. Returns the share of ordinary commands that get a span.
+    pub(super) fn adjust(&self, seconds: f64, spans_per_sample: Option<f64>) -> f64 {
         let mut plan = self.plan.lock();
-        let seen: Vec<u64> = self.classes.iter().map(|class| class.seen.swap(0, Relaxed)).collect();
-        let probabilities = plan.adjust(&seen, self.commands, seconds);
-        for (class, next) in self.classes.iter().zip(&probabilities) {
-            class.allow(next.allowed);
-            if class.probabilities() != (next.span, next.line) {
-                class.set(next.span, next.line);
-            } else if next.span.max(next.line) < 1.0 {
-                // A new version makes the threads report their counts so far.
-                class.version.fetch_add(1, Relaxed);
-            }
-        }
+        let counts: Vec<Counts> = self.classes.iter().map(Class::take_counts).collect();
+        let quotas = plan.adjust(&counts, seconds, spans_per_sample);
+        self.classes.iter().zip(quotas).for_each(|(class, next)| class.set(next));
         plan.span_share()
     }
 }

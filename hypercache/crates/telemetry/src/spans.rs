@@ -245,6 +245,7 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
     let named = [
         ("hypercache.client.name", &peer.name),
         ("user.name", &peer.user),
+        ("hypercache.key.pattern", &record.key_outline),
         ("hypercache.script.name", &record.script),
         ("hypercache.search.index", &record.index),
     ];

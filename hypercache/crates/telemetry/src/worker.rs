@@ -34,6 +34,14 @@ pub(super) struct Worker {
     pub(super) lines: Arc<LineBuffers>,
     pub(super) limiter: Arc<Limiter>,
     pub(super) stop: Arc<AtomicBool>,
+    pub(super) tally: Tally,
+}
+
+/// The commands that got a span since the last adjustment, and their spans, including parents and children.
+#[derive(Default)]
+pub(super) struct Tally {
+    commands: usize,
+    spans: usize,
 }
 
 impl Worker {
@@ -57,7 +65,9 @@ impl Worker {
             let drained = self.drain();
             let now = Instant::now();
             if now.duration_since(adjusted) >= ADJUST_EVERY {
-                let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64());
+                let Tally { commands, spans } = std::mem::take(&mut self.tally);
+                let spans_per_sample = (commands > 0).then(|| spans as f64 / commands as f64);
+                let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64(), spans_per_sample);
                 self.shared.own.sampling_ratio.set(share);
                 adjusted = now;
                 self.log_suppressed(now, false);
@@ -111,9 +121,11 @@ impl Worker {
             && let Some(span) = self.shared.builder.pipeline(pipeline, batch)
         {
             spans.push(span, first.keep.reason);
+            self.tally.spans += 1;
         }
         let above = pipeline.map(|pipeline| pipeline.ids()).or(last);
         let waits = above.map(|ids| self.shared.builder.waits(batch, ids)).unwrap_or_default();
+        self.tally.spans += waits.len();
         waits.into_iter().for_each(|span| spans.push(span, first.keep.reason));
     }
 
@@ -138,6 +150,8 @@ impl Worker {
             spans.push(span, record.keep.reason);
             yielder.step();
             let phases = self.shared.builder.phases(record, ids);
+            self.tally.commands += 1;
+            self.tally.spans += 1 + phases.len();
             phases.into_iter().for_each(|span| spans.push(span, record.keep.reason));
             let series = (&store, usize::from(record.command), record.error.is_some());
             self.shared.exemplars.note(series, Exemplar { ids, ns: record.service_ns, at: record.ended });

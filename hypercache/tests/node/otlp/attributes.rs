@@ -65,6 +65,9 @@ fn the_path_follows_the_setting_for_keys() {
         node.request("GET", "/api/cache/ada/mail?query=1").send();
         let hash = |name| attribute(&span(&collector, name), "hypercache.key.hash");
         let shown = shown.map_or_else(|| hash("HGET"), str::to_owned);
+        if mode != "off" {
+            assert_eq!(attribute(&span(&collector, "HGET"), "hypercache.key.pattern"), "user:*", "{mode}");
+        }
         let path = |name| attribute(&span(&collector, name), "url.path");
         assert_eq!(
             ["GET /api/stores/{store}/hashes/{key}/fields/{field}", "GET _OTHER"].map(path),

@@ -67,7 +67,8 @@ settings! {
             flag("MODE", "Which commands are logged: adaptive, all or off");
         /// Target number of lines per second in `adaptive` mode.
         command_budget: u32 = 300, range(count(0, 1_000_000)), env("HYPERCACHE_COMMAND_BUDGET");
-        /// How keys appear in logs and spans: `hashed`, `plain`, `prefix` (up to the first `:`) or `off`.
+        /// How keys appear in metrics, logs and spans: `hashed`, `plain`, `prefix` (up to the first `:`) or `off`.
+        /// With `hashed`, patterns and queue names stay readable unless they may contain a name or a token.
         /// Values never appear, unless a script puts one in its error message.
         keys: KeyRedaction = KeyRedaction::Hashed, env("HYPERCACHE_LOG_KEYS"),
             flag("MODE", "How keys appear in logs and spans: hashed, plain, prefix or off");
@@ -84,12 +85,13 @@ settings! {
         /// CA certificates for verifying an https:// endpoint, in PEM. Empty uses the system's trust store.
         ca_cert_file: Option<PathBuf>;
         /// Which commands are traced: `adaptive`, `all`, `parent` (only those sampled by the caller) or
-        /// `off`. `adaptive` traces failed, slow and parent-sampled commands and the first of each kind,
-        /// and samples the rest to `span_budget`.
+        /// `off`. `adaptive` traces parent-sampled commands and the first of each kind, and samples the rest
+        /// to `span_budget`.
         mode: TracingMode = TracingMode::Adaptive, env("HYPERCACHE_TRACING_MODE"),
             flag("MODE", "Which commands are traced: adaptive, all, parent or off");
-        /// Target number of spans per second in `adaptive` mode.
-        span_budget: u32 = 500, range(count(0, 1_000_000)), env("HYPERCACHE_SPAN_BUDGET");
+        /// Target number of spans per second for ordinary commands in `adaptive` mode, including their child
+        /// spans. Failed, slow and evicting commands share a second budget of this size, and of at least 40.
+        span_budget: u32 = 40, range(count(0, 1_000_000)), env("HYPERCACHE_SPAN_BUDGET");
         /// Maximum sampling probability for ordinary commands, regardless of the budget. Range: 0 to 1.
         max_ratio: f64 = 1.0;
         /// Time limit for one export.

@@ -88,7 +88,7 @@ impl Subject {
 }
 
 /// Truncates a text and escapes its control characters.
-fn clip(text: &str, bytes_max: usize) -> Box<str> {
+pub(crate) fn clip(text: &str, bytes_max: usize) -> Box<str> {
     let mut clipped = String::new();
     for character in text.chars() {
         if character.is_control() {
@@ -148,8 +148,13 @@ impl Headline {
 
     /// The sentence without its period, with `HIDDEN` in place of the subjects that may not be shown.
     pub fn words(&self, may_show: impl Fn(&Subject) -> bool) -> String {
-        let subjects = self.subjects.iter().map(|it| if may_show(it) { &*it.text } else { HIDDEN });
-        self.text.split(Self::MARK).zip(subjects.chain([""])).flat_map(<[&str; 2]>::from).collect()
+        self.with(|it| if may_show(it) { &it.text } else { HIDDEN }.to_owned())
+    }
+
+    /// The sentence without its period, with a phrase for each subject.
+    pub(crate) fn with(&self, phrase: impl Fn(&Subject) -> String) -> String {
+        let phrases = self.subjects.iter().map(phrase).chain([String::new()]);
+        self.text.split(Self::MARK).zip(phrases).map(|(words, phrase)| words.to_owned() + &phrase).collect()
     }
 
     /// Ends a sentence, and truncates it if it has too many words. Only keys with many spaces cause that.

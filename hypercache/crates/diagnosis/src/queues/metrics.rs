@@ -5,9 +5,9 @@ use std::sync::Arc;
 use hypercache_telemetry::Collector;
 use hypercache_telemetry::catalogue::costs;
 
-use crate::Diagnoser;
-use crate::queues::Moment;
 use crate::queues::watch::Watch;
+use crate::queues::{Moment, Summary};
+use crate::{Diagnoser, labels};
 
 /// The queues with series, per node.
 const SERIES_MAX: usize = 100;
@@ -39,11 +39,19 @@ pub(super) fn series(mut queues: Vec<(&str, &Watch)>, now: Moment) -> Vec<Series
     rows.collect()
 }
 
+impl Summary {
+    /// Whether a key is one of the queues with series.
+    pub(crate) fn has(&self, store: &str, key: &[u8]) -> bool {
+        self.series.iter().any(|it| it.0 == store && *it.1 == *key)
+    }
+}
+
 pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
     let (summary, redaction) = (diagnosis.queue_summary(), diagnosis.sources.telemetry.commands());
     let rows = summary.series.iter();
-    let rows: Vec<_> =
-        rows.filter_map(|(store, key, values)| Some((store, redaction.key_label(key)?, values))).collect();
+    let rows: Vec<_> = rows
+        .filter_map(|(store, key, values)| Some((store, labels::queue(redaction, key)?, values)))
+        .collect();
     let metrics = [
         costs::QUEUE_DEPTH.info(),
         costs::QUEUE_BACKLOG.info(),

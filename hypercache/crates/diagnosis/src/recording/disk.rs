@@ -16,9 +16,11 @@ use hypercache_telemetry::events::diagnosis::HistoryFailed;
 
 use crate::Diagnoser;
 use crate::history::entry;
-use crate::history::entry::{Class, Entry, Incident, NODE_CRASHED, Subject};
+use crate::history::entry::{Class, Entry, Headline, Incident, NODE_CRASHED, Subject};
 use crate::history::file::{HistoryFile, Loaded, Occasion};
 use crate::recording::Job;
+use crate::recording::signals::Signal;
+use crate::recording::wording::Wording;
 
 /// The disk of the data directory.
 #[derive(Debug, Clone, Copy)]
@@ -141,13 +143,19 @@ impl Diagnoser {
         let mut incident = Incident {
             seen: restarted,
             is_critical: true,
+            headline: Some(Headline {
+                text: entry::text(&format!("The node {node} crashed or was killed")),
+                subjects: Vec::new(),
+            }),
             evidence: entry::text(&evidence),
             action: "Read the end of the node's log, and the kernel's log for an OOM kill.".into(),
             ..Incident::new(NODE_CRASHED, Subject::new(Class::Public, None, node), node, last)
         };
-        self.report(&incident, Duration::ZERO);
+        let signal =
+            Signal::of(&incident, &Wording { redaction: self.sources.telemetry.commands(), patterns: &[] });
+        self.report(&incident, &signal, Duration::ZERO);
         incident.has_ended = true;
-        self.report(&incident, Duration::ZERO);
+        self.report(&incident, &signal, Duration::ZERO);
         recording.history.journal(|journal| journal.add(Entry::finding(incident)));
     }
 

@@ -18,7 +18,7 @@ use crate::history::tracker::{Round, Tracker};
 use crate::history::{STEP_MS, entry};
 use crate::kind::Kind;
 use crate::recording::exchange::Peers;
-use crate::recording::signals::Active;
+use crate::recording::signals::{Seen, Signal};
 use crate::recording::{remedies, stored, subject};
 use crate::rules::{Finding, Severity, past};
 use crate::{Diagnoser, comparison, findings, headline};
@@ -85,7 +85,7 @@ impl Evaluator {
         let transitions = self.judge(&survey, &evaluation, now);
         let has_changed =
             self.remedies.advance(recording, &survey, evaluation, now) || !transitions.is_empty();
-        transitions.iter().for_each(|incident| diagnoser.report(incident, began.elapsed()));
+        transitions.iter().for_each(|(incident, signal)| diagnoser.report(incident, signal, began.elapsed()));
         if let Some(cluster) = cluster.filter(|_| has_changed) {
             // Replicate the transitions now. Otherwise the next evaluator would log them again.
             self.peers.exchange(recording, cluster, runs.into_keys().collect()).await;
@@ -149,7 +149,7 @@ impl Evaluator {
         survey: &Survey<Evidence>,
         evaluation: &Evaluation,
         now: UnixMillis,
-    ) -> Vec<Incident> {
+    ) -> Vec<(Incident, Signal)> {
         let recording = &self.diagnoser.sources.recording;
         for (node, evidence) in &survey.replies {
             recording.note_changes(node, &evidence.changes, now.saturating_sub(3 * STEP_MS));
@@ -166,9 +166,11 @@ impl Evaluator {
             let transitions = self.tracker.advance(journal, round);
             (transitions, journal.open().map(|(_, incident)| incident.clone()).collect::<Vec<_>>())
         });
-        let mut active = recording.active.lock();
-        *active = Some(Active::of(&open, evaluation, active.as_ref(), &self.diagnoser));
-        transitions
+        let seen = Seen { evaluation, nodes: &survey.replies, now };
+        let redaction = self.diagnoser.sources.telemetry.commands();
+        let signals =
+            recording.active.lock().get_or_insert_default().advance((&open, &transitions), seen, redaction);
+        transitions.into_iter().zip(signals).collect()
     }
 }
 
@@ -181,7 +183,7 @@ impl Drop for Evaluator {
     }
 }
 
-fn sighting(finding: &Finding, observer: &str, now: UnixMillis) -> Incident {
+pub(super) fn sighting(finding: &Finding, observer: &str, now: UnixMillis) -> Incident {
     let mut incident = Incident {
         started: finding.since.map_or(now, |since| since.min(now)),
         is_critical: finding.severity == Severity::Critical,

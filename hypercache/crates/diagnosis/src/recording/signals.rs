@@ -1,66 +1,151 @@
 //! The log events and the metrics of findings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_store::prefixes::OTHER;
+use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::events::diagnosis::{FindingEnded, FindingStarted};
-use hypercache_telemetry::{Event, catalogue, operation};
+use hypercache_telemetry::{CommandTelemetry, Event, catalogue, operation};
 
 use crate::Diagnoser;
 use crate::findings::Evaluation;
-use crate::history::entry::{Class, Incident, Subject};
+use crate::history::entry::Incident;
 use crate::history::tracker::OPEN_MAX;
+use crate::recording::wording::{Texts, Wording};
 use crate::recording::{severity, subject};
-use crate::rules::{Finding, Severity};
+use crate::remedies::Advisor;
+use crate::rules::{Finding, Nodes, Severity};
+
+/// Each new text starts a new time series, so the texts of a finding are renewed at most this often.
+const RENEWALS_MAX: u32 = 4;
+
+/// What metrics and logs say about one problem.
+#[derive(Debug, Clone)]
+pub(super) struct Signal {
+    kind: Box<str>,
+    is_critical: bool,
+    store: Option<Box<str>>,
+    culprit: Option<String>,
+    texts: Texts,
+    renewals: u32,
+    is_muted: bool,
+    /// Whether another finding explains it now.
+    is_symptom: bool,
+}
+
+impl Signal {
+    /// A problem as the history has recorded it.
+    pub(super) fn of(incident: &Incident, wording: &Wording<'_>) -> Self {
+        Self {
+            kind: incident.kind.clone(),
+            is_critical: incident.is_critical,
+            store: incident.culprit.store.clone(),
+            culprit: wording.culprit(incident),
+            texts: wording.of_incident(incident),
+            renewals: 0,
+            is_muted: false,
+            is_symptom: false,
+        }
+    }
+
+    /// Keeps the earlier texts, whose figures differ, unless something has changed that matters to an operator.
+    fn after(mut self, before: &Self) -> Self {
+        let (new, old) = (&self.texts, &before.texts);
+        let matters = (self.is_critical, &self.culprit) != (before.is_critical, &before.culprit)
+            || !new.actor.is_empty() && new.actor != old.actor
+            || new.progress > old.progress;
+        self.renewals = before.renewals;
+        if matters && before.renewals < RENEWALS_MAX {
+            self.renewals += 1;
+        } else {
+            self.texts = old.clone();
+        }
+        self
+    }
+}
+
+/// One evaluation.
+pub(super) struct Seen<'a> {
+    pub evaluation: &'a Evaluation,
+    pub nodes: &'a Nodes,
+    pub now: UnixMillis,
+}
 
 /// The gauges after the last evaluation.
 #[derive(Debug, Default)]
 pub(super) struct Active {
-    /// The labels of each open problem, or none if it is muted.
-    problems: BTreeMap<u64, Option<[String; 4]>>,
+    /// The open problems.
+    problems: BTreeMap<u64, Signal>,
     muted: usize,
 }
 
 impl Active {
-    /// A problem has its current severity. One that is absent but has not ended yet stays as it was.
-    pub(super) fn of(
-        open: &[Incident],
-        now: &Evaluation,
-        before: Option<&Self>,
-        diagnoser: &Diagnoser,
-    ) -> Self {
-        let labels = |incident: &Incident| {
-            let is_it = |finding: &&Finding| {
-                finding.kind.name() == &*incident.kind && {
-                    let mut culprit = subject(&finding.culprit);
-                    if incident.culprit.is_hidden() {
-                        culprit.hide_key_text();
-                    }
-                    culprit.problem(finding.kind.name()) == incident.problem()
-                }
+    /// Updates the gauges, and returns the signal of each of the `transitions`. A problem has its current severity. One
+    /// that is absent but has not ended yet stays as it was.
+    pub(super) fn advance(
+        &mut self,
+        (open, transitions): (&[Incident], &[Incident]),
+        Seen { evaluation, nodes, now }: Seen<'_>,
+        redaction: &CommandTelemetry,
+    ) -> Vec<Signal> {
+        let Evaluation { findings, muted, patterns, .. } = evaluation;
+        let (wording, advisor) =
+            (Wording { redaction, patterns }, LazyCell::new(|| Advisor::new(nodes, patterns)));
+        let signal = |incident: &Incident| {
+            let is_it = |finding: &&Finding| is_sighting(finding, incident);
+            let (unmuted, before) = (findings.iter().find(is_it), self.problems.get(&incident.problem()));
+            let finding = unmuted.or_else(|| muted.iter().find(is_it));
+            let Some(finding) = finding else {
+                let is_symptom = findings.iter().flat_map(|it| &it.symptoms).any(|it| is_it(&it));
+                let signal = before.cloned().unwrap_or_else(|| Signal::of(incident, &wording));
+                return Signal { is_symptom: is_symptom || signal.is_symptom, ..signal };
             };
-            let is_critical = match (
-                now.findings.iter().find(is_it),
-                before.and_then(|it| it.problems.get(&incident.problem())),
-            ) {
-                (Some(finding), _) => finding.severity == Severity::Critical,
-                _ if now.muted.iter().any(|finding| is_it(&finding)) => return None,
-                (None, Some(labels)) => return labels.clone(),
-                (None, None) => incident.is_critical,
+            let signal = Signal {
+                is_critical: finding.severity == Severity::Critical,
+                texts: wording.of_finding(finding, &advisor, now),
+                is_muted: unmuted.is_none(),
+                ..Signal::of(incident, &wording)
             };
-            let (store, culprit) = (incident.culprit.store.as_deref(), diagnoser.label(&incident.culprit));
-            let labels = [
-                &incident.kind,
-                severity(is_critical),
-                store.unwrap_or(""),
-                culprit.as_deref().unwrap_or(""),
-            ];
-            Some(labels.map(str::to_owned))
+            match before {
+                Some(before) => signal.after(before),
+                None => signal,
+            }
         };
-        let problems = open.iter().take(OPEN_MAX).map(|incident| (incident.problem(), labels(incident)));
-        Self { problems: problems.collect(), muted: now.muted.len() }
+        let signals = transitions.iter().map(signal).collect();
+        let problems =
+            open.iter().take(OPEN_MAX).map(|incident| (incident.problem(), signal(incident))).collect();
+        *self = Self { problems, muted: muted.len() };
+        signals
+    }
+
+    /// The labels of `hypercache_finding_active`.
+    fn series(&self) -> Vec<[String; 8]> {
+        let mut signals = Vec::from_iter(self.problems.values().filter(|it| !it.is_muted));
+        signals.sort_by_key(|it| it.is_symptom);
+        // Redaction can give two culprits the same label.
+        let mut unique = BTreeMap::new();
+        for it in signals {
+            let [store, culprit] =
+                [it.store.as_deref(), it.culprit.as_deref()].map(Option::unwrap_or_default);
+            unique.entry([&*it.kind, severity(it.is_critical), store, culprit]).or_insert(it);
+        }
+        let labels = unique.into_iter().map(|([kind, severity, store, culprit], it)| {
+            let (Texts { headline, actor, remedy, .. }, incident) = (&it.texts, (!it.is_symptom).to_string());
+            [kind, severity, store, culprit, headline, actor, remedy, &incident].map(str::to_owned)
+        });
+        labels.collect()
+    }
+}
+
+fn is_sighting(finding: &Finding, incident: &Incident) -> bool {
+    finding.kind.name() == &*incident.kind && {
+        let mut culprit = subject(&finding.culprit);
+        if incident.culprit.is_hidden() {
+            culprit.hide_key_text();
+        }
+        culprit.problem(finding.kind.name()) == incident.problem()
     }
 }
 
@@ -69,43 +154,34 @@ pub(crate) fn export(diagnoser: &Diagnoser) {
     let recording = Arc::downgrade(&diagnoser.sources.recording);
     diagnoser.sources.telemetry.collect_on_scrape(Box::new(move |page| {
         let Some(recording) = recording.upgrade() else { return };
-        let active = recording.active.lock();
-        // Redaction can give two culprits the same label.
-        let series: BTreeSet<_> =
-            active.iter().flat_map(|active| active.problems.values().flatten()).cloned().collect();
-        let muted = active.as_ref().map(|active| active.muted);
-        drop(active);
-        let series = series.iter().map(|labels| (labels.each_ref().map(String::as_str), 1.0));
+        let (series, muted) = recording.active.lock().as_ref().map(|it| (it.series(), it.muted)).unzip();
+        let series = series.iter().flatten().map(|labels| (labels.each_ref().map(String::as_str), 1.0));
         page.metric(catalogue::FINDING_ACTIVE.info(), series);
         page.metric(catalogue::FINDINGS_MUTED.info(), muted.map(|muted| ([], muted as f64)));
     }));
 }
 
 impl Diagnoser {
-    /// A culprit as `telemetry.log.keys` allows it in logs and labels.
-    fn label(&self, Subject { class, text, .. }: &Subject) -> Option<String> {
-        let redaction = self.sources.telemetry.commands();
-        match class {
-            Class::Public | Class::Store => Some(text.to_string()),
-            Class::Pattern => redaction.pattern_label(text, **text != *OTHER),
-            Class::Key | Class::Inexact => redaction.key_label(text.as_bytes()),
-        }
-    }
-
     /// Logs that a finding has started or ended, in the span of its evaluation.
-    pub(super) fn report(&self, incident: &Incident, took: Duration) {
+    pub(super) fn report(&self, incident: &Incident, signal: &Signal, took: Duration) {
         let (kind, severity, evidence) =
             (&*incident.kind, severity(incident.is_critical), &*incident.evidence);
-        let (store, label) = (incident.culprit.store.as_deref(), self.label(&incident.culprit));
-        let (culprit, telemetry) = (label.as_deref(), &self.sources.telemetry);
+        let (store, culprit) = (signal.store.as_deref(), signal.culprit.as_deref());
+        let Texts { headline, actor, remedy, .. } = &signal.texts;
+        let (actor, telemetry) = (Some(&**actor).filter(|it| !it.is_empty()), &self.sources.telemetry);
         telemetry.scope(|| {
             telemetry.succeeded_with(&operation::FINDING_REPORT, took, || match incident.ended() {
-                None => FindingStarted { kind, severity, store, culprit, evidence }.emit(),
+                None => FindingStarted { kind, severity, store, culprit, headline, actor, remedy, evidence }
+                    .emit(),
                 Some(ended) => {
                     let duration_ns = ended.saturating_sub(incident.started).saturating_mul(1_000_000);
-                    FindingEnded { kind, severity, store, culprit, evidence, duration_ns }.emit();
+                    FindingEnded { kind, severity, store, culprit, headline, actor, evidence, duration_ns }
+                        .emit();
                 }
             });
         });
     }
 }
+
+#[cfg(test)]
+mod tests;

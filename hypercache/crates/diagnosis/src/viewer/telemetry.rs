@@ -1,6 +1,8 @@
 //! Removes the key text that a user may not see from log lines and metrics. It works on their final form, so it also
 //! covers the lines of a node that runs an older version.
 
+use std::borrow::Cow;
+
 use hypercache_security::acl::Selector;
 use hypercache_store::prefixes::OTHER;
 use hypercache_telemetry::{ShownKey, Telemetry};
@@ -29,7 +31,12 @@ impl Viewer {
                 (*value, is_changed) = (HIDDEN.into(), true);
             }
         }
-        if is_changed { to_raw_value(&fields) } else { Ok(line) }
+        if !is_changed {
+            return Ok(line);
+        }
+        // The message repeats the fields.
+        fields.insert("message".to_owned(), format!("{event} {HIDDEN}").into());
+        to_raw_value(&fields)
     }
 
     fn sees_field(&self, event: &str, store: &str, name: &str, text: &str) -> bool {
@@ -37,6 +44,8 @@ impl Viewer {
             "hypercache.key.text" => self.sees_label(store, text),
             "hypercache.key.prefix" => self.sees_pattern(store, &format!("{text}:*")),
             "hypercache.finding.culprit" => self.sees_culprit(store, text),
+            // They can name the patterns of any store.
+            "hypercache.finding.headline" | "hypercache.finding.actor" | "hypercache.finding.remedy" => false,
             "hypercache.channel" => self.sees_channel(text.as_bytes()),
             "hypercache.script.text" => false,
             "error.message" => rule(event).shows_message,
@@ -48,18 +57,22 @@ impl Viewer {
     /// for which only `telemetry.log.keys` limits the labels.
     pub fn metrics(&self, page: String, telemetry: &Telemetry) -> String {
         let example = telemetry.commands().shown_key(Some(b"a:b"));
-        let has_key_text = matches!(example, ShownKey::Text(_) | ShownKey::Prefix(_));
         let is_scraper = || self.user.account.selectors().iter().all(Selector::is_keyless);
-        if !has_key_text || self.sees_all_keys() || is_scraper() {
+        if example == ShownKey::Nothing || self.sees_all_keys() || is_scraper() {
             return page;
         }
-        page.split_inclusive('\n').filter(|line| line.starts_with('#') || self.sees_series(line)).collect()
+        let are_hashed = matches!(example, ShownKey::Hash(_));
+        let lines =
+            page.split_inclusive('\n').filter(|it| it.starts_with('#') || self.sees_series(it, are_hashed));
+        lines.map(without_diagnosis).collect()
     }
 
-    fn sees_series(&self, line: &str) -> bool {
+    /// If keys `are_hashed`, a label that is only a hash reveals nothing.
+    fn sees_series(&self, line: &str, are_hashed: bool) -> bool {
         let labels = labels(line);
         let store = labels.iter().find(|(name, _)| *name == "store").map_or("", |(_, store)| store);
         labels.iter().all(|(name, text)| match *name {
+            _ if are_hashed && is_hash(text) => true,
             "prefix" | "queue" => self.sees_label(store, text),
             "culprit" => self.sees_culprit(store, text),
             _ => true,
@@ -73,14 +86,29 @@ impl Viewer {
 
     /// A label is a key or a pattern. If it may have been shortened, the user must see all that it can stand for.
     fn sees_label(&self, store: &str, text: &str) -> bool {
-        let is_hash = |end: &&str| end.len() == HASH_DIGITS && end.bytes().all(|it| it.is_ascii_hexdigit());
-        let hash = text.rsplit(':').next().filter(is_hash);
+        let hash = text.rsplit(':').next().filter(|end| is_hash(end));
         let cut = text.find(['…', char::REPLACEMENT_CHARACTER]).or(hash.map(|it| text.len() - it.len()));
         match cut {
             Some(end) => self.sees_pattern(store, &format!("{}*", &text[..end])),
             None if text == OTHER || text.contains(['*', '?', '[', '\\']) => self.sees_pattern(store, text),
             None => self.sees_key(store, text.as_bytes()),
         }
+    }
+}
+
+fn is_hash(text: &str) -> bool {
+    text.len() == HASH_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// Hides the texts of a finding's series, which can name the patterns of any store. Quotes in a label's value are
+/// escaped, so no value can imitate the names.
+fn without_diagnosis(line: &str) -> Cow<'_, str> {
+    match (line.split_once("\",headline=\""), line.rsplit_once("\",incident=\"")) {
+        (Some((start, _)), Some((_, end))) => {
+            format!(r#"{start}",headline="{HIDDEN}",actor="{HIDDEN}",remedy="{HIDDEN}",incident="{end}"#)
+                .into()
+        }
+        _ => line.into(),
     }
 }
 

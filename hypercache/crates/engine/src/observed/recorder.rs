@@ -316,6 +316,8 @@ impl Recorder<'_> {
             Arguments::Whole(args) => (self.first_key(command, args), args.bytes()),
             Arguments::Excerpt(excerpt) => (excerpt.key.clone(), excerpt.bytes),
         };
+        let spanned_key = keep.span_ratio.and_then(|_| args.key(command));
+        let key_outline = spanned_key.and_then(|key| self.telemetry.commands().key_outline(key));
         let eviction = EvictionCost {
             keys: effects.evicted,
             bytes: effects.evicted_bytes,
@@ -336,6 +338,7 @@ impl Recorder<'_> {
             request_bytes: request_bytes as u64,
             reply_bytes: observed.reply_bytes as u64,
             key,
+            key_outline: key_outline.map(String::into_boxed_str),
             script: args.script(command).map(String::into_boxed_str),
             parent,
             hit: (effects.hits > 0 || effects.misses > 0).then_some(effects.misses == 0),

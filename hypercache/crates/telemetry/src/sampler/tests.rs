@@ -33,7 +33,7 @@ fn weights_add_up_to_the_true_count() {
                 lines[command] += keep.line.map_or(0.0, |ratio| 1.0 / ratio);
             }
         }
-        let share = sampler.adjust(1.0);
+        let share = sampler.adjust(1.0, None);
         assert!(second == 0 || share < 0.9, "the budget must lower the ratio: {share}");
     }
     assert!(samples < 700_000, "{samples} samples of a million");
@@ -41,6 +41,40 @@ fn weights_add_up_to_the_true_count() {
         assert!((sum[0] + sum[1] - 1e6).abs() < 2e4, "the weights of {what} sum to {}", sum[0] + sum[1]);
         assert!((sum[1] - 1e5).abs() < 4e3, "the weights of the rarer command's {what} sum to {}", sum[1]);
     }
+}
+
+/// The spans of each second with the default budgets, if every sampled command has three. `load` returns the numbers of
+/// ordinary, slow and failed commands in a second.
+fn spans_per_second(load: impl Fn(usize) -> [usize; 3]) -> Vec<usize> {
+    let config = hypercache_config::Config::default().telemetry;
+    let sampler = sampler(30, config.tracing.span_budget, config.log.command_budget);
+    let second = |second| {
+        let [ordinary, slow, failed] = load(second);
+        let ordinary = (0..ordinary).map(|at| sampler.command(if at % 2 == 0 { 0 } else { at / 2 % 30 }));
+        let slow = (0..slow).map(|_| sampler.special(Special::Slow));
+        let failed = (0..failed).map(|_| sampler.special(Special::Error));
+        let spans = 3 * ordinary.chain(slow).chain(failed).flatten().filter(|it| it.span.is_some()).count();
+        sampler.adjust(1.0, Some(3.0));
+        spans
+    };
+    (0..180).map(second).collect()
+}
+
+#[test]
+fn a_busy_node_stays_within_its_span_budgets() {
+    let steady: fn(usize) -> [usize; 3] = |_| [3000, 500, 200];
+    let stalls: fn(usize) -> [usize; 3] = |second| [3000, if second % 10 == 0 { 1000 } else { 0 }, 0];
+    for load in [steady, stalls] {
+        let mean = spans_per_second(load)[60..].iter().sum::<usize>() / 120;
+        assert!((50..=100).contains(&mean), "{mean} spans per second");
+    }
+}
+
+#[test]
+fn a_quiet_node_traces_everything_even_in_a_short_burst() {
+    let load = |second| if second == 90 { [200, 100, 0] } else { [10, 2, 2] };
+    let expected = Vec::from_iter((0..180).map(|second| 3 * load(second).iter().sum::<usize>()));
+    assert_eq!(spans_per_second(load)[..=90], expected[..=90]);
 }
 
 #[test]
@@ -53,7 +87,7 @@ fn a_burst_is_throttled_before_the_next_adjustment() {
             weight += keep.span.map_or(0.0, |ratio| 1.0 / ratio);
         }
     }
-    assert!(samples < 4_000, "{samples} samples of a million in one second");
+    assert!(samples < 7_000, "{samples} samples of a million in one second");
     assert!((weight - 1e6).abs() < 2.5e5, "the weights sum to {weight}");
 }
 
@@ -71,16 +105,16 @@ fn the_first_command_of_a_kind_is_sampled_once_across_threads() {
 }
 
 #[test]
-fn sampled_lines_are_a_subset_of_sampled_spans() {
-    let sampler = sampler(1, 500, 300);
+fn sampled_spans_are_a_subset_of_sampled_lines() {
+    let sampler = sampler(1, 100, 1000);
     for _ in 0..3 {
         (0..50_000).filter_map(|_| sampler.command(0)).for_each(|keep| assert!(keep.line != Some(0.0)));
-        sampler.adjust(1.0);
+        sampler.adjust(1.0, None);
     }
     let keeps: Vec<_> = (0..50_000).filter_map(|_| sampler.command(0)).collect();
-    let lines = keeps.iter().filter(|keep| keep.line.is_some()).count();
-    assert!(lines > 20, "{lines} lines");
-    assert!(keeps.iter().all(|keep| keep.span.is_some()), "each line has its span");
+    let spans = keeps.iter().filter(|keep| keep.span.is_some()).count();
+    assert!(spans > 10, "{spans} spans");
+    assert!(keeps.iter().all(|keep| keep.line.is_some()), "each span has its line");
 }
 
 #[test]

@@ -1,0 +1,24 @@
+//! Patterns and queues as `telemetry.log.keys` allows them in metric labels and log lines.
+
+use hypercache_store::prefixes::{OTHER, without_identifiers};
+use hypercache_store::queues::{Hint, Name};
+use hypercache_telemetry::CommandTelemetry;
+
+/// A pattern that is one key is a queue's name if `is_queue`, or if the name says so.
+pub(crate) fn pattern(redaction: &CommandTelemetry, text: &str, is_queue: bool) -> Option<String> {
+    if text == OTHER {
+        // It has no key text, so it gets a series whenever `*` would.
+        redaction.pattern_label("*").map(|_| OTHER.to_owned())
+    } else if !text.contains('*') && (is_queue || Name::of(text.as_bytes()).hint == Hint::Queue) {
+        queue(redaction, text.as_bytes())
+    } else {
+        redaction.pattern_label(text)
+    }
+}
+
+pub(crate) fn queue(redaction: &CommandTelemetry, key: &[u8]) -> Option<String> {
+    redaction.queue_label(key, &without_identifiers(Name::without_priority(key)))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,165 @@
+//! What the metric and the events say about a finding, and when that changes.
+
+use hypercache_config::KeyRedaction;
+use hypercache_telemetry::Telemetry;
+
+use super::*;
+use crate::actor::Actor;
+use crate::findings::evaluate;
+use crate::kind::{Kind, REFERENCE};
+use crate::queues::Fault;
+use crate::recording::evaluator::sighting;
+use crate::rules::incidents::tests::Scene;
+use crate::rules::{Culprit, merged_patterns};
+use crate::tests::telemetry;
+
+/// Runs an evaluation in which these findings are open, and returns the series.
+fn advance(
+    active: &mut Active,
+    scene: Scene,
+    findings: &[Finding],
+    telemetry: &Telemetry,
+) -> Vec<[String; 8]> {
+    let nodes = scene.survey().replies;
+    let all = findings.iter().flat_map(|it| std::iter::once(it).chain(&it.symptoms));
+    let open = Vec::from_iter(all.map(|it| sighting(it, "n1", 0)));
+    let evaluation = Evaluation {
+        findings: findings.to_vec(),
+        patterns: merged_patterns(&nodes),
+        ..Evaluation::default()
+    };
+    active.advance(
+        (&open, &[]),
+        Seen { evaluation: &evaluation, nodes: &nodes, now: 0 },
+        telemetry.commands(),
+    );
+    active.series()
+}
+
+fn exporting() -> Scene {
+    let mut scene = Scene::new();
+    scene.export(60);
+    scene
+}
+
+fn finding(kind: Kind, culprit: Culprit, pattern: &str) -> Finding {
+    let [client, host, command, store, pattern] =
+        ["exporter", "10.0.0.41", "SET", "s", pattern].map(str::to_owned);
+    let actor = Actor { client, host, command, store, pattern, ..Actor::default() };
+    Finding { actor, is_due_to_writes: true, ..Finding::warning(kind, culprit, 1.0, String::new(), "") }
+}
+
+fn key(text: &str) -> Culprit {
+    Culprit::Key("s".into(), text.as_bytes().into())
+}
+
+#[test]
+fn an_incident_has_its_headline_actor_and_remedy() {
+    let (telemetry, _guard) = telemetry(KeyRedaction::Hashed);
+    let series = |scene: fn() -> Scene| {
+        let findings = evaluate(&scene().survey()).findings;
+        advance(&mut Active::default(), scene(), &findings, &telemetry)
+            .into_iter()
+            .find(|it| it[7] == "true")
+            .unwrap()
+    };
+    let [.., culprit, headline, actor, remedy, _] = series(exporting);
+    assert_eq!([culprit, actor], ["export:*", "exporter"]);
+    assert!(
+        headline.starts_with("exporter at 10.0.0.41 has filled 90 % of the store with export:* "),
+        "{headline}"
+    );
+    assert!(headline.ends_with(", which evicts session:*."), "{headline}");
+    assert!(
+        remedy.ends_with("limits SET on these keys from exporter at 10.0.0.41 to 3 per second."),
+        "{remedy}"
+    );
+    let [.., culprit, headline, actor, _, _] = series(|| {
+        let mut scene = Scene::new();
+        scene.queue(Fault::Stalled, Some("mailer"), [10.0; 3]);
+        scene
+    });
+    assert_eq!([culprit, actor], ["mail", "mailer"]);
+    assert!(headline.starts_with("mailer at 10.0.2.1 has not consumed the queue mail "), "{headline}");
+}
+
+#[test]
+fn a_hashed_key_stands_beside_its_pattern() {
+    let (telemetry, _guard) = telemetry(KeyRedaction::Hashed);
+    let hot = finding(Kind::HotKey, key("export:4711"), "export:*");
+    let [.., hash, headline, _, _, _] = &advance(&mut Active::default(), exporting(), &[hot], &telemetry)[0];
+    assert_eq!(hash.len(), 16);
+    assert_eq!(
+        *headline,
+        format!("exporter at 10.0.0.41 has been overusing the key {hash} (export:*) with SET.")
+    );
+}
+
+#[test]
+fn no_kind_of_finding_shows_more_than_the_mode_allows() {
+    const PATTERN: &str = "user:zbigniew:*";
+    for mode in [KeyRedaction::Hashed, KeyRedaction::Prefix, KeyRedaction::Off, KeyRedaction::Plain] {
+        let (telemetry, _guard) = telemetry(mode);
+        let kinds = REFERENCE.iter().flat_map(|(_, rows)| *rows).flat_map(|(kinds, _)| *kinds);
+        let (long, pattern) =
+            (format!("user:zbigniew:{}", "é".repeat(500)), Culprit::Pattern("s".into(), PATTERN.into()));
+        let culprits = [key("user:zbigniew:4711"), key(&long), pattern, Culprit::Client("exporter".into())];
+        let mut offers = 0;
+        for (kind, culprit) in kinds.flat_map(|kind| culprits.iter().map(move |it| (*kind, it))) {
+            let mut found = finding(kind, culprit.clone(), PATTERN);
+            found.symptoms.push(finding(Kind::QueueBacklog, key("queue:user:zbigniew"), PATTERN));
+            let mut scene = Scene::new();
+            scene.pattern(PATTERN, 60, &[]);
+            let mut active = Active::default();
+            let series = advance(&mut active, scene, std::slice::from_ref(&found), &telemetry);
+            let wording = Wording { redaction: telemetry.commands(), patterns: &[] };
+            let recorded = wording.of_incident(&sighting(&found, "n1", 0));
+            let all = format!("{series:?} {recorded:?}");
+            assert_eq!(all.contains("zbigniew"), mode == KeyRedaction::Plain, "{mode:?} {all}");
+            assert!(mode == KeyRedaction::Plain || !all.contains("4711"), "{mode:?} {all}");
+            assert!(mode != KeyRedaction::Off || !all.contains("user:"), "{all}");
+            let [.., label, headline, actor, remedy, _] = series.iter().find(|it| it[7] == "true").unwrap();
+            let is_named =
+                headline.contains(label) || headline.ends_with("...") || kind == Kind::ClusterFault;
+            assert!(is_named, "{label}: {headline}");
+            assert!(
+                actor == "exporter" && headline.len() <= 256 && (1..=320).contains(&remedy.len()),
+                "{all}"
+            );
+            offers += usize::from(remedy.contains("on these keys"));
+        }
+        assert!(offers > 0, "no rule on a key was offered");
+    }
+}
+
+#[test]
+fn texts_are_renewed_only_for_a_reason_and_only_a_few_times() {
+    let (telemetry, _guard) = telemetry(KeyRedaction::Hashed);
+    let mut active = Active::default();
+    let mut headline = |figure: u32, client: &str, severity| {
+        let mut found = finding(Kind::ConnectionChurn, Culprit::Client("10.0.0.41".into()), "");
+        (found.claim, found.actor.client, found.severity) =
+            (format!("Figure {figure}"), client.into(), severity);
+        let series = advance(&mut active, Scene::new(), &[found], &telemetry);
+        assert!(matches!(&series[..], [it] if it[1] == severity.word()), "{series:?}");
+        series[0][4].clone()
+    };
+    assert_eq!(headline(1, "web", Severity::Warning), "Figure 1.");
+    assert_eq!(headline(2, "web", Severity::Warning), "Figure 1.");
+    assert_eq!(headline(3, "web", Severity::Critical), "Figure 3.");
+    assert_eq!(headline(4, "cron", Severity::Critical), "Figure 4.");
+    let flapping =
+        (5..50).map(|at| headline(at, "cron", [Severity::Critical, Severity::Warning][at as usize % 2]));
+    assert_eq!(flapping.last().unwrap(), "Figure 6.");
+}
+
+#[test]
+fn culprits_with_the_same_label_share_a_series_and_a_symptom_is_no_incident() {
+    let (telemetry, _guard) = telemetry(KeyRedaction::Off);
+    let mut found = ["a:1", "b:1"].map(|it| finding(Kind::HotKey, key(it), ""));
+    found[1].actor.client = "web".into();
+    found[1].symptoms.push(finding(Kind::CommandsSlow, Culprit::Node("n1".into()), ""));
+    let series = advance(&mut Active::default(), Scene::new(), &found, &telemetry);
+    let kinds = Vec::from_iter(series.iter().map(|it| [&*it[0], &*it[7]]));
+    assert_eq!(kinds, [["commands-slow", "false"], ["hot-key", "true"]]);
+}

@@ -1,0 +1,175 @@
+//! The texts with which metrics and logs describe a finding. They are built from redacted parts, and have bounded lengths.
+
+use hypercache_client::rules::{Action, Rule};
+use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_security::authenticator::DEFAULT_USER;
+use hypercache_telemetry::CommandTelemetry;
+
+use crate::history::entry::{Class, HIDDEN, Headline, Incident, Subject, clip};
+use crate::kind::Kind;
+use crate::prefixes::Pattern;
+use crate::recording::subject;
+use crate::remedies::{Advisor, Remedy, in_force};
+use crate::rules::shifts::listed;
+use crate::rules::{Culprit, Finding};
+use crate::{headline, labels};
+
+const HEADLINE_BYTES_MAX: usize = 256;
+const ACTOR_BYTES_MAX: usize = 64;
+const REMEDY_BYTES_MAX: usize = 320;
+/// The culprit of these kinds is a queue's key.
+const OF_QUEUES: [Kind; 5] = [
+    Kind::QueueStalled,
+    Kind::QueueBacklog,
+    Kind::StreamEntriesLost,
+    Kind::UnacknowledgedEntries,
+    Kind::EntriesRedelivered,
+];
+const SEE_DIAGNOSE: &str = "Run DIAGNOSE for the evidence and the next step.";
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Texts {
+    pub headline: Box<str>,
+    /// Empty if it is unknown.
+    pub actor: Box<str>,
+    pub remedy: Box<str>,
+    pub progress: Progress,
+}
+
+/// How far the remedy of a finding has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Progress {
+    /// The finding was not seen in this evaluation, so the texts come from the history.
+    #[default]
+    Unseen,
+    Advised,
+    Offered,
+    InForce,
+}
+
+pub(super) struct Wording<'a> {
+    pub redaction: &'a CommandTelemetry,
+    pub patterns: &'a [Pattern],
+}
+
+impl Wording<'_> {
+    /// The `culprit` label. None if keys are not shown.
+    pub(super) fn culprit(&self, incident: &Incident) -> Option<String> {
+        self.label(&incident.culprit, is_of_queue(&incident.kind))
+    }
+
+    pub(super) fn of_finding(&self, finding: &Finding, advisor: &Advisor<'_>, now: UnixMillis) -> Texts {
+        let parts = std::iter::once(finding).chain(&finding.symptoms);
+        let queues = parts.filter(|it| OF_QUEUES.contains(&it.kind)).map(|it| subject(&it.culprit));
+        let (queues, actor) = (Vec::from_iter(queues), headline::actor(finding));
+        let (mut headline, culprit) = (headline::of(finding, now), subject(&finding.culprit));
+        let is_named = match finding.culprit {
+            Culprit::Client(_) if actor.has_sender() => true,
+            // Its culprit is only the node that has reported the fault.
+            _ if finding.kind == Kind::ClusterFault => true,
+            _ => headline.subjects.contains(&culprit),
+        };
+        if !is_named {
+            headline.text = format!("{} ({})", headline.text, Headline::MARK).into();
+            headline.subjects.push(culprit);
+        }
+        let user = if actor.user == DEFAULT_USER { "" } else { &actor.user };
+        let host = actor.hosts.first().unwrap_or(&actor.host);
+        let name = [&actor.client, &actor.clients, user, host].into_iter().find(|it| !it.is_empty());
+        let keys = Subject::new(Class::Pattern, Some(&actor.store), &actor.pattern);
+        let keys = || (!actor.pattern.is_empty()).then(|| self.label(&keys, is_among(&queues, &keys)))?;
+        let (progress, step) = match (advisor.offer(finding), advisor.holder(finding)) {
+            (Some(Remedy::Rule(rule)), None) => (Progress::Offered, Some(offer(&rule))),
+            (Some(Remedy::Rule(rule)), Some(_)) => (Progress::InForce, Some(offer(&rule))),
+            (Some(Remedy::Protection(_)), _) => (
+                Progress::Offered,
+                Some("DIAGNOSE and the console offer to protect the evicted keys.".to_owned()),
+            ),
+            (None, Some(holder)) => {
+                let verb = if holder.rule.action == Action::Deny { "stops" } else { "limits" };
+                (Progress::InForce, Some(format!("The rule {} {verb} the client for now.", holder.rule.name)))
+            }
+            (None, None) => (Progress::Advised, None),
+        };
+        Texts {
+            headline: self.sentence(&headline, &queues),
+            actor: clip(&name.map(str::to_owned).or_else(keys).unwrap_or_default(), ACTOR_BYTES_MAX),
+            remedy: remedy(&finding.action, step),
+            progress,
+        }
+    }
+
+    /// For a finding that another node has recorded, and that this node has not seen.
+    pub(super) fn of_incident(&self, incident: &Incident) -> Texts {
+        let symptoms = incident.symptoms.iter().map(|it| (&it.kind, &it.culprit));
+        let parts = symptoms.chain([(&incident.kind, &incident.culprit)]);
+        let queues = Vec::from_iter(parts.filter(|(kind, _)| is_of_queue(kind)).map(|(_, it)| it.clone()));
+        let headline = incident.headline.clone().unwrap_or_else(|| Headline {
+            text: format!("{} has the finding {}", Headline::MARK, incident.kind).into(),
+            subjects: vec![incident.culprit.clone()],
+        });
+        Texts {
+            headline: self.sentence(&headline, &queues),
+            remedy: remedy(&incident.action, None),
+            ..Texts::default()
+        }
+    }
+
+    fn sentence(&self, headline: &Headline, queues: &[Subject]) -> Box<str> {
+        clip(&(headline.with(|it| self.phrase(it, is_among(queues, it))) + "."), HEADLINE_BYTES_MAX)
+    }
+
+    fn label(&self, subject: &Subject, is_queue: bool) -> Option<String> {
+        let text = &*subject.text;
+        match subject.class {
+            Class::Public | Class::Store => Some(text.to_owned()),
+            _ if subject.is_hidden() => None,
+            Class::Pattern => labels::pattern(self.redaction, text, is_queue),
+            Class::Key if is_queue => labels::queue(self.redaction, text.as_bytes()),
+            Class::Key | Class::Inexact => self.redaction.key_label(text.as_bytes()),
+        }
+    }
+
+    /// A subject's label. One that hides the subject is followed by a pattern that may be shown.
+    fn phrase(&self, subject: &Subject, is_queue: bool) -> String {
+        let Some(label) = self.label(subject, is_queue) else { return HIDDEN.to_owned() };
+        if *label == *subject.text || label.contains('*') {
+            return label;
+        }
+        let (store, text) = (subject.store.as_deref().unwrap_or_default(), subject.text.as_bytes());
+        let known = listed(&Culprit::Key(store.to_owned(), text.into()), self.patterns).map(|it| &it.text);
+        let readable = known.filter(|it| labels::pattern(self.redaction, it, false).as_ref() == Some(it));
+        match readable.cloned().or_else(|| self.redaction.key_outline(text)) {
+            Some(pattern) => format!("{label} ({pattern})"),
+            None => label,
+        }
+    }
+}
+
+fn is_of_queue(kind: &str) -> bool {
+    OF_QUEUES.iter().any(|it| it.name() == kind)
+}
+
+/// A queue is also a pattern of one key.
+fn is_among(queues: &[Subject], subject: &Subject) -> bool {
+    queues.iter().any(|it| (&it.store, &it.text) == (&subject.store, &subject.text))
+}
+
+/// A rule's prefix may be a whole key, so it is left out.
+fn offer(rule: &Rule) -> String {
+    format!(
+        "DIAGNOSE and the console offer a rule that {}.",
+        in_force::effect_on(rule, |_| "these keys".to_owned())
+    )
+}
+
+/// The first sentence of an action, followed by `step` or else by the action's second sentence, if that fits.
+fn remedy(action: &str, step: Option<String>) -> Box<str> {
+    let mut sentences = action.split_inclusive(". ").map(str::trim).filter(|it| !it.is_empty());
+    let first = sentences.next().unwrap_or(SEE_DIAGNOSE);
+    // A command must not appear without its risk.
+    let is_risky = action.contains(" Risk: ");
+    let second = if is_risky { Some("Run DIAGNOSE for the details and the risk.") } else { sentences.next() };
+    let both = step.as_deref().or(second).map(|second| format!("{first} {second}"));
+    clip(both.as_deref().filter(|it| it.len() <= REMEDY_BYTES_MAX).unwrap_or(first), REMEDY_BYTES_MAX)
+}
