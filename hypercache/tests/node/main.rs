@@ -41,6 +41,7 @@ mod invalidation_order;
 mod key_privacy;
 mod lifecycle;
 mod limits;
+mod log_messages;
 mod memory;
 mod observe;
 mod otlp;

@@ -60,12 +60,13 @@ pub(super) fn one_line(text: &str, bytes_max: usize) -> String {
     kept.replace(|it: char| it.is_control() || matches!(it, '\u{2028}' | '\u{2029}'), " ") + mark
 }
 
-/// An event's message, which is built only when it is formatted. `{:#?}` leaves out what may have key text.
+/// An event's message, which is built only when it is formatted. `{:#?}` leaves out the user, and what may have
+/// key text.
 pub(super) struct Lazy<'a, E>(pub(super) &'a E);
 
 impl<E: Event> fmt::Debug for Lazy<'_, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let message = Message { hides_keys: f.alternate(), ..Message::default() };
+        let message = Message { hides_private: f.alternate(), ..Message::default() };
         self.0.describe(&message);
         f.write_str(&one_line(&message.text.borrow(), MESSAGE_BYTES_MAX))
     }
@@ -77,7 +78,7 @@ pub struct Message {
     text: RefCell<String>,
     /// Whether a field of the current part has no value.
     has_gap: Cell<bool>,
-    hides_keys: bool,
+    hides_private: bool,
 }
 
 impl Message {
@@ -97,7 +98,8 @@ impl Message {
 
     /// `name` is the field's name in the struct, and `field` its ECS name.
     pub(super) fn argument<'a>(&'a self, name: &'a str, field: &'a str, value: Shown<'a>) -> Argument<'a> {
-        let is_hidden = self.hides_keys && (field == "error.message" || field.starts_with("hypercache.key."));
+        let is_hidden = self.hides_private
+            && (matches!(field, "error.message" | "user.name") || field.starts_with("hypercache.key."));
         Argument {
             name,
             field,

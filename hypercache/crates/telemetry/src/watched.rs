@@ -31,7 +31,7 @@ pub struct HealthEvent {
 /// The fields that describe a problem, as far as its event has them.
 #[derive(Debug, Clone, Default)]
 pub struct HealthFields {
-    /// The message, without the error and the key.
+    /// The message, without the error, the key and the user.
     pub summary: String,
     pub store: Option<String>,
     pub node: Option<String>,

@@ -29,8 +29,8 @@ events! {
     => |_e| catalogue::BULK_RUNNING.of(&[]).increment(1.0);
 
     INFO Audit ["database"] ["end"] unknown "bulk.ended"
-    "Bulk {action} job {id} in store {store} ended as {state} after {duration_ns}, with {changed} of {matched} \
-     matching keys changed"
+    "Bulk {action} job {id} of user {user} in store {store} ended as {state} after {duration_ns}, with {changed} \
+     of {matched} keys changed"
     [" in a dry run{dry_run}"] [": {message}"]
     BulkEnded<'a> {
         id: &'a str as "hypercache.bulk.id",

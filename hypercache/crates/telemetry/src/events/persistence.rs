@@ -139,7 +139,7 @@ events! {
     changes |it| ChangeKind::Restore.of(it.mode, "the restore of a backup").by(it.client, None, it.user);
 
     WARN Audit ["database"] ["error"] failure "backup.failed"
-    "A backup by user {user} failed" [": {message}"]
+    "A backup" [" by user {user}"] " failed" [": {message}"]
     BackupFailed<'a> {
         message: &'a str as "error.message",
         user: &'a str as "user.name",
