@@ -12,6 +12,7 @@ use tokio::time::{Sleep, sleep_until, timeout_at};
 
 use crate::plan::ClientOptions;
 use crate::request::write_command;
+use crate::trace::Trace;
 
 /// The buffer space reserved for each read.
 const READ_BYTES: usize = 64 * 1024;
@@ -204,6 +205,31 @@ impl RespConnection {
             answered = self.replies(answered, expected, &mut on_reply)?;
         }
         Ok(())
+    }
+
+    /// Appends the command that makes the next ones part of `trace`. Returns the number of commands, 0 or 1.
+    pub fn write_trace(&self, trace: Option<Trace>, out: &mut Vec<u8>) -> usize {
+        let Some(trace) = trace.filter(|_| self.accepts_traces) else { return 0 };
+        write_command(out, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
+        1
+    }
+
+    /// Like [`Self::exchange`], but withholds the replies to the `ahead` commands of [`Self::write_trace`].
+    pub async fn exchange_traced(
+        &mut self,
+        out: &[u8],
+        (ahead, expected): (usize, usize),
+        deadline: Instant,
+        mut on_reply: impl FnMut(usize, &[u8], Kind<'_>, Instant),
+    ) -> Result<(), LinkError> {
+        let mut refused = false;
+        let on_any = |number: usize, raw: &[u8], kind: Kind<'_>, at| match number.checked_sub(ahead) {
+            Some(number) => on_reply(number, raw, kind, at),
+            None => refused = matches!(kind, Kind::Error(_)),
+        };
+        let result = self.exchange(out, ahead + expected, deadline, on_any).await;
+        self.accepts_traces &= !refused;
+        result
     }
 
     /// Subscribes to `channel` and passes on every frame, starting with the confirmation, until the connection fails.

@@ -20,12 +20,10 @@ struct Run {
     scenario: String,
     protocol: String,
     total: Section,
-    phases: Vec<Section>,
 }
 
 #[derive(Debug, Deserialize)]
 struct Section {
-    name: String,
     rate_asked: Option<f64>,
     rate_reached: f64,
     connections: u64,
@@ -93,22 +91,15 @@ fn compare(before: &Run, after: &Run) -> Result<(String, f64), std::fmt::Error> 
             settings(after)
         )?;
     }
-    for phase in &before.phases {
-        if let Some(same) = after.phases.iter().find(|other| other.name == phase.name) {
-            section(&mut text, phase, same)?;
-        }
-    }
-    if before.phases.len() > 1 {
-        section(&mut text, &before.total, &after.total)?;
-    }
+    section(&mut text, &before.scenario, &before.total, &after.total)?;
     let (before, after) = (&before.total, &after.total);
     let slower = -change(before.rate_reached, after.rate_reached).unwrap_or(0.0);
     let longer = change(before.latency_us.p99, after.latency_us.p99).unwrap_or(0.0);
     Ok((text, slower.max(longer).max(0.0)))
 }
 
-fn section(text: &mut String, before: &Section, after: &Section) -> std::fmt::Result {
-    writeln!(text, "{:<24}{:>14}{:>14}{:>10}", before.name, "before", "after", "change")?;
+fn section(text: &mut String, name: &str, before: &Section, after: &Section) -> std::fmt::Result {
+    writeln!(text, "{name:<24}{:>14}{:>14}{:>10}", "before", "after", "change")?;
     row(text, "requests/s", before.rate_reached, after.rate_reached)?;
     for (name, before, after) in
         [("requests", before.requests, after.requests), ("errors", before.errors, after.errors)]
@@ -161,9 +152,8 @@ mod tests {
             r#"{{"name": "steady", "rate_asked": null, "rate_reached": {rate}, "connections": 1, "pipeline": 1, "requests": 10,
             "errors": 0, "hit_ratio": null, "latency_us": {latency}, "operations": {{"GET": {{"latency_us": {latency}}}}}}}"#
         );
-        let report = format!(
-            r#"{{"scenario": "steady", "protocol": "resp2", "total": {section}, "phases": [{section}], "more": 1}}"#
-        );
+        let report =
+            format!(r#"{{"scenario": "steady", "protocol": "resp2", "total": {section}, "more": 1}}"#);
         serde_json::from_str(&report).unwrap()
     }
 

@@ -9,7 +9,7 @@ use crate::cluster::ClusterClient;
 use crate::http::{HttpConnection, body_bytes};
 use crate::operation::Operation;
 use crate::plan::{ClientOptions, Transport};
-use crate::request::{Generator, write_command};
+use crate::request::Generator;
 use crate::response::{Response, Verdict};
 use crate::trace::Trace;
 
@@ -123,25 +123,14 @@ async fn resp(
     deadline: Instant,
 ) -> Result<(), LinkError> {
     let Exchange { operations, responses, trace, out, .. } = exchange;
-    let trace = trace.filter(|_| connection.accepts_traces);
-    if let Some(trace) = trace {
-        write_command(out, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
-    }
+    let ahead = connection.write_trace(*trace, out);
     for operation in &*operations {
         generator.write_resp(*operation, out);
     }
-    let ahead = usize::from(trace.is_some());
-    let mut refused = false;
-    let result = connection
-        .exchange(out, ahead + operations.len(), deadline, |number, raw, kind, at| {
-            let Some(number) = number.checked_sub(ahead) else {
-                refused = matches!(kind, Kind::Error(_));
-                return;
-            };
-            responses.push(evaluate(generator, (number, operations[number]), raw, kind, at));
-        })
-        .await;
-    connection.accepts_traces &= !refused;
+    let on_reply = |number, raw: &[u8], kind: Kind<'_>, at| {
+        responses.push(evaluate(generator, (number, operations[number]), raw, kind, at));
+    };
+    let result = connection.exchange_traced(out, (ahead, operations.len()), deadline, on_reply).await;
     exchange.sent = exchange.out.len() as u64;
     exchange.received = connection.take_received();
     result

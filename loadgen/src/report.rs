@@ -13,7 +13,6 @@ use crate::operation::Operation;
 use crate::plan::{Phase, Plan};
 use crate::run::PhaseResult;
 use crate::schedule::Pace;
-use crate::tally::Tally;
 use crate::timeline::Point;
 
 #[derive(Debug, Serialize)]
@@ -145,8 +144,8 @@ impl From<&Latency> for Quantiles {
 
 impl Report {
     pub fn new(plan: &Plan, result: &PhaseResult, interrupted: bool) -> Self {
-        let (total, latency) = phase_section("total", &plan.phase, result);
-        let (mut phase, _) = phase_section(&plan.phase.name, &plan.phase, result);
+        let (total, latency) = section("total", &plan.phase, result);
+        let (mut phase, _) = section(&plan.phase.name, &plan.phase, result);
         phase.timeline.clone_from(&result.timeline);
         let mut goals = plan.goals.evaluate(latency.quantile(0.99), total.errors, total.rate_reached);
         goals.extend(total.verified.as_ref().map(|verified| goals::verified(verified.faults)));
@@ -171,23 +170,9 @@ impl Report {
     }
 }
 
-fn phase_section(name: &str, phase: &Phase, result: &PhaseResult) -> (Section, Latency) {
-    let (mut section, latency) = section(name, &result.tally, result.elapsed);
-    section.connections = phase.connections;
-    section.pipeline = phase.pipeline;
-    section.transport = phase.transport.name();
-    section.pace = match phase.pace {
-        Pace::PerSecond(_) => "constant",
-        Pace::Ramp(..) => "ramp",
-        Pace::Recorded(_) => "recorded",
-        Pace::Max => "max",
-    };
-    section.rate_asked = phase.pace.mean();
-    (section, latency)
-}
-
-/// Builds a section from a tally. Also returns the merged latencies of all operations.
-fn section(name: &str, tally: &Tally, elapsed: Duration) -> (Section, Latency) {
+/// Builds a section without its timeline. Also returns the merged latencies of all operations.
+fn section(name: &str, phase: &Phase, result: &PhaseResult) -> (Section, Latency) {
+    let PhaseResult { tally, elapsed, .. } = result;
     let mut latency = Latency::default();
     let mut operations = BTreeMap::new();
     let mut expected_errors = 0;
@@ -218,11 +203,16 @@ fn section(name: &str, tally: &Tally, elapsed: Duration) -> (Section, Latency) {
     let rate = if elapsed.is_zero() { 0.0 } else { answered as f64 / elapsed.as_secs_f64() };
     let section = Section {
         name: name.to_owned(),
-        transport: "none",
-        connections: 0,
-        pipeline: 0,
-        pace: "none",
-        rate_asked: None,
+        transport: phase.transport.name(),
+        connections: phase.connections,
+        pipeline: phase.pipeline,
+        pace: match phase.pace {
+            Pace::PerSecond(_) => "constant",
+            Pace::Ramp(..) => "ramp",
+            Pace::Recorded(_) => "recorded",
+            Pace::Max => "max",
+        },
+        rate_asked: phase.pace.mean(),
         rate_reached: rate,
         elapsed_seconds: elapsed.as_secs_f64(),
         requests: latency.count(),
@@ -254,6 +244,7 @@ mod tests {
     use super::*;
     use crate::args::Args;
     use crate::response::{Response, Verdict};
+    use crate::tally::Tally;
 
     fn report(line: &str) -> serde_json::Value {
         let words = std::iter::once("loadgen").chain(line.split_whitespace());

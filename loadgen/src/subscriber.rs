@@ -17,6 +17,8 @@ use crate::worker::Job;
 /// How long to wait for the last messages of a phase.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The client name of those that subscribe to a service's channel.
 const SERVICE: &str = "storefront";
 
@@ -40,21 +42,25 @@ pub async fn start(job: &Arc<Job>) -> JoinSet<()> {
             (channel.to_vec(), ClientOptions { name: name.clone(), ..job.options.clone() });
         subscribers.spawn(async move {
             let target = &job.phase.targets[number % job.phase.targets.len()];
-            // A missing subscriber is no reason to abort the run.
-            let Ok(mut connection) = RespConnection::open(target, &options, deadline).await else {
-                return;
-            };
             let mut subscribed = Some(subscribed);
-            let received = connection.listen(&channel, |frame, at| {
-                // The first frame confirms the subscription. Dropping the sender signals that.
-                drop(subscribed.take());
-                let sent = message(&frame).and_then(sent_at);
-                if let Some(sent) = sent {
-                    let began = job.phase.workload.began;
-                    job.stats.slot(0).record_message(at.saturating_duration_since(began + sent));
+            // A missing subscriber is no reason to abort the run.
+            loop {
+                if let Ok(mut connection) =
+                    RespConnection::open(target, &options, Instant::now() + job.timeout).await
+                {
+                    let received = connection.listen(&channel, |frame, at| {
+                        // The first frame confirms the subscription. Dropping the sender signals that.
+                        drop(subscribed.take());
+                        if let Some(sent) = message(&frame).and_then(sent_at) {
+                            let began = job.phase.workload.began;
+                            job.stats.slot(0).record_message(at.saturating_duration_since(began + sent));
+                        }
+                    });
+                    received.await.ok();
                 }
-            });
-            received.await.ok();
+                drop(subscribed.take());
+                tokio::time::sleep(RECONNECT_INTERVAL).await;
+            }
         });
     }
     drop(subscribed);

@@ -14,7 +14,6 @@ use super::traffic::{Pipeline, Traffic};
 use crate::client::LinkError;
 use crate::link::Link;
 use crate::plan::{ClientOptions, Transport};
-use crate::request::write_command;
 use crate::response::Response;
 use crate::schedule::Schedule;
 use crate::tally::{Group, Slot};
@@ -216,26 +215,18 @@ impl Client<'_> {
         let result = match &mut self.link {
             Some(Link::Resp(connection)) => {
                 let expected_error = (self.service.behaviour == Behaviour::WrongType).then_some("WRONGTYPE");
-                let mut context = Vec::new();
-                if let Some(trace) = trace.filter(|_| connection.accepts_traces) {
-                    write_command(&mut context, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
-                }
-                let (ahead, mut refused) = (usize::from(!context.is_empty()), false);
-                let on_reply = |number: usize, _: &[u8], kind: Kind<'_>, at| match number.checked_sub(ahead) {
-                    Some(number) => {
-                        responses.push(Response::from_reply(
-                            pipeline.requests[number].0,
-                            expected_error,
-                            kind,
-                            at,
-                        ));
-                    }
-                    None => refused = matches!(kind, Kind::Error(_)),
+                let mut bytes = Vec::new();
+                let replies = (connection.write_trace(trace, &mut bytes), pipeline.requests.len());
+                bytes.extend(&pipeline.bytes);
+                let on_reply = |number: usize, _: &[u8], kind: Kind<'_>, at| {
+                    responses.push(Response::from_reply(
+                        pipeline.requests[number].0,
+                        expected_error,
+                        kind,
+                        at,
+                    ));
                 };
-                let (bytes, replies) =
-                    ([&context[..], &pipeline.bytes].concat(), ahead + pipeline.requests.len());
-                let result = connection.exchange(&bytes, replies, deadline, on_reply).await;
-                connection.accepts_traces &= !refused;
+                let result = connection.exchange_traced(&bytes, replies, deadline, on_reply).await;
                 result.map(|()| connection.take_received())
             }
             Some(Link::Http(connection)) => {

@@ -60,28 +60,28 @@ fn acts(round: Duration) -> [Act; 5] {
     [
         act(
             "expensive-client",
-            [60, 118, 230],
+            [60, 125, 230],
             "report-exporter sorts all orders in a loop",
             "Remedy: a client rule limits report-exporter",
             Some("report-exporter"),
         ),
         act(
             "queue-stalled",
-            [255, 344, 370],
+            [255, 340, 370],
             "mailer hangs, and emails pile up in its queue",
             "Remedy: mailer is restarted, and drains the queue",
             None,
         ),
         act(
             "hot-key",
-            [390, 440, 490],
+            [390, 437, 490],
             "flash-sale reads one deal 1,000 times per second",
             "Remedy: a client rule limits flash-sale",
             Some("flash-sale"),
         ),
         act(
             "commands-failing",
-            [510, 530, 585],
+            [510, 533, 585],
             "A new release of coupons reads carts with the wrong command",
             "Remedy: coupons is rolled back",
             None,
