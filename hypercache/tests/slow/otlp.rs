@@ -40,7 +40,9 @@ fn one_endpoint_receives_every_signal_up_to_shutdown() {
         for info in catalogue::CATALOGUE.iter().filter(|info| info.replacement().is_none()) {
             let is_scraped =
                 [" ", "{", "_bucket{"].iter().any(|end| page.contains(&format!("\n{}{end}", info.name)));
-            assert!(!is_scraped || names.contains(info.name), "{}", info.name);
+            // It exists only between the first evaluation and the shutdown.
+            let is_passing = info.name == "hypercache_findings_muted";
+            assert!(!is_scraped || is_passing || names.contains(info.name), "{}", info.name);
         }
         let durations = metrics.iter().filter(|metric| metric.name == "hypercache_command_duration_seconds");
         let points = durations.flat_map(|metric| match &metric.data {

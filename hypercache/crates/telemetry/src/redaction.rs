@@ -78,8 +78,8 @@ impl Redaction {
         }
     }
 
-    /// Redacts the key of a queue. `name` is the key with `*` for its identifiers. Different queues get different labels,
-    /// so a name that is not the whole key gets a hash.
+    /// Redacts the key of a queue. `name` is the key with `*` for its identifiers. Different queues get different
+    /// labels, so a name that is not the whole key gets a hash.
     pub(super) fn queue(&self, key: &[u8], name: &str) -> Option<String> {
         let is_readable = matches!(self.mode, KeyRedaction::Hashed | KeyRedaction::Prefix)
             && name.contains(char::is_alphabetic)
@@ -102,7 +102,6 @@ impl Redaction {
         match (self.mode, self.key(Some(key))) {
             (KeyRedaction::Off, _) => None,
             (_, ShownKey::Text(text)) if text.as_bytes() == key => Some(text.into()),
-            (_, ShownKey::Prefix(part)) if words::may_be_private(&part) => Some(hash),
             (_, ShownKey::Text(part) | ShownKey::Prefix(part)) => Some(format!("{part}:{hash}")),
             _ => Some(hash),
         }

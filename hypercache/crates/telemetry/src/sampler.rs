@@ -99,7 +99,7 @@ impl Signal {
     fn set(&self, Quota { probability, allowed }: Quota) {
         self.probability.store(probability.to_bits(), Relaxed);
         self.allowed.store(allowed, Relaxed);
-        self.step.store((allowed / 4).max(8), Relaxed);
+        self.step.store((allowed / 4).max(allowed.min(16) / 2), Relaxed);
     }
 
     /// Counts a sample, and halves the probability if the allowance is exceeded. Returns whether it did so.

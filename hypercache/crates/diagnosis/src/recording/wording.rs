@@ -1,4 +1,4 @@
-//! The texts with which metrics and logs describe a finding. They are built from redacted parts, and have bounded lengths.
+//! The texts with which metrics and logs describe a finding, built from redacted parts and bounded in length.
 
 use hypercache_client::rules::{Action, Rule};
 use hypercache_data::keyspace::entry::UnixMillis;

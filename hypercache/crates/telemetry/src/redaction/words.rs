@@ -7,29 +7,29 @@ use std::sync::LazyLock;
 const COMMON: &str = "access account action active activity address admin agent alert all analytics api app \
     application archive article asset attempt attribute audit auth author availability avatar backlog badge balance \
     banner basket batch billing blacklist block blocked blocklist blog body book booking bookmark brand bucket bulk \
-    bull bullmq by cache cached campaign cart catalog catalogue category celery channel chat check checkout city class \
-    click client cms code collection com comment company completed config connection consumer contact content context \
-    contrib conversation count counter country coupon created credit critical cron csrf currency current customer daily \
-    dashboard data database day db dead deal decorator default delayed deleted delivery denylist detail dev device \
-    digest discount django dlq doc document done download draft edit email employee entity entry error event \
-    expiration expire expiry export failed failure favorite feature feed field file filter flag flash follower \
-    following for form fragment friend front fulfillment game geo get global graphql group guest hash header health \
-    high history hit home host hot hour hourly html http id idempotency idx image import inbox index info inventory \
-    invoice io ip item job json jwt key kombu laravel last latest layout leaderboard level like limit limiter line link \
-    list live local locale location lock log login lookup low mail mailbox mailer main map marker media member menu \
-    message meta metadata metric minute model monthly name net new news node nonce note notification notify oauth \
-    object offer online open order org otp outbox owner page parcel partial password paused payload payment pending \
-    permission person photo player plan point policy popular position post pref preference presence preview price \
-    pricing prioritized priority private process processed processing prod product production profile project promo \
-    promotion public push query queue quota rails rank ranking rate ratelimit rating read receipt recent \
-    recommendation record redis refresh refund region related render repeat reply report request reservation reserved \
-    reset resource response resque result retry review revoked role room route rq sale schedule scheduled score search \
-    secret seen seller send service sess session set setting shard shared shipment shipping shop show sidekiq site sk sku \
-    slug sms snapshot spring staging stalled stat state status stock storage store storefront stream subscription \
-    summary sync system table tag task team temp template tenant test thread throttle thumbnail ticket time timeline \
-    tmp token top topic total tracking transaction trending type unacked unread update updated upload url usage user \
-    username uuid value variant verify version video view visit visitor wait waiting wallet warehouse web webhook \
-    weekly widget wishlist worker";
+    bull bullmq by cache cached campaign cart catalog catalogue category celery channel chat check checkout city \
+    class click client cms code collection com comment company completed config connection consumer contact content \
+    context contrib conversation count counter country coupon created credit critical cron csrf currency current \
+    customer daily dashboard data database day db dead deal decorator default delayed deleted delivery denylist \
+    detail dev device digest discount django dlq doc document done download draft edit email employee entity entry \
+    error event expiration expire expiry export failed failure favorite feature feed field file filter flag flash \
+    follower following for form fragment friend front fulfillment game geo get global graphql group guest hash \
+    header health high history hit home host hot hour hourly html http id idempotency idx image import inbox index \
+    info inventory invoice io ip item job json jwt key kombu laravel last latest layout leaderboard level like limit \
+    limiter line link list live local locale location lock log login lookup low mail mailbox mailer main map marker \
+    media member menu message meta metadata metric minute model monthly name net new news node nonce note \
+    notification notify oauth object offer online open order org otp outbox owner page parcel partial password \
+    paused payload payment pending permission person photo player plan point policy popular position post pref \
+    preference presence preview price pricing prioritized priority private process processed processing prod product \
+    production profile project promo promotion public push query queue quota rails rank ranking rate ratelimit \
+    rating read receipt recent recommendation record redis refresh refund region related render repeat reply report \
+    request reservation reserved reset resource response resque result retry review revoked role room route rq sale \
+    schedule scheduled score search secret seen seller send service sess session set setting shard shared shipment \
+    shipping shop show sidekiq site sk sku slug sms snapshot spring staging stalled stat state status stock storage \
+    store storefront stream subscription summary sync system table tag task team temp template tenant test thread \
+    throttle thumbnail ticket time timeline tmp token top topic total tracking transaction trending type unacked \
+    unread update updated upload url usage user username uuid value variant verify version video view visit visitor \
+    wait waiting wallet warehouse web webhook weekly widget wishlist worker";
 
 /// The next word is probably a person or a secret, unless it is `COMMON`.
 const PERSONAL: &str = "account apikey auth author avatar basket bearer buyer by cart chat contact customer email \
@@ -38,24 +38,25 @@ const PERSONAL: &str = "account apikey auth author avatar basket bearer buyer by
     username wishlist";
 
 /// Frequent given names and surnames that are not also ordinary words.
-const NAMES: &str = "aaron abdul ada adam adrian ahmed aisha alan albert alejandro alex alexander alexandra ali alice \
-    amanda amir amit amy ana anderson andrea andreas andrew angela ann anna anne anthony antonio arjun arthur ashley \
-    barbara ben benjamin betty bob brandon brenda brian bruno carl carlos carmen carol caroline catherine charles \
-    charlie charlotte chen chloe chris christian christina christine christopher claire clara claudia cynthia dan \
-    daniel daniela dave david davis deborah dennis diana diego dmitri doe donald donna dorothy douglas dylan edward \
-    elena elizabeth ella emily emma eric erik erin ethan eva eve fatima felix fernando francesco francisco frank fred \
-    gabriel garcia gary george giulia giuseppe gonzalez greg gregory hannah hans harry hassan heather heidi helen henry \
-    hernandez hiroshi hugo ian ibrahim igor isabel isabella ivan jack jacob james jan jane janet jason javier jean jeff \
-    jeffrey jennifer jeremy jerry jessica jim joao joe johanna john johnson jonas jonathan jones jorge jose joseph josh \
-    joshua juan judy julia julie justin karen karl kate katherine keith kelly ken kenneth kevin kim kimberly kumar kyle \
-    larry lars laura lauren lee lena leo liam linda lisa liu lopez louis luca lucas lucia lucy luis lukas luke mallory \
-    manuel marco margaret maria marie mario marta martin martinez mary matt matthew megan mehmet mei melissa mia \
-    michael michelle miguel mike miller mohamed mohammed muhammad muller nancy natalia nathan nguyen nicholas nick \
-    nicole nina noah olga oliver olivia omar oscar pablo patel patricia patrick paul paula pedro peggy peter philip \
-    pierre priya rachel rahul raj raymond rebecca ricardo richard robert roberto rodriguez roger ronald ruth ryan sam \
-    samantha samuel sandra sara sarah schmidt scott sean sebastian sergey sharon silva simon singh smith sofia sophia \
-    sophie stefan stephanie stephen steve steven susan tanaka taylor thomas tim timothy tom tony tyler victor victoria \
-    vincent vladimir walter wang wei william williams wilson yuki yusuf zhang zoe";
+const NAMES: &str = "aaron abdul ada adam adrian ahmed aisha alan albert alejandro alex alexander alexandra ali \
+    alice amanda amir amit amy ana anderson andrea andreas andrew angela ann anna anne anthony antonio arjun arthur \
+    ashley barbara ben benjamin betty bob brandon brenda brian bruno carl carlos carmen carol caroline catherine \
+    charles charlie charlotte chen chloe chris christian christina christine christopher claire clara claudia \
+    cynthia dan daniel daniela dave david davis deborah dennis diana diego dmitri doe donald donna dorothy douglas \
+    dylan edward elena elizabeth ella emily emma eric erik erin ethan eva eve fatima felix fernando francesco \
+    francisco frank fred gabriel garcia gary george giulia giuseppe gonzalez greg gregory hannah hans harry hassan \
+    heather heidi helen henry hernandez hiroshi hugo ian ibrahim igor isabel isabella ivan jack jacob james jan jane \
+    janet jason javier jean jeff jeffrey jennifer jeremy jerry jessica jim joao joe johanna john johnson jonas \
+    jonathan jones jorge jose joseph josh joshua juan judy julia julie justin karen karl kate katherine keith kelly \
+    ken kenneth kevin kim kimberly kumar kyle larry lars laura lauren lee lena leo liam linda lisa liu lopez louis \
+    luca lucas lucia lucy luis lukas luke mallory manuel marco margaret maria marie mario marta martin martinez mary \
+    matt matthew megan mehmet mei melissa mia michael michelle miguel mike miller mohamed mohammed muhammad muller \
+    nancy natalia nathan nguyen nicholas nick nicole nina noah olga oliver olivia omar oscar pablo patel patricia \
+    patrick paul paula pedro peggy peter philip pierre priya rachel rahul raj raymond rebecca ricardo richard robert \
+    roberto rodriguez roger ronald ruth ryan sam samantha samuel sandra sara sarah schmidt scott sean sebastian \
+    sergey sharon silva simon singh smith sofia sophia sophie stefan stephanie stephen steve steven susan tanaka \
+    taylor thomas tim timothy tom tony tyler victor victoria vincent vladimir walter wang wei william williams \
+    wilson yuki yusuf zhang zoe";
 
 /// The endings of abstract nouns, which count as `COMMON`.
 const NOUN_ENDINGS: [&str; 6] = ["tion", "tions", "ments", "ences", "ings", "ities"];

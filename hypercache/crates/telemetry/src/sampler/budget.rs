@@ -15,8 +15,11 @@ const SAVED_SECONDS: f64 = 25.0;
 const SAVED_SPANS_MAX: f64 = 1000.0;
 /// While an overdrawn budget is paid back, this share of it remains available.
 const OVERDRAWN_SHARE: f64 = 0.25;
-/// A class never throttles itself before it has this many samples.
-const ALLOWED_MIN: f64 = 16.0;
+/// A class never throttles itself before it has this many lines, or this many samples with spans.
+const LINES_ALLOWED_MIN: f64 = 16.0;
+const SPANS_ALLOWED_MIN: f64 = 4.0;
+/// The spans of a sample until they have been counted: the command, its pipeline or a wait, and the socket write.
+const SPANS_PER_SAMPLE: f64 = 3.0;
 
 /// The classes that share a span budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +108,7 @@ impl Quota {
     /// Takes `share` samples per second from a class with this rate.
     fn new(share: f64, rate: f64, allowed: f64) -> Self {
         let probability = if rate <= share { 1.0 } else { share / rate };
-        Self { probability, allowed: allowed.max(ALLOWED_MIN) as u64 }
+        Self { probability, allowed: allowed as u64 }
     }
 }
 
@@ -130,7 +133,7 @@ impl Plan {
             spans,
             lines,
             accounts: [span_budget, span_budget.max(NOTABLE_SPANS_MIN)].map(Account::new),
-            spans_per_sample: 1.0,
+            spans_per_sample: SPANS_PER_SAMPLE,
             line_budget: f64::from(line_budget),
             span_ratio_max: span_ratio_max.clamp(0.0, 1.0),
             rates: Vec::new(),
@@ -198,7 +201,7 @@ impl Plan {
             (TracingMode::Adaptive, Some(pool)) => {
                 let share = shares[pool as usize];
                 let available = self.accounts[pool as usize].available() / self.spans_per_sample;
-                let quota = Quota::new(share, rate, available.min(share * 2.0));
+                let quota = Quota::new(share, rate, available.min(share * 2.0).max(SPANS_ALLOWED_MIN));
                 let most = if pool == Pool::Ordinary { self.span_ratio_max } else { 1.0 };
                 Quota { probability: quota.probability.min(most), ..quota }
             }
@@ -211,7 +214,9 @@ impl Plan {
         match self.lines {
             CommandLog::All => Quota::ALL,
             CommandLog::Off => Quota::NONE,
-            CommandLog::Adaptive if class < commands => Quota::new(share, rate, share * 2.0),
+            CommandLog::Adaptive if class < commands => {
+                Quota::new(share, rate, (share * 2.0).max(LINES_ALLOWED_MIN))
+            }
             // The caller asks for spans, not for log lines, so traced commands get the ordinary line budget.
             CommandLog::Adaptive if is(Special::Parent) => {
                 Quota::new(self.line_budget.min(SPECIAL_PER_SECOND), rate, SPECIAL_PER_SECOND)
@@ -256,7 +261,7 @@ mod tests {
                 spanned: (*seen as f64 * it.span.probability).round() as u64,
             };
             let counts: Vec<_> = rates.iter().zip(&quotas).map(count).collect();
-            quotas = plan.adjust(&counts, 1.0, None);
+            quotas = plan.adjust(&counts, 1.0, Some(1.0));
         }
         quotas
     }

@@ -33,7 +33,7 @@ fn weights_add_up_to_the_true_count() {
                 lines[command] += keep.line.map_or(0.0, |ratio| 1.0 / ratio);
             }
         }
-        let share = sampler.adjust(1.0, None);
+        let share = sampler.adjust(1.0, Some(1.0));
         assert!(second == 0 || share < 0.9, "the budget must lower the ratio: {share}");
     }
     assert!(samples < 700_000, "{samples} samples of a million");
@@ -64,7 +64,10 @@ fn spans_per_second(load: impl Fn(usize) -> [usize; 3]) -> Vec<usize> {
 fn a_busy_node_stays_within_its_span_budgets() {
     let steady: fn(usize) -> [usize; 3] = |_| [3000, 500, 200];
     let stalls: fn(usize) -> [usize; 3] = |second| [3000, if second % 10 == 0 { 1000 } else { 0 }, 0];
-    for load in [steady, stalls] {
+    // All commands are slow in some seconds, and none in others.
+    let erratic: fn(usize) -> [usize; 3] =
+        |second| if second % 20 < 15 { [0, 800, 200] } else { [3000, 0, 200] };
+    for load in [steady, stalls, erratic] {
         let mean = spans_per_second(load)[60..].iter().sum::<usize>() / 120;
         assert!((50..=100).contains(&mean), "{mean} spans per second");
     }
@@ -87,7 +90,7 @@ fn a_burst_is_throttled_before_the_next_adjustment() {
             weight += keep.span.map_or(0.0, |ratio| 1.0 / ratio);
         }
     }
-    assert!(samples < 7_000, "{samples} samples of a million in one second");
+    assert!(samples < 4_000, "{samples} samples of a million in one second");
     assert!((weight - 1e6).abs() < 2.5e5, "the weights sum to {weight}");
 }
 
@@ -109,7 +112,7 @@ fn sampled_spans_are_a_subset_of_sampled_lines() {
     let sampler = sampler(1, 100, 1000);
     for _ in 0..3 {
         (0..50_000).filter_map(|_| sampler.command(0)).for_each(|keep| assert!(keep.line != Some(0.0)));
-        sampler.adjust(1.0, None);
+        sampler.adjust(1.0, Some(1.0));
     }
     let keeps: Vec<_> = (0..50_000).filter_map(|_| sampler.command(0)).collect();
     let spans = keeps.iter().filter(|keep| keep.span.is_some()).count();
