@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::commands::{CommandRecord, Peer};
+use crate::commands::{CommandError, CommandRecord, Peer};
 use crate::duration::{self, nanoseconds};
 use crate::http::HttpRecord;
 use crate::line::{Clock, LineContext, LineWriter, Stream, fields};
@@ -95,6 +95,31 @@ impl Head {
             line.str("hypercache.store", &store);
         });
         Self { store: record.store, version, ending, start, place, fields }
+    }
+
+    /// Writes the message after `start`. An error comes with its redacted text.
+    #[inline]
+    fn finish_message(
+        &self,
+        line: &mut LineWriter<'_>,
+        tail: &Tail,
+        ns: u64,
+        error: Option<&(&CommandError, String)>,
+    ) {
+        line.raw(&tail.client);
+        match self.ending {
+            Ending::Succeeded | Ending::Slow => {
+                line.raw(b" took ");
+                line.duration(ns);
+            }
+            Ending::Aborted => line.raw(b" was aborted"),
+            Ending::Failed => line.raw(b" failed"),
+        }
+        line.raw(&self.place);
+        if let Some((error, text)) = error {
+            line.text(&one_line(format!(": {} {text}", error.kind).trim_end(), SHOWN_TEXT_BYTES_MAX));
+        }
+        line.close_message();
     }
 
     fn fits(&self, record: &CommandRecord, ending: Ending, meters: &Meters) -> bool {
@@ -212,20 +237,7 @@ impl Lines {
         };
         let mut line = LineWriter::begin_with(&mut self.out, &mut self.clock, record.ended, &head.start);
         let error = record.error.as_deref().map(|error| (error, redaction::error_text(&error.message)));
-        line.raw(&tail.client);
-        match ending {
-            Ending::Succeeded | Ending::Slow => {
-                line.raw(b" took ");
-                line.duration(record.service_ns);
-            }
-            Ending::Aborted => line.raw(b" was aborted"),
-            Ending::Failed => line.raw(b" failed"),
-        }
-        line.raw(&head.place);
-        if let Some((error, text)) = &error {
-            line.text(&one_line(format!(": {} {text}", error.kind).trim_end(), SHOWN_TEXT_BYTES_MAX));
-        }
-        line.close_message();
+        head.finish_message(&mut line, tail, record.service_ns, error.as_ref());
         line.raw(&head.fields);
         line.number(name!("event.duration"), record.service_ns);
         match &record.key {
