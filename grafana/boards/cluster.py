@@ -35,6 +35,7 @@ BOARD = board(
             "down: Prometheus cannot scrape the node. The Raft leader manages the cluster metadata.",
             labelled(NODE_STATE, row="{node}"),
             {value: (text, colour) for value, (text, colour, _) in enumerate(NODE_STATES, 1)},
+            names=160,
             height=5,
             links=[LOG_OF_NODE],
         ),

@@ -74,6 +74,7 @@ def events(**layout: Any) -> Panel:
         "audit log have the details.",
         " or ".join(f"{value} * group by (row) ({' or '.join(rows)})" for value, (*_, rows) in enumerate(STATES, 1)),
         {value: (text, colour) for value, (text, colour, _) in enumerate(STATES, 1)},
+        names=320,
         empty="No events reported",
         **layout,
     )

@@ -44,7 +44,7 @@ BOARD = board(
         log_lines(
             "Audit log",
             "Logins, denied commands, backups, and changes to the configuration, stores, rules and users.",
-            "event.dataset:hypercache.audit",
+            "event.dataset:hypercache.audit AND NOT event.action:log-opened",
             "No audit events logged",
             {"user.name": ("User", wide(110) | WRAPPED)} | ADDRESS,
             height=7,

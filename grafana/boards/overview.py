@@ -98,7 +98,7 @@ BOARD = board(
             links=[to("keyspace")],
         ),
     ],
-    [events(height=10)],
+    [events(height=11)],
     [
         log_lines(
             "Node warnings and errors",

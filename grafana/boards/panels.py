@@ -1,5 +1,6 @@
 """The kinds of panel that show metrics, each with the options that make it readable."""
 
+import re
 import string
 from collections.abc import Sequence
 from typing import Any
@@ -28,6 +29,12 @@ NO_DATA = "No data from the nodes"
 # How far an axis goes at least, by unit: else one of nothing but zeros goes to 100, or to 10,000 %.
 REACH = {"s": 1e-4, "bytes": 1024, "Bps": 1000, "percentunit": 0.01}
 PERCENTILE_COLOURS = {"p50": "light-blue", "p99": "purple", "p99.9": "super-light-purple"}
+# Red and orange are left for states.
+NAME_COLOURS = [
+    *("#5794F2", "#FADE2A", "#B877D9", "#37D6C8", "#F272B6", "#A9D83F"),
+    *("#C9A15E", "#8AD1FF", "#1FA67A", "#7B61FF", "#B0B8C4", "#E02FCF"),
+    *("#9FF0C0", "#A8665A", "#12A5C9", "#FFC2E2", "#2B6BD1", "#A8A020"),
+]
 INSTANT = {"range": False, "instant": True}
 
 
@@ -81,7 +88,7 @@ def panel(
         "targets": targets,
         # Grafana also prints noValue in an empty cell, and for a series that has ended.
         "fieldConfig": {
-            "defaults": defaults | {"noValue": empty},
+            "defaults": defaults | ({"noValue": empty} if empty else {}),
             "overrides": [override("/.*/", {"noValue": "-"})] * (kind in ("timeseries", "table")) + list(overrides),
         },
         "options": options,
@@ -120,6 +127,18 @@ def coloured(colours: dict[str, str]) -> list[dict[str, Any]]:
     return [override(f"/^({name})$/", {"color": {"mode": "fixed", "fixedColor": it}}) for name, it in colours.items()]
 
 
+def by_name(legends: list[str]) -> list[dict[str, Any]]:
+    """Gives a name the same colour in every graph. Grafana's own scheme for that has many shades of white.
+
+    A node's colour follows from its first number's last digit, and any other from the name's initial and length.
+    """
+    if all(re.match(r"{{(node|peer)}}", legend) for legend in legends):
+        names = [rf"\D*\d*{(digit + 1) % 10}(\D.*)?" for digit in range(10)]
+    else:
+        names = [f"(?={initial})(.{{6}})*.{{{rest}}}" for initial in ("[a-eA-E]", "[^a-er-zA-ER-Z]", "[r-zR-Z]") for rest in range(6)]
+    return coloured(dict(zip(names, NAME_COLOURS, strict=False)))
+
+
 def limit(names: str = r"/limit$/") -> dict[str, Any]:
     """Series that are a bound of others."""
     dashed = {"custom.lineStyle": {"fill": "dash", "dash": [8, 6]}, "custom.fillOpacity": 0}
@@ -152,7 +171,8 @@ def stat(
         "justifyMode": "center",
         "orientation": "auto",
         "textMode": "value_and_name" if legend else "value",
-        "text": {"titleSize": 14, "valueSize": 22},
+        # Unless it is a state, the name is the answer, and the value only supports it.
+        "text": {"titleSize": 20, "valueSize": 14} if legend and not lit else {"titleSize": 14, "valueSize": 22},
         "wideLayout": False,
         "reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False},
     }
@@ -186,15 +206,15 @@ def graph(
     }
     if smallest == 0 and largest is None:
         drawing["axisSoftMax"] = REACH.get(unit, 1)
-    # A name has the same colour in every panel.
     defaults = {"unit": unit, "color": {"mode": "palette-classic-by-name"}, "custom": drawing | (custom or {})}
     defaults |= {name: value for name, value in (("min", smallest), ("max", largest)) if value is not None}
     options = {
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True, "calcs": []},
         "tooltip": {"mode": "multi", "sort": "desc"},
     }
-    if percentiles := {name: colour for name, colour in PERCENTILE_COLOURS.items() if name in named}:
-        rest["overrides"] = [*coloured(percentiles), *rest.get("overrides", [])]
+    legends = [legend for legend in named if legend not in ("limit", *PERCENTILE_COLOURS)] if isinstance(named, dict) else [""]
+    colours = by_name(legends) if legends else coloured(PERCENTILE_COLOURS)
+    rest["overrides"] = [*colours, *rest.get("overrides", [])]
     return panel("timeseries", title, about, queries(named) if isinstance(named, dict) else named, defaults, options, **rest)
 
 
@@ -225,25 +245,27 @@ def heatmap(title, about, expression, unit="s", **rest):
 
 
 def timeline(
-    title: str, about: str, query: str, meanings: dict[int, tuple[str, str]], empty: str = NO_DATA, **rest: Any
+    title: str, about: str, query: str, meanings: dict[int, tuple[str, str]], names: int, empty: str = NO_DATA, **rest: Any
 ) -> Panel:
-    """A bar for each value of the label `row`, in the colour of its state. `meanings` is {value: (text, colour)}."""
+    """A bar for each value of the label `row`. `meanings` is {value: (text, colour)}; `names` is their width in pixels."""
     # Grafana shows an error for an empty result, so a time range without any series gets one invisible bar.
     nothing = f"-absent_over_time(({query})[$__range:$__interval] @ end())"
     named = {"{{row}}": f'({query}) or label_replace({nothing}, "row", "{empty}", "", "")'}
     defaults = {
-        "custom": {"fillOpacity": 90, "lineWidth": 0},
+        # Grafana measures the row names too short.
+        "custom": {"fillOpacity": 90, "lineWidth": 0, "axisWidth": names},
         # With threshold colours, Grafana discards the mappings and names the states "< 1" and "1+".
         "color": {"mode": "fixed", "fixedColor": GREY},
         "mappings": states(meanings | {-1: (" ", "transparent")}),
     }
     options = {
         "mergeValues": True,
-        "perPage": 16,
+        "perPage": 15,
         "rowHeight": 0.7,
         # Short bars would cut their text, so the legend names the colours.
         "showValue": "never",
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True},
         "tooltip": {"mode": "single", "sort": "none"},
     }
-    return panel("state-timeline", title, about, queries(named), defaults, options, empty=empty, **rest)
+    # The legend would list a text for missing values as a state.
+    return panel("state-timeline", title, about, queries(named), defaults, options, empty="", **rest)

@@ -11,10 +11,12 @@ GRAFANA = {"type": "datasource", "uid": "grafana"}
 
 
 def sections() -> dict[str, str]:
-    """Each alert's Markdown, followed by the page's introduction. Links to other pages of the manual become text."""
+    """Each alert's Markdown, after the page's introduction. Links to other pages of the manual become text."""
     page = re.sub(r"(?s)<!--.*?-->\n", "", PAGE.read_text(encoding="utf-8"))
     page = re.sub(r"\[([^]]+)\]\(#[^)]+\)", r"\1", page)
     page = re.sub(r"\[([^]]+)\]\((?!http)([^)#]+)[^)]*\)", r"\1 (`docs/\2`)", page)
+    # Grafana keeps the line breaks within a paragraph.
+    page = re.sub(r"(?s)(```.*?```)|(?<=\S)\n *(?![-|#\s]|```|\d\.)", lambda found: found[1] or " ", page)
     introduction, *parts = re.split(r"(?m)^## (\w+)\n", page)
     return {"Introduction": introduction} | {name: f"## {name}\n{text}" for name, text in zip(parts[::2], parts[1::2], strict=True)}
 
@@ -43,3 +45,4 @@ ALERT = {
     "current": {"text": "Introduction", "value": "Introduction"},
 }
 BOARD = board("hc-runbooks", "Runbooks", "What each alert means, and what to do.", [RUNBOOK], variables=[ALERT])
+BOARD |= {"refresh": "", "timepicker": {"hidden": True}, "annotations": {"list": []}}

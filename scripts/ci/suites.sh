@@ -128,10 +128,16 @@ each_suite() {
   )
   $1
 
-  suite=dashboards about='Every dashboard in a browser. Needs the Compose stack with its load, or GRAFANA_URL.' limit=30m
+  suite=dashboards about='Every dashboard in a browser. Starts the Compose stack, unless GRAFANA_URL names a running one.' limit=60m
   needs='node npm chromium'
   paths=(grafana scripts/ci/grafana scripts/test/dashboards.sh 'loadgen/src/incident*')
-  commands=('scripts/test.sh dashboards "${GRAFANA_URL:-http://localhost:3000}"')
+  local stack='[ -n "${GRAFANA_URL:-}" ] || docker compose --project-name hypercache-dashboards --profile load'
+  commands=(
+    "$stack up --detach"
+    "$stack up --detach --wait grafana"
+    'scripts/test.sh dashboards "${GRAFANA_URL:-http://localhost:${GRAFANA_PORT:-3000}}"'
+    "$stack down --volumes"
+  )
   $1
 
   suite=deployment about="The scripts, the manual's commands, the compose files, the Helm chart and the Debian package" limit=30m
