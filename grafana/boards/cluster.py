@@ -18,7 +18,7 @@ NODE_STATES = [
     ("up", "light-green", select("up")),
 ]
 NODE_STATE = " or ".join(f"{value} * group by (node) ({it})" for value, (*_, it) in enumerate(NODE_STATES, 1))
-EVENTS = "event.action:(node-* OR cluster-* OR peer-* OR replication-* OR store-migration-*)"
+EVENTS = "event.action:(node-* OR cluster-* OR peer-* OR replication-* OR consensus-* OR gossip-* OR metadata-* OR store-migration-*)"
 
 
 def with_version(expression: str) -> str:

@@ -13,6 +13,9 @@ HIDDEN = {"custom.hideFrom.viz": True}
 TIME = {"unit": "time:MM-DD HH:mm:ss", "custom.width": 125}
 # The heading of a column and its field options.
 Columns = dict[str, tuple[str, dict[str, Any]]]
+# An identifier that only serves as a link.
+OPEN = {"custom.width": 70, "mappings": [{"type": "regex", "options": {"pattern": "^.+$", "result": {"text": "Open"}}}]}
+TRACE_COLUMN: Columns = {"trace.id": ("Trace", OPEN | {"links": [TRACE_OF_LINE]})}
 
 
 def wide(pixels: int) -> dict[str, Any]:
@@ -80,24 +83,20 @@ def log_lines(title: str, about: str, query: str, empty: str, extra: Columns | N
     return table(title, about, [target], columns, empty=empty, **rest)
 
 
-TRACE_COLUMN: Columns = {"trace.id": ("Trace", wide(70) | {"links": [TRACE_OF_LINE], "mappings": [
-    {"type": "regex", "options": {"pattern": "^.+$", "result": {"text": "Open", "index": 0}}}
-]})}
-
-
 def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
     """The newest commands whose span meets a TraceQL condition."""
     attributes = {
         "resource.service.node.name": ("Node", wide(90) | WRAPPED),
         "span.hypercache.client.name": ("Client", WRAPPED),
         "span.hypercache.store": ("Store", wide(100) | WRAPPED),
+        "span.hypercache.key.pattern": ("Pattern", WRAPPED),
         "span.hypercache.key.hash": ("Key hash", wide(150)),
         "span.hypercache.key.prefix": ("Key prefix", WRAPPED),
         "span.hypercache.key.text": ("Key", WRAPPED),
         "span.error.type": ("Error", wide(110) | WRAPPED),
     }
     chosen = 'resource.service.node.name=~"${node:pipe}" && span.db.operation.name!="PIPELINE"'
-    query = f"{{{chosen} && kind=server && {condition}}} | select(name, duration, {', '.join(attributes)})"
+    query = f"{{{chosen} && {condition}}} | select(name, duration, {', '.join(attributes)})"
     # Without the hint, Tempo returns the first spans that it finds.
     target = {"refId": "A", "datasource": TEMPO, "queryType": "traceql", "query": query + " with (most_recent=true)"}
     columns: Columns = {
@@ -105,7 +104,7 @@ def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
         "Name": ("Command", wide(120) | WRAPPED),
         "Duration": ("Duration", wide(90)),
         **{attribute.split(".", 1)[1]: column for attribute, column in attributes.items()},
-        "Span ID": ("Span", wide(150)),
+        "Span ID": ("Trace", OPEN),
         "traceIdHidden": ("traceIdHidden", HIDDEN),
     }
     newest = ("sortBy", {"sort": [{"field": "Start time", "desc": True}]})
