@@ -61,7 +61,7 @@ x-node-environment: &node-environment
   HYPERCACHE_CLUSTER_ENABLED: "true"
   HYPERCACHE_CLUSTER_SEEDS: node-1:7946,node-2:7946,node-3:7946
   # The numbered databases have one leader, so applications can treat the cluster as one Redis.
-  # The loadgen service adds a sharded store, tour-sharded.
+  # The loadgen service adds a sharded store, sessions.
   HYPERCACHE_CLUSTER_SHARDED: "false"
   # Every node holds every key, and the cluster survives the loss of one node.
   HYPERCACHE_REPLICATION_FACTOR: "3"
