@@ -18,12 +18,9 @@ import urllib.request
 NAMES = r"(?:hypercache|http_server|process|loadgen|traces|(?:node|cluster|slo):hypercache)_[\w:]*|up"
 METRIC_NAME = re.compile(rf"(?<![\w:\"])({NAMES})(?![\w:(\"])")
 QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')
-# What the load generator's tour does not make move, or not for long enough: alerts, findings, refused connections, a server that fails, what
-# does not grow, what only Tempo makes or gets, what needs a Redis primary or a consumer group, and remedies.
-BEYOND_THE_TOUR = re.compile(
-    r"ALERTS|hypercache_finding|connections_rejected|expired_fields|config_changes|499|deriv\(|traces_|telemetry_(?:spans|export_duration)"
-    r"|primary_(?:lag|sync_progress)|queue_(?:oldest_)?pending|client_rule_|store_protected_bytes"
-)
+MAY_BE_EMPTY = set((pathlib.Path(__file__).parent / "grafana/may-be-empty.txt").read_text(encoding="utf-8").splitlines())
+# What a shortened tour without Tempo does not make move.
+BEYOND_THE_TOUR = re.compile(r"client_rule_|telemetry_spans|queue_backlog|evict|expired_keys")
 LABEL_VALUES = re.compile(r"^label_values\((?:(?P<selector>.+),\s*)?(?P<label>\w+)\)$", re.S)
 
 
@@ -163,7 +160,7 @@ class Check:
         values = self.variables(where, dashboard)
         for title, letter, raw in queries_of(dashboard):
             expression = substitute(raw, values, self.prometheus.window_seconds)
-            self._record(f"{where} / {title} ({letter})", self._problem(expression, needs_data=True))
+            self._record(f"{where} / {title} ({letter})", self._problem(expression, needs_data=letter == "A" and title not in MAY_BE_EMPTY))
         for annotation in dashboard.get("annotations", {}).get("list", []):
             if (annotation.get("datasource") or {}).get("type") == "prometheus":
                 expression = substitute(annotation["expr"], values, self.prometheus.window_seconds)
