@@ -87,8 +87,8 @@ BOARD = board(
     [
         figures(
             "Stores",
-            "The stores that have keys. Memory is that on the fullest node, with replicas. The hit ratios are predicted by "
-            "the miss-ratio curve: where they are alike, more memory does not help.",
+            "The stores that have keys. Memory is that on the fullest node, with replicas. The hit ratios at multiples of "
+            "the current size are predictions: where they are alike, more memory does not help.",
             {"store": 170},
             {
                 "Memory": (in_use(of_store(STORE_MEMORY)), "bytes"),
@@ -96,7 +96,7 @@ BOARD = board(
                 "Keys": (in_use(gauge("hypercache_store_keys", "store", where='kind="all"')), "short"),
                 "With TTL": (in_use(gauge("hypercache_store_keys", "store", where='kind="expiring"')), "short"),
                 **{
-                    f"Hits at {size}× size": (in_use(gauge(PREDICTED, "store", where=f'size="{size}"', of="avg")), "percentunit")
+                    f"Hits at {size}×": (in_use(gauge(PREDICTED, "store", where=f'size="{size}"', of="avg")), "percentunit")
                     for size in (0.5, 1, 2, 4)
                 },
             },

@@ -180,7 +180,7 @@ BOARD = board(
             [{"refId": "A", "datasource": TEMPO, "queryType": "serviceMap"}],
             {},
             {},
-            height=10,
+            height=13,
         )
     ],
 )

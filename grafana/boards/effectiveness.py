@@ -11,6 +11,7 @@ MISSES = "hypercache_store_misses_total"
 PATTERN_MISSES = rate("hypercache_prefix_misses_total", "prefix")
 EVICTED_MISSES = ratio(rate(MISSES, where='reason="evicted"'), rate(LOOKUPS))
 MISSED_KEYS = logs("Logged misses", 'hypercache.result:miss AND hypercache.store:"${__field.labels.store}"')
+HOTTEST = gauge("hypercache_store_hot_keys_ratio", "store", where='keys="1"', of="max")
 NO_READS, NO_EVICTIONS = "No reads reported", "No evictions reported"
 INDEX = ("store", "index")
 DISTANCE = "hypercache_search_nearest_distance"
@@ -75,7 +76,7 @@ BOARD = board(
         graph(
             "Hot key share",
             "Share of a store's accesses that go to its hottest key. HOTKEYS TOP names the key.",
-            {"{{store}}": gauge("hypercache_store_hot_keys_ratio", "store", where='keys="1"', of="max") + " > 0"},
+            {"{{store}}": f"{HOTTEST} > 0 and {rate(LOOKUPS, 'store')} > 0"},
             unit="percentunit",
             empty="No accesses reported",
             links=[to("performance", "store")],

@@ -40,7 +40,7 @@ def changes(metric: str, row: str, *labels: str, shared: bool = False) -> str:
 
 def findings(series: str) -> str:
     lasting = f"max_over_time({series}[$__interval]) or {series}"
-    return labelled(first_of(f"({lasting})", "who", "culprit", "actor", "cluster"), row="{kind}: {who}")
+    return labelled(first_of(f"({lasting})", "who", "actor", "culprit", "cluster"), row="{kind}: {who}")
 
 
 def firing(severity: str) -> str:
@@ -75,6 +75,7 @@ def events(**layout: Any) -> Panel:
         " or ".join(f"{value} * group by (row) ({' or '.join(rows)})" for value, (*_, rows) in enumerate(STATES, 1)),
         {value: (text, colour) for value, (text, colour, _) in enumerate(STATES, 1)},
         names=320,
+        page=15,
         empty="No events reported",
         **layout,
     )

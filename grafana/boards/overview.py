@@ -3,13 +3,14 @@
 from board import board
 from events import events
 from links import FAILED_TRACES, SLOW_TRACES, to
-from panels import coloured, durations, graph, stat
+from panels import coloured, durations, graph, override, stat
 from promql import gauge, largest, quantile, rate, ratio, select, share, top, with_client_names
 from status import incident_list, status
 from tables import log_lines
 
 DURATION = "hypercache_client_latency_seconds"
 EXECUTION = rate("hypercache_client_cpu_seconds_total", "client")
+OWN_AXIS = {"custom.axisPlacement": "right", "custom.axisColorMode": "series", "custom.axisSoftMax": 10, "custom.lineWidth": 1}
 PATTERNS = "hypercache_prefix_memory_bytes"
 
 BOARD = board(
@@ -62,11 +63,11 @@ BOARD = board(
     [
         graph(
             "Throughput and errors",
-            "Client commands and error replies per second, over RESP and HTTP.",
+            "Client commands and error replies per second, over RESP and HTTP. Errors have the right axis.",
             {"commands": rate(DURATION + "_count"), "errors": rate(DURATION + "_count", where='outcome="error"')},
             unit="ops",
             height=6,
-            overrides=coloured({"commands": "blue", "errors": "red"}),
+            overrides=[*coloured({"commands": "blue", "errors": "red"}), override("/^errors$/", OWN_AXIS)],
             links=[to("performance"), to("errors"), FAILED_TRACES],
         ),
         durations(

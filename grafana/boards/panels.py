@@ -31,10 +31,12 @@ REACH = {"s": 1e-4, "bytes": 1024, "Bps": 1000, "percentunit": 0.01}
 PERCENTILE_COLOURS = {"p50": "light-blue", "p99": "purple", "p99.9": "super-light-purple"}
 # Red and orange are left for states.
 NAME_COLOURS = [
-    *("#5794F2", "#FADE2A", "#B877D9", "#37D6C8", "#F272B6", "#A9D83F"),
-    *("#C9A15E", "#8AD1FF", "#1FA67A", "#7B61FF", "#B0B8C4", "#E02FCF"),
-    *("#9FF0C0", "#A8665A", "#12A5C9", "#FFC2E2", "#2B6BD1", "#A8A020"),
+    *("#5794F2", "#37D6C8", "#B877D9", "#C9A15E", "#F272B6"),
+    *("#1FA67A", "#B0B8C4", "#2B6BD1", "#7B61FF", "#A8665A"),
+    *("#FADE2A", "#E02FCF", "#A8A020", "#9FF0C0", "#4AA8FF"),
+    *("#8F8FFF", "#FFC2E2", "#12A5C9", "#D7B8FF", "#A9D83F"),
 ]
+NODE_COLOURS = [NAME_COLOURS[index] for index in (0, 10, 2, 1, 4, 19, 3, 6, 8, 9)]
 INSTANT = {"range": False, "instant": True}
 
 
@@ -130,13 +132,15 @@ def coloured(colours: dict[str, str]) -> list[dict[str, Any]]:
 def by_name(legends: list[str]) -> list[dict[str, Any]]:
     """Gives a name the same colour in every graph. Grafana's own scheme for that has many shades of white.
 
-    A node's colour follows from its first number's last digit, and any other from the name's initial and length.
+    A node's colour follows from the last digit of its number, and any other from the name's initial and length.
     """
-    if all(re.match(r"{{(node|peer)}}", legend) for legend in legends):
-        names = [rf"\D*\d*{(digit + 1) % 10}(\D.*)?" for digit in range(10)]
-    else:
-        names = [f"(?={initial})(.{{6}})*.{{{rest}}}" for initial in ("[a-eA-E]", "[^a-er-zA-ER-Z]", "[r-zR-Z]") for rest in range(6)]
-    return coloured(dict(zip(names, NAME_COLOURS, strict=False)))
+    if {"{{node}}", "{{peer}}"} & set(legends):
+        return coloured({rf".*{(index + 1) % 10}": colour for index, colour in enumerate(NODE_COLOURS)})
+    if any(re.search(r"{{(client|prefix|store|queue|command|error_type)}}", legend) for legend in legends):
+        initials = ("[a-eA-E]", "[f-lF-L]", "[m-rM-R]", "[^a-rA-R]")
+        names = [f"(?={initial})(.{{5}})*.{{{rest}}}" for initial in initials for rest in range(5)]
+        return coloured(dict(zip(names, NAME_COLOURS, strict=True)))
+    return coloured({name: colour for name, colour in PERCENTILE_COLOURS.items() if name in legends})
 
 
 def limit(names: str = r"/limit$/") -> dict[str, Any]:
@@ -206,15 +210,13 @@ def graph(
     }
     if smallest == 0 and largest is None:
         drawing["axisSoftMax"] = REACH.get(unit, 1)
-    defaults = {"unit": unit, "color": {"mode": "palette-classic-by-name"}, "custom": drawing | (custom or {})}
+    defaults = {"unit": unit, "color": {"mode": "palette-classic"}, "custom": drawing | (custom or {})}
     defaults |= {name: value for name, value in (("min", smallest), ("max", largest)) if value is not None}
     options = {
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True, "calcs": []},
         "tooltip": {"mode": "multi", "sort": "desc"},
     }
-    legends = [legend for legend in named if legend not in ("limit", *PERCENTILE_COLOURS)] if isinstance(named, dict) else [""]
-    colours = by_name(legends) if legends else coloured(PERCENTILE_COLOURS)
-    rest["overrides"] = [*colours, *rest.get("overrides", [])]
+    rest["overrides"] = [*by_name(list(named) if isinstance(named, dict) else []), *rest.get("overrides", [])]
     return panel("timeseries", title, about, queries(named) if isinstance(named, dict) else named, defaults, options, **rest)
 
 
@@ -245,9 +247,19 @@ def heatmap(title, about, expression, unit="s", **rest):
 
 
 def timeline(
-    title: str, about: str, query: str, meanings: dict[int, tuple[str, str]], names: int, empty: str = NO_DATA, **rest: Any
+    title: str,
+    about: str,
+    query: str,
+    meanings: dict[int, tuple[str, str]],
+    names: int,
+    page: int | None = None,
+    empty: str = NO_DATA,
+    **rest: Any,
 ) -> Panel:
-    """A bar for each value of the label `row`. `meanings` is {value: (text, colour)}; `names` is their width in pixels."""
+    """A bar for each value of the label `row`, and at most `page` at a time.
+
+    `meanings` is {value: (text, colour)}, and `names` is the width of the rows' names in pixels.
+    """
     # Grafana shows an error for an empty result, so a time range without any series gets one invisible bar.
     nothing = f"-absent_over_time(({query})[$__range:$__interval] @ end())"
     named = {"{{row}}": f'({query}) or label_replace({nothing}, "row", "{empty}", "", "")'}
@@ -260,12 +272,13 @@ def timeline(
     }
     options = {
         "mergeValues": True,
-        "perPage": 15,
         "rowHeight": 0.7,
         # Short bars would cut their text, so the legend names the colours.
         "showValue": "never",
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True},
         "tooltip": {"mode": "single", "sort": "none"},
     }
+    if page:
+        options["perPage"] = page
     # The legend would list a text for missing values as a state.
     return panel("state-timeline", title, about, queries(named), defaults, options, empty="", **rest)

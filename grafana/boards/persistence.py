@@ -64,7 +64,7 @@ BOARD = board(
         ),
         graph(
             "WAL size",
-            "Segments are deleted once snapshots cover them. A line that only rises means that snapshots fail.",
+            "A segment is deleted once it is full and snapshots cover it. If the size never falls, snapshots are failing.",
             {"{{node}}": gauge("hypercache_wal_size_bytes", "node")},
             unit="bytes",
             empty=NO_WAL,

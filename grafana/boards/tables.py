@@ -22,6 +22,11 @@ def wide(pixels: int) -> dict[str, Any]:
     return {"custom.width": pixels}
 
 
+def whole(constant: str) -> tuple[str, dict[str, Any]]:
+    """Partitions a table by a column with one value. That drops a table without rows, which would be a bare header."""
+    return "partitionByValues", {"fields": [constant], "naming": {"asLabels": False}}
+
+
 def table(
     title: str,
     about: str,
@@ -58,7 +63,7 @@ def figures(
     }
     for target, (heading, (_, unit)) in zip(targets, columns.items(), strict=True):
         shown[f"Value #{target['refId']}"] = (heading, {"unit": unit})
-    built = table(title, about, targets, shown, before=[("merge", {})], **rest)
+    built = table(title, about, targets, shown, before=[("merge", {}), whole("Time")], **rest)
     if order:
         built["options"]["sortBy"] = [{"displayName": order, "desc": True}]
     return built
@@ -90,7 +95,7 @@ def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
         "span.hypercache.client.name": ("Client", WRAPPED),
         "span.hypercache.store": ("Store", wide(100) | WRAPPED),
         "span.hypercache.key.pattern": ("Pattern", WRAPPED),
-        "span.hypercache.key.hash": ("Key hash", wide(150)),
+        "span.hypercache.key.hash": ("Key hash", wide(165)),
         "span.hypercache.key.prefix": ("Key prefix", WRAPPED),
         "span.hypercache.key.text": ("Key", WRAPPED),
         "span.error.type": ("Error", wide(110) | WRAPPED),
@@ -108,4 +113,6 @@ def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
         "traceIdHidden": ("traceIdHidden", HIDDEN),
     }
     newest = ("sortBy", {"sort": [{"field": "Start time", "desc": True}]})
-    return table(title, about, [target | {"limit": 20, "spss": 1, "tableType": "spans"}], columns, [newest], **rest)
+    zero = {"left": {"matcher": {"id": "byName", "options": "Duration"}}, "operator": "*", "right": {"fixed": "0"}}
+    before = [newest, ("calculateField", {"mode": "binary", "binary": zero, "alias": "zero"}), whole("zero")]
+    return table(title, about, [target | {"limit": 20, "spss": 1, "tableType": "spans"}], columns, before, **rest)

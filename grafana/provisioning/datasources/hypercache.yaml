@@ -58,7 +58,8 @@ datasources:
       index: logs-hypercache.*
       timeField: "@timestamp"
       logMessageField: message
-      logLevelField: log.level
+      # A copy of log.level, which the ingest pipeline makes.
+      logLevelField: loglevel
       maxConcurrentShardRequests: 5
       # Links a log line to its trace.
       dataLinks:

@@ -44,9 +44,10 @@ async function settle(page, count) {
 
 /** @param {string} board @param {Shown[]} panels */
 function checkPanels(board, panels) {
-  for (const { title, text, failed, cut } of panels) {
+  for (const { title, text, failed, isBare, cut } of panels) {
     if (failed) faults.add(`${board} / ${title}: the panel has an error`);
     if (/^(No data|Data does not|Data is missing)/m.test(text)) faults.add(`${board} / ${title}: ${text}`);
+    if (isBare) faults.add(`${board} / ${title}: the table is empty, without an explanation`);
     for (const one of cut) faults.add(`${board} / ${title}: "${one}" is cut off`);
   }
 }
@@ -55,6 +56,7 @@ function checkPanels(board, panels) {
 async function watchOverview(page) {
   await page.goto('d/hc-overview');
   const reasons = new Set();
+  let wasHealthy = 0;
   const deadline = Date.now() + Number(options.minutes) * 60_000;
   for (let last = '', count = 0; Date.now() < deadline; await page.waitForTimeout(5000)) {
     await settle(page, FIRST_SCREEN.length);
@@ -67,9 +69,12 @@ async function watchOverview(page) {
     last = status;
     console.log(`${new Date().toISOString()} ${++count}: ${status}`);
     await screenshot(page, `tour-${count}`);
+    if (status.includes(' more)')) faults.add(`several incidents at once: ${status}`);
+    wasHealthy += Number(status.endsWith('HEALTHY'));
     const [, kind, who] = /^([a-z-]+): (\S+)/.exec(status) ?? [];
     if (kind && visible.get('Incidents')?.includes(who)) reasons.add(kind);
   }
+  if (wasHealthy < INCIDENTS_PER_ROUND) faults.add('the status was not healthy between the incidents');
   if (reasons.size < INCIDENTS_PER_ROUND) faults.add(`the overview named the culprit only of: ${[...reasons]}`);
 }
 
@@ -77,7 +82,7 @@ async function watchOverview(page) {
 async function checkBoard(page, { uid, panels }) {
   const rows = panels.filter((it) => it.type === 'row');
   const defined = panels.flatMap((it) => it.panels ?? [it]);
-  // Grafana loads only the panels that are in the window. No panel is higher than 800 pixels.
+  // Grafana loads only the panels that are in the window.
   await page.setViewportSize({ ...LAPTOP, height: 800 + 300 * defined.length });
   await page.goto(`d/${uid}?refresh=15m`);
   for (const row of rows.reverse()) await page.getByTestId(`data-testid dashboard-row-title-${row.title}`).click();

@@ -6,6 +6,7 @@
  * @property {string} title
  * @property {string} text the panel's content
  * @property {boolean} failed
+ * @property {boolean} isBare whether it is a table without rows
  * @property {string[]} cut the texts that do not fit
  * @property {number} bottom in pixels from the top of the window
  */
@@ -33,6 +34,7 @@ function readPanels() {
       title: all('h2')[0].textContent,
       text: /** @type {HTMLElement} */ (content).innerText.trim(),
       failed: all('[data-testid="data-testid Panel status error"]').length > 0,
+      isBare: all('[role=grid]').length > 0 && all('[role=gridcell]').length === 0,
       cut: cut.map((it) => it.textContent.slice(0, 60)),
       bottom: panel.getBoundingClientRect().bottom,
     };
