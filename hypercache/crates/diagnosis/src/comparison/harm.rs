@@ -13,9 +13,13 @@ const SHARE_GAIN_MIN: f64 = 0.25;
 /// A client must also exceed the largest earlier host by this factor. Otherwise the application has only scaled out.
 const OUTLIER_FACTOR: f64 = 1.5;
 
+pub(super) fn is_idle(totals: &Totals) -> bool {
+    totals.rate(Measure::Commands) < BASELINE_COMMANDS_MIN
+}
+
 pub(super) fn is_harmful(pair: Pair<'_>, shift: &Shift) -> bool {
     let (gain, factor) = (shift.after - shift.before, shift.factor());
-    if gain < 0.0 || factor < 2.0 || pair.before.rate(Measure::Commands) < BASELINE_COMMANDS_MIN {
+    if gain < 0.0 || factor < 2.0 || is_idle(pair.before) {
         return false;
     }
     let ratio = |totals: &Totals| {

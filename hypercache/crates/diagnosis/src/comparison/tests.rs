@@ -191,6 +191,38 @@ fn a_job_that_ran_for_only_a_part_of_the_baseline_may_return_after_a_lull() {
 }
 
 #[test]
+fn an_application_that_starts_on_an_idle_cache_is_no_shift() {
+    for (seed, idle) in (0..).zip([20, 35, 60, 200, 400]) {
+        // The baseline's last seconds have the application's first traffic, which differs from its usual traffic.
+        let start = [(idle, "a:*", 0.0), (5, "a:*", 100.0), (400, "b:*", 1500.0)];
+        assert!(!is_last_job_found(seed, &start), "after {idle} s");
+        let later = [start[0], start[1], (90, "b:*", 1500.0), (60, "c:*", 9000.0)];
+        assert!(is_last_job_found(seed, &later), "a later shift, after {idle} s");
+    }
+    let after_a_pause = [(300, "a:*", 1500.0), (20, "a:*", 0.0), (60, "c:*", 9000.0)];
+    assert!(is_last_job_found(0, &after_a_pause));
+}
+
+#[test]
+fn harm_that_has_stopped_keeps_a_finding_but_starts_none() {
+    for is_open in [false, true] {
+        let mut load = Workload::new(3);
+        load.flows = vec![job(&load, "a:*", 1500.0)];
+        load.run(60);
+        load.flows.push(job(&load, "b:*", 6000.0));
+        let is_found = |load: &mut Workload, open: &[u64]| {
+            load.run(5);
+            !findings(load.evaluate(open)).is_empty()
+        };
+        assert!([(); 12].map(|()| is_found(&mut load, &[]))[11]);
+        // The rest is still a shift, but less than twice the baseline.
+        load.flows[1] = job(&load, "b:*", 1100.0);
+        let open = [0; 1].repeat(is_open.into());
+        assert_eq!([(); 4].map(|()| is_found(&mut load, &open))[3], is_open);
+    }
+}
+
+#[test]
 fn a_bulk_load_is_no_level_to_return_to() {
     for seed in 0..6 {
         let jobs = [(150, "a:*", 5.0), (30, "b:*", 1500.0), (30, "a:*", 5.0), (60, "b:*", 1500.0)];

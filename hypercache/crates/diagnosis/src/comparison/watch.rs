@@ -15,6 +15,7 @@ use hypercache_telemetry::ChangeKind;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Change;
+use crate::comparison::harm::is_idle;
 use crate::comparison::shift::{Contribution, Pair, Shift, order};
 use crate::history::frames::SUBJECTS;
 use crate::history::journal::Period;
@@ -69,6 +70,10 @@ pub(crate) struct Watch {
     wanted: Vec<Period>,
     /// Whether the last round's short baseline had much less traffic than its long one.
     suspects_lull: bool,
+    /// The latest time without traffic. A baseline that begins in it understates the traffic that has started since.
+    idle: Period,
+    /// Whether a harmful shift is an open finding in this round.
+    has_finding: bool,
     recorded: UnixMillis,
 }
 
@@ -112,6 +117,7 @@ impl Watch {
     pub(crate) fn periods(&mut self, end: UnixMillis, open: &[UnixMillis], wanted: &[Period]) -> Vec<Period> {
         self.wanted = wanted.iter().copied().chain([baselines(end)[0]]).collect();
         self.settled.retain(|_, (ended, _)| end.abs_diff(*ended) < BASELINES_MS[1] + 4 * WINDOW_MS);
+        self.has_finding = !open.is_empty();
         let inherited = open.iter().filter(|_| self.ongoing.is_empty());
         self.candidates =
             inherited.map(|start| ending(start.saturating_sub(ONSET_MS), BASELINES_MS[0])).collect();
@@ -134,6 +140,7 @@ impl Watch {
         end: UnixMillis,
         totals: &BTreeMap<Period, Totals>,
     ) -> (Recent, Option<Change>) {
+        self.note_idleness(end, totals);
         let known: Vec<_> = self.ongoing.keys().copied().collect();
         let mut shifts: Vec<_> =
             Measure::ALL.into_iter().filter_map(|it| self.follow(it, end, totals)).collect();
@@ -159,6 +166,14 @@ impl Watch {
             Recent { shifts, latest, lately, baselines: self.wanted.iter().copied().map(frame).collect() },
             change,
         )
+    }
+
+    fn note_idleness(&mut self, end: UnixMillis, totals: &BTreeMap<Period, Totals>) {
+        let ([latest, ..], [_, long]) = (windows(end), baselines(end));
+        if is_idle(&totals[&latest]) {
+            let start = if self.idle.1 >= latest.0 { self.idle.0 } else { latest.0 };
+            self.idle = (if is_idle(&totals[&long]) { 0 } else { start }, end);
+        }
     }
 
     /// Whether a rise from the short baseline only returns to a recent load that was harmless.
@@ -208,8 +223,9 @@ impl Watch {
         };
         let sustained = |baseline: Period| {
             let (last, first) = (between(baseline, latest)?, between(baseline, earlier)?);
+            let is_start = (self.idle.0..self.idle.1).contains(&baseline.0);
             let (is_rise, harmed) =
-                (last.after > last.before, (first.is_harmful && last.is_harmful).then_some(end));
+                (last.after > last.before, (first.is_harmful && last.is_harmful && !is_start).then_some(end));
             (is_rise == (first.after > first.before)).then_some(Ongoing {
                 baseline,
                 is_rise,
@@ -250,6 +266,8 @@ impl Watch {
         }
         self.harmed.extend(ongoing.harmed.map(|time| (measure, time)));
         self.ongoing.insert(measure, ongoing);
+        // Harm that has just stopped keeps a finding open, but must not open one when another finding about it ends.
+        let is_harmful = is_harmful && (does_harm || self.has_finding);
         shift.map(|shift| (since, Shift { is_harmful, ..shift }))
     }
 }
