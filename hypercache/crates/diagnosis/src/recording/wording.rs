@@ -9,7 +9,7 @@ use crate::history::entry::{Class, HIDDEN, Headline, Incident, Subject, clip};
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::recording::subject;
-use crate::remedies::{Advisor, Remedy, in_force};
+use crate::remedies::{Advisor, Remedy};
 use crate::rules::shifts::listed;
 use crate::rules::{Culprit, Finding};
 use crate::{headline, labels};
@@ -81,12 +81,11 @@ impl Wording<'_> {
         let (progress, step) = match (advisor.offer(finding), advisor.holder(finding)) {
             (Some(Remedy::Rule(rule)), None) => (Progress::Offered, Some(offer(&rule))),
             (Some(Remedy::Rule(rule)), Some(_)) => (Progress::InForce, Some(offer(&rule))),
-            (Some(Remedy::Protection(_)), _) => (
-                Progress::Offered,
-                Some("DIAGNOSE and the console offer to protect the evicted keys.".to_owned()),
-            ),
+            (Some(Remedy::Protection(_)), _) => {
+                (Progress::Offered, Some("The console offers to protect the evicted keys.".to_owned()))
+            }
             (None, Some(holder)) => {
-                let verb = if holder.rule.action == Action::Deny { "stops" } else { "limits" };
+                let verb = verb(&holder.rule);
                 (Progress::InForce, Some(format!("The rule {} {verb} the client for now.", holder.rule.name)))
             }
             (None, None) => (Progress::Advised, None),
@@ -155,12 +154,13 @@ fn is_among(queues: &[Subject], subject: &Subject) -> bool {
     queues.iter().any(|it| (&it.store, &it.text) == (&subject.store, &subject.text))
 }
 
-/// A rule's prefix may be a whole key, so it is left out.
+fn verb(rule: &Rule) -> &'static str {
+    if rule.action == Action::Deny { "stops" } else { "limits" }
+}
+
+/// The rule's conditions are left out: they are long, and a prefix may be a whole key.
 fn offer(rule: &Rule) -> String {
-    format!(
-        "DIAGNOSE and the console offer a rule that {}.",
-        in_force::effect_on(rule, |_| "these keys".to_owned())
-    )
+    format!("The console offers a rule that {} the client.", verb(rule))
 }
 
 /// The first sentence of an action, followed by `step` or else by the action's second sentence, if that fits.

@@ -32,18 +32,13 @@ pub(super) fn has_failed(report: &Report) -> bool {
 
 /// Describes a rule's effect, such as `limits KEYS from cms-admin at 10.0.0.51 to 1 % of a core`.
 pub(super) fn effect(rule: &Rule) -> String {
-    effect_on(rule, |prefix| format!("{}*", printable(prefix)))
-}
-
-/// As `effect`, where `keys` describes the rule's prefix.
-pub(crate) fn effect_on(rule: &Rule, keys: impl Fn(&[u8]) -> String) -> String {
     let Conditions { user, client_name, host, commands, prefix } = &rule.conditions;
     let mut text = if commands.is_empty() {
         "commands".to_owned()
     } else {
         commands.join(", ").replace('|', " ").to_uppercase()
     };
-    text.extend(prefix.as_deref().map(|it| format!(" on {}", keys(it))));
+    text.extend(prefix.as_deref().map(|it| format!(" on {}*", printable(it))));
     text.extend(client_name.as_ref().map(|it| format!(" from {it}")));
     text.extend(
         host.as_ref().map(|it| format!(" {} {it}", if client_name.is_some() { "at" } else { "from" })),

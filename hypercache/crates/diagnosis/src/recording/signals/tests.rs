@@ -70,10 +70,7 @@ fn an_incident_has_its_headline_actor_and_remedy() {
         "{headline}"
     );
     assert!(headline.ends_with(", which evicts session:*."), "{headline}");
-    assert!(
-        remedy.ends_with("limits SET on these keys from exporter at 10.0.0.41 to 3 per second."),
-        "{remedy}"
-    );
+    assert!(remedy.ends_with("The console offers a rule that limits the client."), "{remedy}");
     let [.., culprit, headline, actor, _, _] = series(|| {
         let mut scene = Scene::new();
         scene.queue(Fault::Stalled, Some("mailer"), [10.0; 3]);
@@ -126,7 +123,7 @@ fn no_kind_of_finding_shows_more_than_the_mode_allows() {
                 actor == "exporter" && headline.len() <= 256 && (1..=320).contains(&remedy.len()),
                 "{all}"
             );
-            offers += usize::from(remedy.contains("on these keys"));
+            offers += usize::from(remedy.contains("offers a rule"));
         }
         assert!(offers > 0, "no rule on a key was offered");
     }
