@@ -74,6 +74,8 @@ x-node-environment: &node-environment
   HYPERCACHE_RPC_ADDR: 0.0.0.0:7966
   # Clients run on the Docker host.
   HYPERCACHE_ANNOUNCE_CLIENT_HOST: 127.0.0.1
+  # Each node logs a sample of about this many commands per second. The default of 300 keeps Elasticsearch busy.
+  HYPERCACHE_COMMAND_BUDGET: "50"
   # The files only buffer lines for Filebeat.
   HYPERCACHE_LOG_MAX_FILE_SIZE: 16MB
   OTEL_EXPORTER_OTLP_ENDPOINT: http://tempo:4317

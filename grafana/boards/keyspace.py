@@ -65,7 +65,7 @@ BOARD = board(
     [
         figures(
             "Clients",
-            f"Per second and in all stores, the busiest first. Applications set their name with CLIENT SETNAME. {ELAPSED}",
+            f"Per second and in all stores, the busiest first. The name is set with CLIENT SETNAME. {ELAPSED}",
             {"client": 250, "user": 120},
             {
                 "Execution": (of_client("cpu_seconds"), "s"),
@@ -161,7 +161,10 @@ BOARD = board(
         graph(
             "Entries added and consumed",
             "Per second, for the three busiest queues.",
-            {f"{{{{queue}}}} {name}": top(rate(f"hypercache_queue_{name}_total", "queue"), 3) for name in ("added", "consumed")},
+            {
+                "{{queue}} " + name: top(rate(f"hypercache_queue_{name}_total", "queue"), 3)
+                for name in ("added", "consumed")
+            },
             unit="ops",
             empty=NO_QUEUES,
         ),

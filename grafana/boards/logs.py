@@ -54,7 +54,7 @@ BOARD = board(
         log_lines(
             "Slow and failed commands",
             "From the command log, in all stores.",
-            "event.dataset:hypercache.command AND sample.reason:(slow OR error)",
+            "event.dataset:hypercache.command AND db.operation.name:* AND sample.reason:(slow OR error)",
             "No slow or failed commands logged",
             ADDRESS | TRACE_COLUMN,
             height=10,

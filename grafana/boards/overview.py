@@ -22,8 +22,8 @@ BOARD = board(
         stat(
             "Busiest client",
             "The client whose commands take the most execution time, and its share of that time.",
-            with_client_names(f"topk(1, {EXECUTION} / on () group_left () (sum({EXECUTION}) > 0))"),
-            unit="percentunit",
+            with_client_names(f"100 * topk(1, {EXECUTION} / on () group_left () (sum({EXECUTION}) > 0))"),
+            unit="suffix:% of all execution time",
             decimals=0,
             legend="{{client}}",
             width=5,

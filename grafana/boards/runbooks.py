@@ -18,7 +18,8 @@ def sections() -> dict[str, str]:
     # Grafana keeps the line breaks within a paragraph.
     page = re.sub(r"(?s)(```.*?```)|(?<=\S)\n *(?![-|#\s]|```|\d\.)", lambda found: found[1] or " ", page)
     introduction, *parts = re.split(r"(?m)^## (\w+)\n", page)
-    return {"Introduction": introduction} | {name: f"## {name}\n{text}" for name, text in zip(parts[::2], parts[1::2], strict=True)}
+    alerts = {name: f"## {name}\n{text}" for name, text in zip(parts[::2], parts[1::2], strict=True)}
+    return {"Introduction": introduction} | alerts
 
 
 SECTIONS = sections()

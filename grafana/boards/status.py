@@ -38,7 +38,7 @@ COMMANDS = "sum(rate(hypercache_client_latency_seconds_count[$__rate_interval]))
 STATES = {
     0: ("UNKNOWN", GREY),
     1: ("HEALTHY", "semi-dark-green"),
-    2: ("WARNING", "orange"),
+    2: ("WARNING", "dark-orange"),
     3: ("CRITICAL", "red"),
     4: ("NODE DOWN", "red"),
 }
@@ -109,7 +109,7 @@ def problem_rows() -> list[str]:
         worded = first_of(labelled(findings, plain="{kind}: {culprit}"), "text", "headline", "plain")
         ranked = with_console(rare_first(worded, "kind"))
         found.append(rows(rank + 2, ranked, severity, "{text}", "{remedy}", "Console", "{url}/#/incidents"))
-        firing = first_of(rare_first(alerts(alerting), "alertname"), "where", "node", "store", "cluster")
+        firing = first_of(rare_first(alerts(alerting), "alertname"), "where", "peer", "node", "store", "cluster")
         text, remedy = "Alert {alertname} fires for {where}.", "Follow the alert's runbook."
         found.append(rows(rank, firing, severity, text, remedy, "Runbook", RUNBOOK + "{alertname}"))
     reported = labelled(incidents('kind="node-missing"'), node="{culprit}")
@@ -119,8 +119,9 @@ def problem_rows() -> list[str]:
 
 
 def past_rows() -> list[str]:
+    """Left out during an incident, so that they are not mistaken for it."""
     seen = f"max by ({FINDING}, headline) (max_over_time(timestamp({incidents('headline!=""')})[1h:5s]))"
-    ended = f"topk(3, topk by ({FINDING}) (1, {seen}) unless on ({FINDING}) {incidents()})"
+    ended = f"topk(3, topk by ({FINDING}) (1, {seen}) unless on () {PROBLEMS})"
     minutes = f"ceil((time() - {ended}) / 60)"
     aged = f'count_values by ({FINDING}, headline) ("minutes", {minutes})'
     newest_first = f"({aged} / on ({FINDING}, headline) group_left () (time() - {ended}))"
@@ -167,8 +168,8 @@ def incident_list(**layout: Any) -> Panel:
     link = {"title": "Open", "url": "${__data.fields.url:raw}", "targetBlank": True}
     shown = table(
         "Incidents",
-        "What DIAGNOSE reports and the firing alerts, the worst first, with what to do. Incidents of the last hour "
-        "follow. The filters do not apply. Keys and patterns appear as telemetry.log.keys allows.",
+        "What DIAGNOSE reports and the firing alerts, the worst first, with what to do. Otherwise, the incidents of "
+        "the last hour. The filters do not apply. Keys and patterns appear as telemetry.log.keys allows.",
         queries({None: " or ".join(f"({part})" for part in parts)}, format="table", **INSTANT),
         {
             "state": ("State", state | wide(90) | {"custom.cellOptions": {"type": "color-text"}}),

@@ -11,6 +11,8 @@ OF_NODES = " AND service.node.name:/${node:regex}/"
 WRAPPED = {"custom.wrapText": True}
 HIDDEN = {"custom.hideFrom.viz": True}
 TIME = {"unit": "time:MM-DD HH:mm:ss", "custom.width": 125}
+# A transformation's name and options.
+Step = tuple[str, dict[str, Any]]
 # The heading of a column and its field options.
 Columns = dict[str, tuple[str, dict[str, Any]]]
 # An identifier that only serves as a link.
@@ -22,7 +24,7 @@ def wide(pixels: int) -> dict[str, Any]:
     return {"custom.width": pixels}
 
 
-def whole(constant: str) -> tuple[str, dict[str, Any]]:
+def whole(constant: str) -> Step:
     """Partitions a table by a column with one value. That drops a table without rows, which would be a bare header."""
     return "partitionByValues", {"fields": [constant], "naming": {"asLabels": False}}
 
@@ -32,7 +34,7 @@ def table(
     about: str,
     targets: list[dict[str, Any]],
     columns: Columns,
-    before: Sequence[tuple[str, dict[str, Any]]] = (),
+    before: Sequence[Step] = (),
     **rest: Any,
 ) -> Panel:
     """Shows the fields in `columns` in that order, after the transformations in `before`."""
@@ -40,7 +42,8 @@ def table(
         "indexByName": {field: position for position, field in enumerate(columns)},
         "renameByName": {field: heading for field, (heading, _) in columns.items()},
     }
-    transformations = [*before, ("filterFieldsByName", {"include": {"names": list(columns)}}), ("organize", arrangement)]
+    chosen = {"include": {"names": list(columns)}}
+    transformations = [*before, ("filterFieldsByName", chosen), ("organize", arrangement)]
     overrides = [override(f"/^{heading}$/", options) for heading, options in columns.values() if options]
     defaults = {"custom": {"align": "auto", "cellOptions": {"type": "auto"}, "inspect": False, "minWidth": 70}}
     options = {"showHeader": True, "cellHeight": "sm"}
@@ -62,7 +65,7 @@ def figures(
         for label, width in labels.items()
     }
     for target, (heading, (_, unit)) in zip(targets, columns.items(), strict=True):
-        shown[f"Value #{target['refId']}"] = (heading, {"unit": unit})
+        shown[f"Value #{target['refId']}"] = (heading, {"unit": unit} | ({"decimals": 1} if unit == "ops" else {}))
     built = table(title, about, targets, shown, before=[("merge", {}), whole("Time")], **rest)
     if order:
         built["options"]["sortBy"] = [{"displayName": order, "desc": True}]
@@ -114,5 +117,5 @@ def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
     }
     newest = ("sortBy", {"sort": [{"field": "Start time", "desc": True}]})
     zero = {"left": {"matcher": {"id": "byName", "options": "Duration"}}, "operator": "*", "right": {"fixed": "0"}}
-    before = [newest, ("calculateField", {"mode": "binary", "binary": zero, "alias": "zero"}), whole("zero")]
+    before: list[Step] = [newest, ("calculateField", {"mode": "binary", "binary": zero, "alias": "zero"}), whole("zero")]
     return table(title, about, [target | {"limit": 20, "spss": 1, "tableType": "spans"}], columns, before, **rest)

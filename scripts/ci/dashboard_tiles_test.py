@@ -31,7 +31,8 @@ def having(expression, **labels):
 
 
 def value_of(shown, text):
-    return next(int(value) for value in shown["fieldConfig"]["defaults"]["mappings"][0]["options"] if word(shown, int(value)) == text)
+    values = map(int, shown["fieldConfig"]["defaults"]["mappings"][0]["options"])
+    return next(value for value in values if word(shown, value) == text)
 
 
 def finding(severity, values="1x10", kind="hot-key", culprit="k", incident="true", node="a"):
@@ -123,7 +124,8 @@ class Tiles(unittest.TestCase):
 
     def test_the_incident_list_of_a_healthy_cluster_has_facts_and_past_incidents(self):
         shown = query(panel("system-overview", "Incidents"))
-        bad = {'cluster:hypercache_slo_bad_commands:ratio_rate1h{slo="%s"}' % slo: "0.25x10" for slo in ("latency", "availability")}
+        ratio = "cluster:hypercache_slo_bad_commands:ratio_rate1h"
+        bad = {series(ratio, slo=slo): "0.25x10" for slo in ("latency", "availability")}
         inputs = HEALTHY | bad | finding("warning", "1x4 stale")
         rows = [
             {"state": "ok", "text": "There is no incident, and no alert fires."},

@@ -58,8 +58,7 @@ datasources:
       index: logs-hypercache.*
       timeField: "@timestamp"
       logMessageField: message
-      # A copy of log.level, which the ingest pipeline makes.
-      logLevelField: loglevel
+      logLevelField: log.level
       maxConcurrentShardRequests: 5
       # Links a log line to its trace.
       dataLinks:
