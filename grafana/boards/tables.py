@@ -117,5 +117,6 @@ def spans(title: str, about: str, condition: str, **rest: Any) -> Panel:
     }
     newest = ("sortBy", {"sort": [{"field": "Start time", "desc": True}]})
     zero = {"left": {"matcher": {"id": "byName", "options": "Duration"}}, "operator": "*", "right": {"fixed": "0"}}
-    before: list[Step] = [newest, ("calculateField", {"mode": "binary", "binary": zero, "alias": "zero"}), whole("zero")]
+    constant: Step = ("calculateField", {"mode": "binary", "binary": zero, "alias": "zero"})
+    before: list[Step] = [newest, constant, whole("zero")]
     return table(title, about, [target | {"limit": 20, "spss": 1, "tableType": "spans"}], columns, before, **rest)
