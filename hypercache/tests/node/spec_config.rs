@@ -84,7 +84,8 @@ fn a_standalone_node_warns_once_about_replication_factors() {
     let Outcome { stdout: log, stderr: errors, .. } = start(directory.path(), "stores.yaml").stop();
     assert_eq!(errors.matches("warning: ").count(), 1, "{errors}");
     for text in [log, errors] {
-        assert_eq!(text.matches("takes effect only in a cluster").count(), 1, "{text}");
+        let warnings = text.lines().filter(|line| line.contains("takes effect only in a cluster"));
+        assert_eq!(warnings.count(), 1, "{text}");
     }
 }
 
