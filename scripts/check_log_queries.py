@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 import check_log_fields
-from check_dashboards import panels_of
+from check_dashboards import MAY_BE_EMPTY, panels_of
 from search_node import SearchNode
 
 # Of each file, the newest.
@@ -60,7 +60,7 @@ def search(target, variables):
         inner["aggs"] = {"groups": {group["type"]: rules}}
         inner = inner["aggs"]["groups"]
     for metric in target["metrics"]:
-        if metric["type"] not in ("count", "logs"):
+        if metric["type"] not in ("count", "raw_data"):
             inner["aggs"] = {"number": {metric["type"]: {"field": metric["field"]}}}
     return asked
 
@@ -77,7 +77,7 @@ def faults_of_dashboards(node, lines):
                     continue
                 answer = node.ask("POST", "logs-*/_search", search(target, variables))
                 groups = answer.get("aggregations", {}).get("groups", {"buckets": ["none wanted"]})
-                if not answer["hits"]["total"]["value"] or not groups["buckets"]:
+                if panel["title"] not in MAY_BE_EMPTY and not (answer["hits"]["total"]["value"] and groups["buckets"]):
                     yield f"{path.name}, {panel['title']}: no results: {target['query']}"
 
 
