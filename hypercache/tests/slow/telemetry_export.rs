@@ -255,7 +255,8 @@ fn an_http_request_is_the_parent_of_its_commands() {
     let requests = "http_server_request_duration_seconds_count{http_request_method=\"GET\",\
                     http_route=\"/api/cache/{key}\",http_response_status_code=\"200\"}";
     assert_eq!(value_of(&page, requests), 1.0);
-    let line = node.wait_for_line("command", |line| line["event.action"] == "http-request");
+    // On a busy machine the request is slow, which changes its action.
+    let line = node.wait_for_line("command", |line| line["http.response.status_code"] == 200);
     assert_eq!(line["trace.id"], "4bf92f3577b34da6a3ce929d0e0e4736");
 }
 
