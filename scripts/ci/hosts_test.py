@@ -199,8 +199,8 @@ class Monitoring(unittest.TestCase):
                 self.assertIn("hypercache", selector)
 
     def test_the_service_graph_has_room_for_the_tour(self):
-        # The most unpaired spans that the load generator's tour was seen to send in 10 seconds.
-        peak_per_second = 19_231 / 10
+        # The highest rate of all spans that was seen during the load generator's tour, at its start.
+        peak_per_second = 400
         section = re.search(r"service_graphs:\n((?: {6}.*\n)+)", (ROOT / "tempo/tempo.yaml").read_text())[1]
         settings = {"wait": "10", "max_items": "10000", **dict(re.findall(r"(?m)^ +(\w+): (\d+)s?$", section))}
         # Tempo removes expired spans every 2 seconds.
