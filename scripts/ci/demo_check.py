@@ -134,9 +134,7 @@ def judge(source: str, samples: list[Sample], expected: dict[str, str]) -> Itera
             times = seen.get(expected[mark], [0])
             passed = times[-1] - times[0] >= VISIBLE_SECONDS_MIN
         elif mark in expected:
-            # The comparison of periods can report the client's CPU time for a while after a rule has lowered it.
-            kinds = [problem for problem in seen if problem != f"harmful-shift {CULPRITS[mark]}"]
-            passed = kinds == [expected[mark]] and all(len(sample.problems) <= 1 for sample in period)
+            passed = list(seen) == [expected[mark]] and all(len(sample.problems) <= 1 for sample in period)
         problems = ", ".join(f"{problem} {times[0]}-{times[-1]} s" for problem, times in seen.items())
         yield passed, f"{source} {period[0].second}-{period[-1].second} s ({mark or 'healthy'}): {problems or 'none'}"
 

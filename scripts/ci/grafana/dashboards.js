@@ -69,11 +69,10 @@ async function watchOverview(page) {
     last = status;
     console.log(`${new Date().toISOString()} ${++count}: ${status}`);
     await screenshot(page, `tour-${count}`);
+    if (status.includes(' more)')) faults.add(`several incidents at once: ${status}`);
     wasHealthy += Number(status.endsWith('HEALTHY'));
     const [, kind, who] = /^([a-z-]+): (\S+)/.exec(status) ?? [];
-    const incidents = (visible.get('Incidents') ?? '').split(/^(?:WARNING|CRITICAL)$/m).slice(1);
-    if (incidents.some((it) => !it.includes(who))) faults.add(`an incident has another culprit: ${status}`);
-    if (kind && incidents.length > 0) reasons.add(kind);
+    if (kind && visible.get('Incidents')?.includes(who)) reasons.add(kind);
   }
   if (wasHealthy < INCIDENTS_PER_ROUND) faults.add('the status was not healthy between the incidents');
   if (reasons.size < INCIDENTS_PER_ROUND) faults.add(`the overview named the culprit only of: ${[...reasons]}`);

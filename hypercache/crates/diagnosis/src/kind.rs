@@ -25,6 +25,11 @@ impl Kind {
         NAMES[self as usize]
     }
 
+    /// A kind with two rows in the reference appears twice.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        REFERENCE.iter().flat_map(|(_, rows)| *rows).flat_map(|(kinds, _)| *kinds).copied()
+    }
+
     /// In alphabetical order.
     pub(crate) fn names() -> Vec<&'static str> {
         let mut names = NAMES.to_vec();

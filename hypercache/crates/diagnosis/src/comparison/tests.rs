@@ -13,7 +13,9 @@ use crate::history::frames::SUBJECTS;
 use crate::history::series::Sample;
 use crate::history::totals::{Dimension, Labels};
 use crate::history::{History, Settings};
-use crate::rules::Finding;
+use crate::kind::Kind;
+use crate::recording::subject;
+use crate::rules::{Culprit, Finding};
 
 fn findings(recent: Recent) -> Vec<Finding> {
     findings_with(recent, Evidence::default())
@@ -219,6 +221,29 @@ fn harm_that_has_stopped_keeps_a_finding_but_starts_none() {
         load.flows[1] = job(&load, "b:*", 1100.0);
         let open = [0; 1].repeat(is_open.into());
         assert_eq!([(); 4].map(|()| is_found(&mut load, &open))[3], is_open);
+    }
+}
+
+#[test]
+fn a_shift_is_not_reported_while_its_culprits_finding_is_ending() {
+    let mut load = Workload::new(3);
+    load.flows = vec![job(&load, "a:*", 1500.0)];
+    load.run(60);
+    load.flows.push(job(&load, "b:*", 6000.0));
+    load.run(45);
+    let recent = load.evaluate(&[]);
+    let culprit = findings(recent.clone()).remove(0).culprit;
+    let other = Culprit::Client("other".to_owned());
+    for (open, is_found) in [
+        (vec![(Kind::TrafficSurge, &culprit)], false),
+        (vec![(Kind::ExpensiveClient, &culprit)], false),
+        (vec![(Kind::ExpensiveClient, &other)], true),
+        (vec![(Kind::BigValue, &culprit)], true),
+        (vec![(Kind::ExpensiveClient, &culprit), (Kind::HarmfulShift, &culprit)], true),
+    ] {
+        let open_problems = open.iter().map(|(kind, it)| (subject(it).problem(kind.name()), START)).collect();
+        let found = findings_with(recent.clone(), Evidence { open_problems, ..Evidence::default() });
+        assert_eq!(!found.is_empty(), is_found, "{open:?}");
     }
 }
 

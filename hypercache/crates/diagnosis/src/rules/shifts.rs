@@ -10,6 +10,7 @@ use crate::comparison::words::sender;
 use crate::history::totals::{Dimension, Labels, Totals};
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
+use crate::recording::open_since;
 use crate::role::Role;
 use crate::rules::past::Past;
 use crate::rules::patterns::pattern_of;
@@ -65,6 +66,9 @@ pub(super) fn judge(nodes: &Nodes, patterns: &[Pattern], past: &Past, found: &mu
             );
             continue;
         }
+        if is_aftermath(&culprit, nodes, found) {
+            continue;
+        }
         let evidence = if cause.measure == shift.measure {
             public(shift)
         } else {
@@ -85,6 +89,15 @@ pub(super) fn judge(nodes: &Nodes, patterns: &[Pattern], past: &Past, found: &mu
         };
         found.push(finding);
     }
+}
+
+/// Whether another finding about the culprit has only just disappeared. The comparison's window then still contains the
+/// load of that finding. The history keeps a finding open for longer than the window lasts.
+fn is_aftermath(culprit: &Culprit, nodes: &Nodes, found: &[Finding]) -> bool {
+    let is_open = |kind: Kind| open_since(kind, culprit, nodes).is_some();
+    let is_found = |kind: Kind| found.iter().any(|it| it.kind == kind && it.culprit == *culprit);
+    !is_open(Kind::HarmfulShift)
+        && Kind::all().any(|kind| !STATES.contains(&kind) && is_open(kind) && !is_found(kind))
 }
 
 /// Sets the actor and the claim of the finding for `shift`. `cause` is the shift that has caused `shift`.
