@@ -96,3 +96,30 @@ fn a_refused_request_is_no_error_of_any_node() {
         assert!(!text.contains("already exists") && !text.contains("syntax error"), "{text}");
     }
 }
+
+#[test]
+fn an_error_shows_no_key_or_value_of_its_command() {
+    let node = TestNode::configured("telemetry:\n  log:\n    command_log: all\n");
+    let mut client = node.client();
+    let commands: [&[&str]; 6] = [
+        &["XREADGROUP", "GROUP", "g", "c", "STREAMS", "o'secret", ">"],
+        &["XINFO", "CONSUMERS", "a' secret", "b` secret"],
+        &["NOSUCH", "it's", "secret"],
+        &["EVAL", "return redis.error_reply('no such user ' .. KEYS[1])", "1", "secret"],
+        &["EVAL", "return redis.error_reply(string.upper(ARGV[1]) .. ' is wrong')", "0", "secret"],
+        &["EVAL_RO", "error(ARGV[1])", "0", "secret"],
+    ];
+    for command in commands {
+        client.command(command);
+    }
+    let failed = wait_for("every error is logged", || {
+        let lines = node.lines("command").into_iter().filter(|line| line["event.outcome"] == "failure");
+        Some(Vec::from_iter(lines)).filter(|lines| lines.len() == commands.len())
+    });
+    for line in failed {
+        assert!(
+            !line.to_string().to_lowercase().contains("secret") && !message(&line).contains("  "),
+            "{line}"
+        );
+    }
+}

@@ -117,7 +117,10 @@ impl Head {
         }
         line.raw(&self.place);
         if let Some((error, text)) = error {
-            line.text(&one_line(format!(": {} {text}", error.kind).trim_end(), SHOWN_TEXT_BYTES_MAX));
+            let reply = format!("{} {text}", error.kind);
+            if !reply.trim().is_empty() {
+                line.text(&one_line(&format!(": {}", reply.trim()), SHOWN_TEXT_BYTES_MAX));
+            }
         }
         line.close_message();
     }

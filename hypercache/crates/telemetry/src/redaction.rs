@@ -148,29 +148,19 @@ impl Redaction {
     }
 }
 
-/// Removes the quoted parts of an error message, because they come from the client.
+/// Removes the quoted parts of an error message, because they come from the client. Nothing escapes a quote in a key, so
+/// everything from the first opening quote to the last quote is removed.
 pub(super) fn error_text(message: &str) -> String {
-    let mut shown = String::with_capacity(message.len());
-    let mut quote = None;
-    let mut previous = ' ';
-    for character in message.chars() {
-        match quote {
-            Some(open) if character == open => {
-                quote = None;
-                shown.push(character);
-            }
-            Some(_) => {}
-            // An apostrophe inside a word, as in "can't", opens nothing.
-            None if matches!(character, '\'' | '`' | '"') && !previous.is_alphanumeric() => {
-                quote = Some(character);
-                shown.push(character);
-                shown.push('?');
-            }
-            None => shown.push(character),
-        }
-        previous = character;
-    }
-    shorten(&shown)
+    const QUOTES: [char; 3] = ['\'', '`', '"'];
+    // An apostrophe inside a word, as in "can't", opens nothing.
+    let opens = |(at, _): &(usize, &str)| !message[..*at].ends_with(char::is_alphanumeric);
+    let Some((at, quote)) = message.match_indices(QUOTES).find(opens) else { return shorten(message) };
+    let (before, rest) = (&message[..at], &message[at + 1..]);
+    shorten(&match rest.rsplit_once(QUOTES).filter(|_| rest.contains(quote)) {
+        Some(("maxmemory", _)) => message.to_owned(),
+        Some((_, after)) => format!("{before}{quote}?{quote}{after}"),
+        None => format!("{before}{quote}?"),
+    })
 }
 
 fn shorten(text: &str) -> String {
@@ -250,9 +240,14 @@ mod tests {
     #[test]
     fn quoted_parts_of_errors_are_redacted() {
         let unknown = "unknown command 'FOO', with args beginning with: 'secret' 'value' ";
-        assert_eq!(error_text(unknown), "unknown command '?', with args beginning with: '?' '?' ");
+        assert_eq!(error_text(unknown), "unknown command '?' ");
+        for key in ["o'brien", "a' b", "'", "a`b\"c", "x' or consumer group 'y"] {
+            let missing = format!("No such key '{key}' or consumer group 'g' in XREADGROUP");
+            assert_eq!(error_text(&missing), "No such key '?' in XREADGROUP");
+        }
+        assert_eq!(error_text("used memory > 'maxmemory'."), "used memory > 'maxmemory'.");
         assert_eq!(error_text("can't do that, it isn't allowed"), "can't do that, it isn't allowed");
         assert_eq!(error_text("open 'quote without end"), "open '?");
-        assert_eq!(error_text("`a` and \"b\""), "`?` and \"?\"");
+        assert_eq!(error_text("`a` and \"b\""), "`?`");
     }
 }

@@ -115,9 +115,11 @@ fn name<'a>(command: &'a Command, args: Arguments<'_>) -> Cow<'a, str> {
 }
 
 /// The message for a log line or a span. Telemetry removes quoted text, but a search error repeats part of its query
-/// without quotes, and a script can pass such an error on.
-pub(super) fn without_query<'a>(command: &Command, error: &'a ReplyError) -> Cow<'a, str> {
-    let is_private = error.is_private() || command.spec.flags.has(Flags::PRIVATE_ERRORS);
+/// without quotes, and a script can put any key or value in its error.
+pub(super) fn without_client_data<'a>(command: &Command, error: &'a ReplyError) -> Cow<'a, str> {
+    let is_private = error.is_private()
+        || command.spec.flags.has(Flags::PRIVATE_ERRORS)
+        || matches!(command.spec.run, Run::Script(kind) if kind.is_call());
     if is_private { message(error) } else { Cow::Borrowed(&error.text) }
 }
 

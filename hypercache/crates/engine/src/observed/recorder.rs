@@ -303,7 +303,7 @@ impl Recorder<'_> {
     ) {
         let Observation { command, effects, service_ns, .. } = *observed;
         let error = observed.error.as_deref().map(|error| {
-            let (kind, message) = (error.code().into(), failure::without_query(command, error).into());
+            let (kind, message) = (error.code().into(), failure::without_client_data(command, error).into());
             Box::new(CommandError { kind, message, fault: fault::of(command, error) })
         });
         let mut parent = observed.parent.take();

@@ -257,7 +257,9 @@ fn starts_with_uuid(text: &[u8]) -> bool {
 }
 
 fn is_email(text: &[u8]) -> bool {
-    text.iter().position(|byte| *byte == b'@').is_some_and(|at| at > 0 && text[at..].contains(&b'.'))
+    // Keys that were built from a URL have the sign in its encoded form.
+    let is_sign = |at: &usize| text[*at] == b'@' || text[*at..].starts_with(b"%40");
+    (0..text.len()).find(is_sign).is_some_and(|at| at > 0 && text[at..].contains(&b'.'))
 }
 
 /// Whether text changes between digits, upper case and lower case as often as Base64 does.

@@ -89,6 +89,7 @@ fn identifiers_are_collapsed_by_their_form() {
         ("sess:-Xk3_aB9qZ-p0LmN7tYu2w", "sess:*"),
         ("cus_N4k9XbT2qLw8ZpRd1", "cus_*"),
         ("login:ada.lovelace@example.org:tries", "login:*:tries"),
+        ("login:ada.lovelace%40example.org:tries", "login:*:tries"),
         ("rate_limit:10.0.0.7:2026-12-28", "rate_limit:*:*"),
         (":1:views.decorators.cache", ":*:views.decorators.cache"),
         ("key123456", "key*"),
