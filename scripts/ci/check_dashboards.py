@@ -21,7 +21,8 @@ QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')
 MAY_BE_EMPTY = set((pathlib.Path(__file__).parent / "grafana/may-be-empty.txt").read_text(encoding="utf-8").splitlines())
 # What a shortened tour without Tempo does not make move.
 BEYOND_THE_TOUR = re.compile(r"client_rule_|telemetry_spans|queue_backlog|evict|expired_keys")
-ONLY_IN_INCIDENTS = {"hypercache_finding_active", "loadgen_incident"}
+# These exist only during an incident, or after three minutes.
+MAY_BE_ABSENT = {"hypercache_finding_active", "loadgen_incident", "cluster:hypercache_slo_bad_commands:ratio_min3m"}
 LABEL_VALUES = re.compile(r"^label_values\((?:(?P<selector>.+),\s*)?(?P<label>\w+)\)$", re.S)
 
 
@@ -129,7 +130,7 @@ class Check:
 
     def _problem(self, expression, needs_data):
         needs_data = needs_data and not BEYOND_THE_TOUR.search(expression)
-        missing = sorted(metric_names(expression) - self.known - ONLY_IN_INCIDENTS)
+        missing = sorted(metric_names(expression) - self.known - MAY_BE_ABSENT)
         if missing and needs_data:
             return f"no such metric: {', '.join(missing)}"
         try:
