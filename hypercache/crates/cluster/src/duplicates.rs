@@ -95,7 +95,7 @@ impl Shared {
 async fn rivals(gossip: &Gossip, own: &Claim, started_moved: bool, only_live: bool) -> Vec<Endpoint> {
     let (seeded, mut addresses) = (gossip.seeded_lineages(), Vec::new());
     for other in gossip.other_processes(gossip.id(), only_live).await {
-        let other = other.claim();
+        let other = other.claim;
         // Of two processes that advertise one address, the probe finds the one that has it.
         let is_rival = other.rpc == own.rpc || own.yields_to(&other, started_moved, &seeded);
         if is_rival && !addresses.contains(&other.rpc) {

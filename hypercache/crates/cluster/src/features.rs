@@ -129,27 +129,7 @@ mod tests {
     /// Node 1 and so on, which announce these levels.
     fn live_nodes(levels: &[Level]) -> LiveNodes {
         let announcement = |(id, level): (u32, &Level)| {
-            let member = fixture::member(id, 1);
-            let announcement = Announcement {
-                id: member.id,
-                name: member.name,
-                zone: member.zone,
-                endpoints: member.endpoints,
-                join_promise: None,
-                has_formed: true,
-                is_ready: true,
-                feature_level: *level,
-                version: None,
-                commit: None,
-                sentinel_port: None,
-                reported_zone: None,
-                trouble: None,
-                awaits_seeds: false,
-                claim: None,
-                gossip: None,
-                former_members: BTreeSet::new(),
-            };
-            (member.id, announcement)
+            (NodeId(id), Announcement { feature_level: *level, ..fixture::announcement(id, 1) })
         };
         (1..).zip(levels).map(announcement).collect()
     }
@@ -171,14 +151,5 @@ mod tests {
         assert_eq!(raise(members(), SUPPORTED, &upgraded), None);
         metadata.feature_level = SUPPORTED;
         assert_eq!(support(DATABASES, &metadata, &live_nodes(&[1])), Support::Active);
-    }
-
-    #[test]
-    fn an_announcement_without_a_level_has_level_0() {
-        let mut json = serde_json::to_value(&live_nodes(&[1])[&NodeId(1)]).unwrap();
-        for field in ["feature_level", "version", "commit"] {
-            json.as_object_mut().unwrap().remove(field).unwrap();
-        }
-        assert_eq!(serde_json::from_value::<Announcement>(json).unwrap().feature_level, 0);
     }
 }

@@ -1,4 +1,7 @@
 use crate::NodeId;
+use crate::claim::Claim;
+use crate::features;
+use crate::gossip::Announcement;
 use crate::map::{Endpoint, Endpoints, Member, MemberStatus};
 
 /// A member with all its endpoints on this loopback port.
@@ -11,5 +14,29 @@ pub(crate) fn member(id: u32, port: u16) -> Member {
         zone: String::new(),
         endpoints,
         standing: MemberStatus::Up,
+    }
+}
+
+/// The announcement of `member(id, port)`, which has loaded its data and has no metadata.
+pub fn announcement(id: u32, port: u16) -> Announcement {
+    let Member { id, name, zone, endpoints, .. } = member(id, port);
+    Announcement {
+        id,
+        name,
+        zone,
+        join_promise: None,
+        has_formed: false,
+        is_ready: true,
+        feature_level: features::SUPPORTED,
+        version: None,
+        commit: None,
+        sentinel_port: None,
+        reported_zone: None,
+        trouble: None,
+        awaits_seeds: false,
+        claim: Claim { process: id.0.into(), ..Claim::new(endpoints.rpc.clone(), id.0.into()) },
+        gossip: endpoints.rpc.clone(),
+        former_members: [].into(),
+        endpoints,
     }
 }

@@ -64,11 +64,10 @@ pub struct Announcement {
     /// Whether it can serve clients.
     pub is_ready: bool,
     /// The highest feature level that its build supports.
-    #[serde(default)]
     pub feature_level: Level,
-    /// The node's version. Releases before 0.3.0 announce none.
+    /// The node's version.
     pub version: Option<String>,
-    /// The commit of its build. Releases before 0.3.0 announce none.
+    /// The commit of its build.
     pub commit: Option<String>,
     /// The node's advertised Sentinel port, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,28 +75,16 @@ pub struct Announcement {
     /// The zone that the node reports to clients instead of `zone`. Only `zone` affects the placement of replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_zone: Option<String>,
-    /// Builds below `features::NEXT_STEP` announce none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Trouble>,
     /// Whether the node must not found a cluster yet, because its seeds may already belong to a cluster.
-    #[serde(default)]
     pub awaits_seeds: bool,
-    /// Builds below `features::SAFEGUARDS` announce none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub claim: Option<Claim>,
-    /// The node's advertised gossip address. Builds below `features::NAMESAKES` announce none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gossip: Option<Endpoint>,
+    pub claim: Claim,
+    /// The node's advertised gossip address.
+    pub gossip: Endpoint,
     /// See `Identity::former_members`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former_members: BTreeSet<NodeId>,
-}
-
-impl Announcement {
-    /// The announced claim, or else the claim that the other fields imply.
-    pub fn claim(&self) -> Claim {
-        self.claim.clone().unwrap_or_else(|| Claim::implied(self.endpoints.rpc.clone(), self.has_formed))
-    }
 }
 
 /// The live nodes by ID, including this one.
@@ -183,7 +170,7 @@ impl Gossip {
     }
 
     pub fn claim(&self) -> Claim {
-        self.own.lock().claim()
+        self.own.lock().claim.clone()
     }
 
     pub fn seeds(&self) -> &Seeds {
@@ -303,7 +290,7 @@ impl Gossip {
             .map(|(id, state)| (id.gossip_advertise_addr, (state, live.contains(id))))
             .collect();
         let is_peer = |(state, is_live): (&NodeState, bool)| {
-            let other = parse(state).map(|process| process.claim());
+            let other = parse(state).map(|process| process.claim);
             other.is_some_and(|other| claim.accepts(&other, &seeded) && (is_live || !other.is_moved))
         };
         let strangers =
@@ -355,15 +342,15 @@ impl Gossip {
         let at_seeds = processes.iter().filter(|(address, _)| seeds.contains(address));
         // Ignore the claims of moved nodes. A copied node claims the original cluster's lineage until it has forked,
         // and gossip keeps that claim after the process ends.
-        let settled = at_seeds.map(|(_, process)| process.claim()).filter(|claim| !claim.is_moved);
-        let seeded: BTreeSet<u64> = settled.filter_map(|claim| Some(claim.lineage?.id())).collect();
-        let (claim, mut nodes, mut foreign) = (own.claim(), LiveNodes::new(), BTreeSet::new());
+        let settled = at_seeds.map(|(_, process)| &process.claim).filter(|claim| !claim.is_moved);
+        let seeded: BTreeSet<u64> = settled.filter_map(|claim| Some(claim.lineage.as_ref()?.id())).collect();
+        let (mut nodes, mut foreign) = (LiveNodes::new(), BTreeSet::new());
         // The processes of one node are sorted by generation, so at one address the latest wins.
         for (_, process) in processes.into_iter().filter(|(_, process)| process.id != own.id) {
-            let (new, known) = (process.claim(), nodes.get(&process.id).map(Announcement::claim));
-            if !claim.accepts(&new, &seeded) {
+            let (new, known) = (&process.claim, nodes.get(&process.id).map(|known| &known.claim));
+            if !own.claim.accepts(new, &seeded) {
                 foreign.insert(process.name);
-            } else if known.is_none_or(|known| known.rpc == new.rpc || claim.prefers(&new, &known)) {
+            } else if known.is_none_or(|known| known.rpc == new.rpc || own.claim.prefers(new, known)) {
                 nodes.insert(process.id, process);
             }
         }

@@ -309,7 +309,7 @@ impl Cluster {
             () if is_forming && self.shared.founder.conflict().is_some() => {
                 Some("the cluster cannot form because the nodes hold conflicting data; see the log")
             }
-            () if is_forming && live_nodes.values().any(|node| node.claim().lineage.is_some()) => {
+            () if is_forming && live_nodes.values().any(|node| node.claim.lineage.is_some()) => {
                 Some("this node has not joined the cluster yet")
             }
             () if is_forming => Some("the cluster has not formed yet"),

@@ -1,9 +1,9 @@
 //! Nodes that have the name of a member, but another ID. Such a node replaces the member once the member is down.
 
+use crate::NodeId;
 use crate::gossip::Announcement;
-use crate::map::{Endpoint, Member};
+use crate::map::Endpoint;
 use crate::metadata::ClusterMetadata;
-use crate::{NodeId, features};
 
 /// A running node that waits to replace the member with its `node.id`.
 ///
@@ -27,16 +27,7 @@ impl Namesake {
         (!metadata.map.members.contains_key(&node.id)).then(|| Self {
             address: node.endpoints.rpc.clone(),
             member: member.id,
-            has_only_copy: !inherits_data(node, member, metadata) && metadata.has_only_copy(member.id),
+            has_only_copy: !node.former_members.contains(&member.id) && metadata.has_only_copy(member.id),
         })
     }
-}
-
-/// Whether a node counts as having a member's data directory, because it has lost only its Raft state. This is also
-/// assumed for older builds, which do not announce their former IDs, and in older clusters, which cannot wait for an
-/// operator.
-pub(crate) fn inherits_data(node: &Announcement, member: &Member, metadata: &ClusterMetadata) -> bool {
-    node.former_members.contains(&member.id)
-        || node.feature_level < features::NAMESAKES
-        || metadata.feature_level < features::RECOVERY
 }

@@ -183,8 +183,8 @@ impl Knowledge {
     fn live_members(&self) -> impl Iterator<Item = &Announcement> {
         let own = self.live.get(&self.me).and_then(|own| own.join_promise).map(|promise| promise.cluster);
         self.live.values().filter(move |node| {
-            let has_metadata = node.claim.as_ref().map_or(node.has_formed, |claim| claim.lineage.is_some());
-            has_metadata && own.is_none_or(|own| node.join_promise.is_some_and(|it| it.cluster == own))
+            node.claim.lineage.is_some()
+                && own.is_none_or(|own| node.join_promise.is_some_and(|it| it.cluster == own))
         })
     }
 }

@@ -2,14 +2,12 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use hypercache_config as config;
 use hypercache_persistence::disk::Disk;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::GossipFailed;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use crate::claim::{Admission, Claim};
 use crate::controller::{Controller, ControllerState, JoinHandler};
@@ -34,26 +32,7 @@ use crate::stores::FoundingConfig;
 use crate::wire::{LocalNode, Wire};
 use crate::{ClusterError, Setup, Shared, View, features, gossip, raft, tasks};
 
-/// How long the first lease waits for the feature level to rise after a restart.
-const UPGRADE_TIME: Duration = Duration::from_secs(3);
-
 impl Shared {
-    /// After a full-stop upgrade, waits until the feature level has risen, so that this node's restart is recorded by
-    /// the new rules. It does not wait long for a member that stays down, and not at all once it sees an older build.
-    async fn await_upgrade(&self) {
-        let mut metadata_updates = self.raft_group.metadata_updates();
-        drop(metadata_updates.wait_for(|metadata| metadata.version > 0).await);
-        let until = Instant::now() + UPGRADE_TIME;
-        while Instant::now() < until {
-            let metadata = Arc::clone(&metadata_updates.borrow());
-            let support = features::support(features::SUPPORTED, &metadata, &self.live_nodes());
-            if !metadata.map.has_formed() || support != features::Support::Pending {
-                return;
-            }
-            drop(tokio::time::timeout(UPGRADE_TIME / 100, metadata_updates.changed()).await);
-        }
-    }
-
     pub(super) async fn start(setup: Setup, network: Network) -> Result<Arc<Self>, ClusterError> {
         let identity = Arc::new(Identity::open(Arc::clone(&setup.disk), &setup.directory, rand::random)?);
         raft::stored::discard_if_incomplete(&*setup.disk, &setup.directory, &identity)?;
@@ -72,12 +51,11 @@ impl Shared {
             key: Key::of(&config),
             tls: setup.tls,
         };
-        let level = stored.as_ref().map_or(0, |stored| stored.feature_level);
-        let contacts = Arc::new(Contacts::new(Arc::clone(&identity), &claim, level));
-        let (at, requires_claim) = (setup.gossip_endpoint, level >= features::SAFEGUARDS);
+        let contacts = Arc::new(Contacts::new(Arc::clone(&identity), &claim));
+        let at = setup.gossip_endpoint;
         let addresses =
             AddressBook::open(Arc::clone(&disk), directory.clone(), at.clone(), config.seeds.clone());
-        let admission = Admission { own: Some(claim.clone()), requires_claim, ..Admission::default() };
+        let admission = Admission { own: Some(claim.clone()), ..Admission::default() };
         let wire = Wire::start_with(local, admission, network.connector, network.listener);
         let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
         let view = Arc::<View>::default();
@@ -138,9 +116,6 @@ impl Shared {
         self.wire.answer(Kind::Follow, Arc::new(applied));
         let shared = Arc::clone(self);
         tokio::spawn(async move {
-            if was_member && !shared.identity.is_upgraded() {
-                shared.await_upgrade().await;
-            }
             drop(shared.is_cleared.subscribe().wait_for(|is_cleared| *is_cleared).await);
             shared.await_stores().await;
             Arc::clone(&shared.lease).run(was_member, shared.returned.subscribe()).await;
@@ -201,8 +176,8 @@ fn announcement(setup: &Setup, identity: &Identity, claim: Claim) -> Announcemen
         reported_zone: None,
         trouble: None,
         awaits_seeds: false,
-        claim: Some(claim),
-        gossip: Some(setup.gossip_endpoint.clone()),
+        claim,
+        gossip: setup.gossip_endpoint.clone(),
         former_members: identity.former_members(),
     }
 }

@@ -6,10 +6,10 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::progress::{Loaded, Progress};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::{Cluster, features};
 use hypercache_durability::Durability;
 use hypercache_recovery::Storage;
 use hypercache_replication::Replication;
@@ -71,13 +71,10 @@ impl Start {
         }
     }
 
-    /// Records the start, and returns its number. Returns none below the feature level, while the node persists
-    /// nothing, and if the node's disk fails.
+    /// Records the start, and returns its number. Returns none while the node persists nothing, and if the node's disk
+    /// fails.
     async fn record(&self) -> Option<u64> {
         let (me, metadata) = (self.cluster.me(), self.metadata());
-        if metadata.feature_level < features::STARTS {
-            return None;
-        }
         let has_run = self.has_run();
         let witnessed = if has_run { self.cluster.recorded_progress().await } else { Progress::default() };
         let comparison = metadata.compare_start(me, self.loaded, witnessed);

@@ -36,13 +36,15 @@ pub struct Claim {
 impl Claim {
     /// The claim of a process that has no metadata yet.
     pub fn new(rpc: Endpoint, started: u64) -> Self {
-        Self { process: rand::random(), started, ..Self::implied(rpc, false) }
-    }
-
-    /// What is assumed of a build that sends no claim.
-    pub fn implied(rpc: Endpoint, is_member: bool) -> Self {
-        let established = is_member.into();
-        Self { process: 0, started: 0, rpc, is_moved: false, lineage: None, has_lease: false, established }
+        Self {
+            process: rand::random(),
+            started,
+            rpc,
+            is_moved: false,
+            lineage: None,
+            has_lease: false,
+            established: 0,
+        }
     }
 
     fn lineages<'a>(&'a self, other: &'a Self) -> Option<(&'a Lineage, &'a Lineage)> {
@@ -98,18 +100,13 @@ pub struct Admission {
     pub own: Option<Claim>,
     /// See `Claim::accepts`.
     pub seeded: BTreeSet<u64>,
-    /// Whether every member is known to send a claim.
-    pub requires_claim: bool,
 }
 
 impl Admission {
     /// Checks a peer's claim. `expected` is the address at which this node would call that peer.
     pub fn check(&self, claim: Option<&Claim>, expected: Option<&Endpoint>) -> Result<(), String> {
         let Some(own) = &self.own else { return Ok(()) };
-        let Some(claim) = claim else {
-            let reason = "the peer runs an older build than the rest of the cluster; upgrade it";
-            return if self.requires_claim { Err(reason.to_owned()) } else { Ok(()) };
-        };
+        let claim = claim.ok_or("the peer sent no claim")?;
         match expected {
             _ if !own.accepts(claim, &self.seeded) => Err(OTHER_LINEAGE.to_owned()),
             Some(expected) if *expected != claim.rpc => Err(format!(
@@ -139,7 +136,7 @@ mod tests {
             lineage.begin_fork(*id);
             lineage.finish_fork();
         }
-        Claim { lineage: Some(lineage), started: 100, ..Claim::implied(at(1), false) }
+        Claim { lineage: Some(lineage), process: 0, ..Claim::new(at(1), 100) }
     }
 
     fn serving(forks: &[u64]) -> Claim {
@@ -161,7 +158,7 @@ mod tests {
             (serving(&[5]), [false, false]),
             (moved(&[5, 9]), [false, false]),
             (serving(&[5, 6]), [true, true]),
-            (Claim::implied(at(3), false), [true, true]),
+            (Claim::new(at(3), 0), [true, true]),
         ] {
             assert_eq!([node.accepts(&fork, &none), node.accepts(&fork, &seeded)], expected, "{node:?}");
         }
@@ -174,7 +171,6 @@ mod tests {
             (serving(&[]), moved(&[])),
             (restarted(&[]), Claim { started: 1, ..moved(&[]) }),
             (moved(&[]), Claim { started: 101, ..moved(&[]) }),
-            (Claim::implied(at(1), true), moved(&[])),
             // The original returns after its copy has replaced it.
             (Claim { established: 9, ..serving(&[]) }, Claim { has_lease: false, ..serving(&[]) }),
             (serving(&[]), Claim { started: 60, established: 9, ..serving(&[5]) }),
@@ -228,8 +224,7 @@ mod tests {
 
     #[test]
     fn a_peer_is_accepted_only_at_its_expected_address() {
-        let admission =
-            |requires_claim| Admission { own: Some(serving(&[])), seeded: BTreeSet::new(), requires_claim };
+        let admission = Admission { own: Some(serving(&[])), seeded: BTreeSet::new() };
         for (claim, expected, is_accepted) in [
             (restarted(&[]), None, true),
             (restarted(&[]), Some(at(2)), false),
@@ -238,13 +233,8 @@ mod tests {
             (moved(&[]), Some(at(2)), true),
             (serving(&[5]), Some(at(1)), false),
         ] {
-            assert_eq!(
-                admission(false).check(Some(&claim), expected.as_ref()).is_ok(),
-                is_accepted,
-                "{claim:?}"
-            );
+            assert_eq!(admission.check(Some(&claim), expected.as_ref()).is_ok(), is_accepted, "{claim:?}");
         }
-        assert!(admission(false).check(None, None).is_ok());
-        assert!(admission(true).check(None, None).is_err());
+        assert!(admission.check(None, None).is_err());
     }
 }

@@ -191,11 +191,9 @@ impl Wire {
         self.inner.known.lock().contains_key(&node)
     }
 
-    /// Sets this process's claim, and the rules for new connections. Once required, claims stay required.
+    /// Sets this process's claim, and the rules for new connections.
     pub fn admit(&self, admission: Admission) {
-        let mut current = self.inner.admission.lock();
-        *current =
-            Admission { requires_claim: admission.requires_claim || current.requires_claim, ..admission };
+        *self.inner.admission.lock() = admission;
     }
 
     /// Finds out whether another process with this node's ID listens at an address.

@@ -6,7 +6,6 @@ use tokio::time::Instant;
 
 use crate::claim::Admission;
 use crate::controller::{CHANGE_TIMEOUT, Controller};
-use crate::features;
 use crate::gossip::LiveNodes;
 use crate::metadata::{Change, ClusterMetadata};
 
@@ -18,11 +17,9 @@ impl Controller {
         live_nodes.values().for_each(|node| node.id.record_name(&node.name));
         let mut claim = self.gossip.claim();
         metadata.update_claim(&mut claim, self.me(), self.view.may_serve_at(Instant::now().into_std()));
-        self.gossip.contacts().update(&claim, metadata.feature_level, self.raft_group.has_formed().await);
-        self.gossip.announce(|own| own.claim = Some(claim.clone())).await;
-        let (seeded, requires_claim) =
-            (self.gossip.seeded_lineages(), metadata.feature_level >= features::SAFEGUARDS);
-        self.wire.admit(Admission { own: Some(claim), seeded, requires_claim });
+        self.gossip.contacts().update(&claim, self.raft_group.has_formed().await);
+        self.gossip.announce(|own| own.claim.clone_from(&claim)).await;
+        self.wire.admit(Admission { own: Some(claim), seeded: self.gossip.seeded_lineages() });
         if self.is_forced_elsewhere() {
             return;
         }
@@ -50,7 +47,7 @@ impl Controller {
         let has_stayed = metadata.map.members.values().any(|member| {
             live_nodes.get(&member.id).is_some_and(|node| node.endpoints.rpc == member.endpoints.rpc)
         });
-        if metadata.feature_level < features::SAFEGUARDS || has_stayed && !self.is_forced_elsewhere() {
+        if has_stayed && !self.is_forced_elsewhere() {
             return true;
         }
         let fork = Change::Fork { id: rand::random::<u64>().max(1) };

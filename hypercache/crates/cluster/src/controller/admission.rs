@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hypercache_telemetry::Event;
-use hypercache_telemetry::events::cluster::{DataLost, NodeAdmitted, NodeNotAdmitted};
+use hypercache_telemetry::events::cluster::{NodeAdmitted, NodeNotAdmitted};
 use tokio::time::Instant;
 
 use crate::controller::join::Invitation;
@@ -14,7 +14,6 @@ use crate::map::Member;
 use crate::metadata::{Change, ClusterMetadata, Refused};
 use crate::namesakes::Namesake;
 use crate::wire::Occupant;
-use crate::{features, namesakes};
 
 /// How long a member that may still have the only copy of some keys in its memory must be down before it is replaced.
 const VOLATILE_WAIT: Duration = Duration::from_secs(10);
@@ -56,29 +55,20 @@ impl Controller {
             }
         }
         let gone = metadata.map.members.values().find(|known| known.name == node.name && known.id != node.id);
-        let is_empty = gone.is_some_and(|gone| !namesakes::inherits_data(node, gone, metadata));
+        let is_empty = gone.is_some_and(|gone| !node.former_members.contains(&gone.id));
         if is_empty && let Some(reason) = self.reason_to_wait(node, metadata).await {
             return self.not_admitted(node, reason);
         }
-        // From `features::RECOVERY` on, the partitions wait for the operator instead of restarting empty.
-        let gone = gone.filter(|_| metadata.feature_level < features::RECOVERY);
-        let lost = gone.map_or(0, |gone| metadata.map.sole_replicas_on(gone.id));
-        let is_checked = is_empty && metadata.feature_level >= features::NAMESAKES;
-        let change = if is_checked { Change::AdmitEmpty(member) } else { Change::Admit(member) };
+        let change = if is_empty { Change::AdmitEmpty(member) } else { Change::Admit(member) };
         match self.raft_group.propose(change, CHANGE_TIMEOUT).await {
-            Ok(_) if is_new => {
-                NodeAdmitted { node: &node.name }.emit();
-                if lost > 0 {
-                    DataLost { node: &node.name, partitions: lost }.emit();
-                }
-            }
+            Ok(_) if is_new => NodeAdmitted { node: &node.name }.emit(),
             Ok(_) => {}
             Err(error) => self.not_admitted(node, error.to_string()),
         }
     }
 
     /// Why an empty node cannot replace its namesake yet. The state machine repeats the checks that protect persistent
-    /// data, from `features::NAMESAKES` on.
+    /// data.
     async fn reason_to_wait(&self, node: &Announcement, metadata: &ClusterMetadata) -> Option<String> {
         let Namesake { member, address, has_only_copy } = Namesake::of(node, metadata)?;
         if has_only_copy {

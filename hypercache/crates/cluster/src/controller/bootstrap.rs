@@ -16,9 +16,9 @@ use crate::founding::plan::{Offer, Plan};
 use crate::gossip::{Announcement, LiveNodes};
 use crate::identity::{ClusterId, JoinPromise};
 use crate::map::MemberStatus;
-use crate::metadata::{Change, Refused};
+use crate::metadata::Change;
 use crate::raft::change_identity;
-use crate::{NodeId, features, founding};
+use crate::{NodeId, features};
 
 /// Why an attempt to form the cluster failed.
 #[derive(Debug, Error)]
@@ -129,7 +129,7 @@ impl Controller {
             join_promise,
             common: self.common.clone(),
             stores: Vec::new(),
-            keeps_data: level_of(&nodes) >= founding::LEVEL,
+            keeps_data: true,
             epoch: self.identity.epoch(),
             lineage: 0,
         };
@@ -163,15 +163,8 @@ impl Controller {
         }
     }
 
-    /// Collects the founders' inventories. If any founder runs an older build, all count as empty, and a founder that
-    /// has keys then refuses its invitation.
+    /// Collects the founders' inventories.
     async fn survey(&mut self, nodes: &[&Announcement]) -> Result<Vec<Offer>, String> {
-        if level_of(nodes) < founding::LEVEL {
-            return Ok(nodes
-                .iter()
-                .map(|node| (member(node, MemberStatus::Up), founding::Inventory::default()))
-                .collect());
-        }
         let offers = self.inventories(nodes, None).await?;
         if offers.iter().filter(|offer| has_keys(offer)).count() < 2 {
             return Ok(offers);
@@ -239,21 +232,7 @@ impl Controller {
         };
         let members = nodes.iter().map(|node| member(node, MemberStatus::Up)).collect();
         let (common, level) = (self.common.clone(), level_of(&nodes));
-        if level < features::PLACEMENT_GROUPS && placements.keys().any(|group| !group.is_sharded()) {
-            return self.pause(&Refused::Outdated.to_string().into());
-        }
-        if level < features::SEARCH && !search_indexes.is_empty() {
-            return self
-                .pause(&"a node has search indexes, so every node must be upgraded".to_owned().into());
-        }
-        let change = if level >= founding::LEVEL {
-            Change::Found { members, placements, common, stores, search_indexes, level }
-        } else {
-            Change::Form { members, placements, common }
-        };
-        if let Some(outdated) = change.unknown_setting(level) {
-            return self.pause(&outdated.to_string().into());
-        }
+        let change = Change::Found { members, placements, common, stores, search_indexes, level };
         if self.raft_group.propose(change, CHANGE_TIMEOUT).await.is_ok() {
             ClusterFormed { nodes: nodes.len(), partitions: self.common.partitions }.emit();
         }

@@ -29,26 +29,23 @@ pub(super) enum Invitation {
         /// The stores of the cluster; none while it is forming.
         stores: Vec<Rules>,
         /// Whether the cluster is forming from inventories, so that the node's keys become part of it.
-        #[serde(default)]
         keeps_data: bool,
         /// The sender's Raft epoch.
-        #[serde(default)]
         epoch: Epoch,
         /// The ID of the cluster's lineage.
-        #[serde(default)]
         lineage: u64,
     },
     /// Releases the node from its promise, because the cluster did not form.
     Release(JoinPromise),
-    /// Asks for the node's inventory. Needs `founding::LEVEL`.
+    /// Asks for the node's inventory.
     Survey {
         common: FoundingConfig,
         /// See `Dataset::inventory`.
         digests_at: Option<u64>,
     },
-    /// Asks the node to log why the cluster cannot form. Needs `founding::LEVEL`.
+    /// Asks the node to log why the cluster cannot form.
     Conflict(String),
-    /// Asks the node to back up these replicas, which the first map discards. Needs `founding::LEVEL`.
+    /// Asks the node to back up these replicas, which the first map discards.
     SetAside(Vec<(PartitionId, u64)>),
 }
 

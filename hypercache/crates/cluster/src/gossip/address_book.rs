@@ -59,7 +59,7 @@ impl AddressBook {
         mut metadata_updates: watch::Receiver<Arc<ClusterMetadata>>,
     ) {
         let (me, mut live_nodes) = (gossip.id(), gossip.live_nodes());
-        let has_lease = |nodes: &Arc<LiveNodes>| nodes.get(&me).is_some_and(|own| own.claim().has_lease);
+        let has_lease = |nodes: &Arc<LiveNodes>| nodes.get(&me).is_some_and(|own| own.claim.has_lease);
         loop {
             let metadata = Arc::clone(&metadata_updates.borrow_and_update());
             let live = Arc::clone(&live_nodes.borrow_and_update());
@@ -89,7 +89,7 @@ impl AddressBook {
     async fn update(&mut self, me: NodeId, map: &ClusterMap, live: &LiveNodes) {
         let address = |(id, member): (&NodeId, &Member)| {
             let announced = live.get(id).filter(|node| node.endpoints.rpc == member.endpoints.rpc);
-            let at = announced.and_then(|node| node.gossip.as_ref()).or(self.content.peers.get(id))?;
+            let at = announced.map(|node| &node.gossip).or(self.content.peers.get(id))?;
             (*id != me).then(|| (*id, at.clone()))
         };
         let peers: BTreeMap<NodeId, Endpoint> = map.members.iter().filter_map(address).collect();

@@ -20,11 +20,10 @@ const HOPS_MAX: u8 = 4;
 
 /// The cluster that a process belongs to, or is about to join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Affiliation {
-    /// A cluster below `features::NAMESAKES`, whose members may send no label.
-    Older,
-    /// The lineage is unknown before the first map, and at a new address, where the cluster may yet fork.
-    Cluster { id: ClusterId, lineage: Option<u64> },
+pub struct Affiliation {
+    pub id: ClusterId,
+    /// Unknown before the first map, and at a new address, where the cluster may yet fork.
+    pub lineage: Option<u64>,
 }
 
 /// Describes the sender of a gossip datagram.
@@ -41,15 +40,6 @@ pub struct Label {
 }
 
 impl Label {
-    /// The label assumed for an older build, which sends no label.
-    pub const OLDER: Self = Self {
-        node: NodeId(0),
-        promise: None,
-        affiliation: Some(Affiliation::Older),
-        hops: 0,
-        is_to_seed: false,
-    };
-
     pub fn is_member(&self) -> bool {
         self.hops == 0
     }
@@ -63,17 +53,14 @@ impl Label {
             (None, own, theirs) if own == theirs => Ok(()),
             (_, None, Some(_)) => Err(NO_SEED),
             (_, Some(_), None) => Err(OTHER_SEEDS),
-            (None, _, Some(Affiliation::Older)) => Err(OLDER_BUILD),
             _ => Err(OTHER_CLUSTER),
         }
     }
 
-    /// Appends the label to a gossip message. Older builds ignore these bytes.
+    /// Appends the label to a gossip message.
     pub fn write(&self, out: &mut Vec<u8>) {
-        let (id, lineage) = match self.affiliation {
-            Some(Affiliation::Cluster { id, lineage }) => (Some(id.0), lineage),
-            _ => (None, None),
-        };
+        let id = self.affiliation.map(|cluster| cluster.id.0);
+        let lineage = self.affiliation.and_then(|cluster| cluster.lineage);
         out.extend(self.node.0.to_le_bytes());
         out.extend([self.hops, self.is_to_seed.into(), self.affiliation.is_some().into()]);
         for number in [self.promise.map(|cluster| cluster.0), id, lineage] {
@@ -84,9 +71,6 @@ impl Label {
 
     /// Parses the bytes after a gossip message. Later builds may append more.
     pub fn read(mut bytes: &[u8]) -> Option<Self> {
-        if bytes.is_empty() {
-            return Some(Self::OLDER);
-        }
         let node = NodeId(u32::from_le_bytes(take(&mut bytes)?));
         let [hops, is_to_seed, is_affiliated] = take::<3>(&mut bytes)?;
         let mut number = || match take::<1>(&mut bytes)? {
@@ -94,8 +78,8 @@ impl Label {
             _ => take(&mut bytes).map(|number| Some(u64::from_le_bytes(number))),
         };
         let (promise, id, lineage) = (number()?.map(ClusterId), number()?.map(ClusterId), number()?);
-        let affiliation = id.map_or(Affiliation::Older, |id| Affiliation::Cluster { id, lineage });
-        let affiliation = (is_affiliated != 0).then_some(affiliation);
+        // A node of 0.5.0 names no cluster below feature level 11, and must not be taken for a founder.
+        let affiliation = if is_affiliated == 0 { None } else { Some(Affiliation { id: id?, lineage }) };
         Some(Self { node, promise, affiliation, hops, is_to_seed: is_to_seed != 0 })
     }
 }
@@ -111,8 +95,6 @@ const NO_SEED: &str = "a cluster contacts this address, but this node's seeds do
     this address from that cluster's seeds";
 const OTHER_SEEDS: &str = "the peer's seeds do not lead to this cluster, or also lead to another one; correct its \
     cluster.seeds if it is to join";
-const OLDER_BUILD: &str = "the peer runs an older build than the rest of the cluster, or belongs to another cluster; \
-    upgrade it if it is to join";
 const OTHER_CLUSTER: &str = "the peer belongs to another cluster, although the cluster name and the secret match; give \
     each cluster only its own nodes as seeds";
 
@@ -149,16 +131,14 @@ impl Referrals {
 
     /// Whether any current referral names a cluster that has formed.
     pub fn name_a_cluster(&self) -> bool {
-        self.current().any(|referral| referral.to != Affiliation::Older)
+        self.current().next().is_some()
     }
 
     /// The affiliation that the most seeds have, with the number of hops to a member. Returns none if two clusters tie,
     /// as when another cluster has taken the address of a seed.
     pub fn choose(&self, promise: Option<ClusterId>) -> Option<(Affiliation, u8)> {
-        let is_possible = |referral: &&Referral| match referral.to {
-            _ if referral.hops > HOPS_MAX => false,
-            Affiliation::Cluster { id, .. } => promise.is_none_or(|promise| promise == id),
-            Affiliation::Older => true,
+        let is_possible = |referral: &&Referral| {
+            referral.hops <= HOPS_MAX && promise.is_none_or(|promise| promise == referral.to.id)
         };
         let mut tally = BTreeMap::new();
         for referral in self.current().filter(is_possible) {
@@ -166,8 +146,7 @@ impl Referrals {
             (*seeds, *hops) = (*seeds + usize::from(referral.is_from_seed), referral.hops.min(*hops));
         }
         // The nodes of a cluster that is moving do not all know its lineage.
-        let is_settled = |to: &Affiliation| !matches!(to, Affiliation::Cluster { lineage: None, .. });
-        let merit = |(to, (seeds, _)): &(&Affiliation, &(usize, u8))| (*seeds, is_settled(to));
+        let merit = |(to, (seeds, _)): &(&Affiliation, &(usize, u8))| (*seeds, to.lineage.is_some());
         let best = tally.iter().max_by_key(merit)?;
         let is_alone = tally.iter().filter(|other| merit(other) == merit(&best)).count() == 1;
         is_alone.then_some((*best.0, best.1.1))
@@ -179,7 +158,7 @@ mod tests {
     use super::*;
 
     fn cluster(id: u64, lineage: Option<u64>) -> Option<Affiliation> {
-        Some(Affiliation::Cluster { id: ClusterId(id), lineage })
+        Some(Affiliation { id: ClusterId(id), lineage })
     }
 
     fn at(port: u16) -> SocketAddr {
@@ -187,15 +166,15 @@ mod tests {
     }
 
     fn member(affiliation: Option<Affiliation>) -> Label {
-        Label { affiliation, ..Label::OLDER }
+        Label { node: NodeId(1), promise: None, affiliation, hops: 0, is_to_seed: false }
     }
 
     /// Every state of a process in two clusters and a fork of the first.
     fn labels() -> Vec<Label> {
-        let mut labels = vec![Label::OLDER];
+        let mut labels = Vec::new();
         let clusters = [(1, None), (1, Some(0)), (1, Some(5)), (2, Some(0))];
         for (id, lineage) in clusters {
-            for affiliation in [None, Some(Affiliation::Older), cluster(id, lineage)] {
+            for affiliation in [None, cluster(id, lineage)] {
                 for promise in [None, Some(ClusterId(id))] {
                     labels.push(Label {
                         node: NodeId(7),
@@ -230,22 +209,21 @@ mod tests {
         for label in labels() {
             let mut bytes = Vec::new();
             label.write(&mut bytes);
-            assert!((1..bytes.len()).all(|length| Label::read(&bytes[..length]).is_none()), "{label:?}");
+            assert!((0..bytes.len()).all(|length| Label::read(&bytes[..length]).is_none()), "{label:?}");
             bytes.push(9);
             assert_eq!(Label::read(&bytes), Some(label));
         }
-        assert_eq!(Label::read(&[]), Some(Label::OLDER));
+        let without_cluster_id = [7, 0, 0, 0, 0, 0, 1, 0, 0, 0];
+        assert_eq!(Label::read(&without_cluster_id), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_node_follows_the_most_seeds_and_no_tie() {
-        let (production, staging, older) =
-            (cluster(1, Some(0)), cluster(2, Some(0)), Some(Affiliation::Older));
+        let (production, staging) = (cluster(1, Some(0)), cluster(2, Some(0)));
         for (seeds, caller, expected) in [
             (&[None, production][..], None, production),
             (&[staging, production, production], None, production),
             (&[staging, production], None, None),
-            (&[staging, older], None, None),
             (&[cluster(1, Some(5)), production], None, None),
             (&[cluster(1, None), production], None, production),
             (&[None], production, production),

@@ -18,7 +18,6 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::claim::{Claim, OTHER_LINEAGE};
-use crate::features::{self, Level};
 use crate::gossip::affiliation::{Affiliation, Label, Referrals};
 use crate::identity::{ClusterId, Identity};
 
@@ -48,29 +47,25 @@ struct State {
     avoided: BTreeSet<SocketAddr>,
     /// Whether the node belongs to a Raft group.
     has_formed: bool,
-    /// The cluster's feature level and the ID of its lineage, once the node has metadata.
-    membership: Option<(Level, u64)>,
+    /// The ID of the cluster's lineage, once the node has metadata.
+    lineage: Option<u64>,
     is_moved: bool,
     referrals: Referrals,
-    /// The addresses, other than seeds, that the node has contacted before it had metadata.
-    dialled: BTreeSet<SocketAddr>,
     /// For each refused sender, when a log line is due and when it was last refused.
     refused: BTreeMap<SocketAddr, (Instant, Instant)>,
 }
 
 impl Contacts {
-    /// `level` is the feature level in the stored metadata.
-    pub fn new(identity: Arc<Identity>, claim: &Claim, level: Level) -> Self {
+    pub fn new(identity: Arc<Identity>, claim: &Claim) -> Self {
         let contacts = Self { identity, is_hidden: claim.is_moved.into(), state: Mutex::default() };
-        contacts.update(claim, level, false);
+        contacts.update(claim, false);
         contacts
     }
 
-    /// Records what the node knows of its own cluster. A restarted node's metadata is empty at first.
-    pub fn update(&self, claim: &Claim, level: Level, has_formed: bool) {
+    /// Records what the node knows of its own cluster.
+    pub fn update(&self, claim: &Claim, has_formed: bool) {
         let mut state = self.state.lock();
-        let level = state.membership.map_or(level, |(known, _)| known.max(level));
-        state.membership = claim.lineage.as_ref().map(|lineage| (level, lineage.id()));
+        state.lineage = claim.lineage.as_ref().map(|lineage| lineage.id());
         (state.has_formed, state.is_moved) = (has_formed, claim.is_moved);
     }
 
@@ -90,12 +85,8 @@ impl Contacts {
     }
 
     /// Whether this process may start an exchange with an address. It still answers an address that it may not dial.
-    pub fn may_dial(&self, address: SocketAddr, is_seed: bool) -> bool {
-        let mut state = self.state.lock();
-        if state.membership.is_none() && !is_seed {
-            state.dialled.insert(canonical(address));
-        }
-        !state.avoided.contains(&address)
+    pub fn may_dial(&self, address: SocketAddr) -> bool {
+        !self.state.lock().avoided.contains(&address)
     }
 
     /// Whether a seed belongs to a cluster that has formed. Gossip does not show that cluster if other seeds disagree.
@@ -103,29 +94,24 @@ impl Contacts {
         self.state.lock().referrals.name_a_cluster()
     }
 
-    /// Whether the node's seeds lead to this cluster. A cluster of an older build sends no ID, so it always matches.
+    /// Whether the node's seeds lead to this cluster.
     pub fn leads_to(&self, cluster: ClusterId, lineage: u64) -> bool {
-        self.label(false).affiliation.is_some_and(|affiliation| match affiliation {
-            Affiliation::Older => true,
-            Affiliation::Cluster { id, lineage: known } => {
-                id == cluster && known.is_none_or(|it| it == lineage)
-            }
-        })
+        let affiliation = self.label(false).affiliation;
+        affiliation.is_some_and(|own| own.id == cluster && own.lineage.is_none_or(|own| own == lineage))
     }
 
     /// This process's label.
     pub fn label(&self, is_to_seed: bool) -> Label {
         let (state, promise) = (self.state.lock(), self.promise());
-        let (affiliation, hops) = match (promise, state.membership) {
-            (Some(_), Some((level, _))) if level < features::NAMESAKES => (Some(Affiliation::Older), 0),
-            (Some(id), Some((_, lineage))) => {
-                (Some(Affiliation::Cluster { id, lineage: (!state.is_moved).then_some(lineage) }), 0)
+        let (affiliation, hops) = match (promise, state.lineage) {
+            (Some(id), Some(lineage)) => {
+                (Some(Affiliation { id, lineage: (!state.is_moved).then_some(lineage) }), 0)
             }
             _ => match (state.referrals.choose(promise), promise.filter(|_| state.has_formed)) {
                 // Founders refer to each other, which raises the hop count. A node in the Raft group therefore reports
                 // one hop, so that its cluster is not mistaken for a dead one.
                 (Some((affiliation, hops)), formed) => (Some(affiliation), formed.map_or(hops, |_| 1)),
-                (None, formed) => (formed.map(|id| Affiliation::Cluster { id, lineage: None }), 1),
+                (None, formed) => (formed.map(|id| Affiliation { id, lineage: None }), 1),
             },
         };
         Label { node: self.identity.node(), promise, affiliation, hops, is_to_seed }
@@ -155,7 +141,7 @@ impl Contacts {
         // A copied cluster has the ID of its original, which may be looking for the previous owner of this address.
         let is_other_lineage = matches!(
             (own.affiliation, sender.affiliation),
-            (Some(Affiliation::Cluster { lineage: mine, .. }), Some(Affiliation::Cluster { lineage: theirs @ Some(_), .. }))
+            (Some(Affiliation { lineage: mine, .. }), Some(Affiliation { lineage: theirs @ Some(_), .. }))
                 if mine != theirs
         );
         let is_misdirected =
@@ -172,17 +158,12 @@ impl Contacts {
     /// Records the affiliation of a seed, or of a node of the cluster that the identity file names.
     fn note_referral(&self, from: SocketAddr, is_seed: bool, sender: &Label, message: &ChitchatMessage) {
         let mut state = self.state.lock();
-        if state.membership.is_some() {
+        if state.lineage.is_some() {
             return;
         }
-        let is_from_seed = match message {
-            // A seed with several addresses may answer from another one.
-            ChitchatMessage::SynAck { .. } if *sender == Label::OLDER => {
-                is_seed || !state.dialled.contains(&from)
-            }
-            ChitchatMessage::BadCluster => *sender != Label::OLDER,
-            _ => is_seed && sender.node != self.identity.node(),
-        };
+        // Only a seed sends a referral. A seed with several addresses may send it from another one.
+        let is_from_seed =
+            matches!(message, ChitchatMessage::BadCluster) || is_seed && sender.node != self.identity.node();
         let is_own_cluster = sender.promise.is_some_and(|cluster| match self.promise() {
             Some(own) => own == cluster && sender.node != self.identity.node(),
             None => sender.is_to_seed && self.identity.came_from(cluster, sender.node),

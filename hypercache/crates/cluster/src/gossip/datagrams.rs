@@ -46,6 +46,9 @@ const PURPOSE: &[u8] = b"gossip";
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// How long a peer's choice of key is remembered. The peer may restart with another key.
 const KEY_MEMORY: Duration = Duration::from_secs(2);
+/// Why a datagram without a valid label is dropped.
+const OLDER_RELEASE: &str = "the sender runs a release before 0.5.0, or its cluster is below feature level 11; stop all \
+    nodes, and start them with this release";
 
 /// Datagram counters.
 #[derive(Debug, Default)]
@@ -111,9 +114,7 @@ impl Socket for Sealed {
             (contacts.label(seeds.contains(to)), matches!(message, ChitchatMessage::Syn { .. }));
         // A node that is not a member needs the referrals with which seeds answer its requests.
         let asks_seed = is_request && label.is_to_seed && !label.is_member();
-        if !asks_seed && pacing.is_redundant(to, &message)
-            || is_request && !contacts.may_dial(to, label.is_to_seed)
-        {
+        if !asks_seed && pacing.is_redundant(to, &message) || is_request && !contacts.may_dial(to) {
             return Ok(());
         }
         self.used.retain(|_, (_, at)| at.elapsed() < KEY_MEMORY);
@@ -202,10 +203,9 @@ fn decode(keys: &[Key], datagram: &[u8]) -> Result<(usize, ChitchatMessage, Labe
         // A failed attempt overwrites the datagram.
         match open(key, &mut datagram.to_vec()) {
             Ok(mut bytes) => {
-                let parsed = ChitchatMessage::deserialize(&mut bytes).ok().zip(Label::read(bytes));
-                return parsed
-                    .map(|(message, label)| (index, message, label))
-                    .ok_or("malformed gossip message");
+                let message =
+                    ChitchatMessage::deserialize(&mut bytes).map_err(|_| "malformed gossip message")?;
+                return Ok((index, message, Label::read(bytes).ok_or(OLDER_RELEASE)?));
             }
             Err(reason) => failure = reason,
         }
@@ -245,6 +245,14 @@ mod tests {
             assert!(open(&key, &mut datagram[..at].to_vec()).is_err(), "cut at {at}");
         }
         assert!(open(&Key::new("pages", None), &mut datagram.clone()).is_err());
+    }
+
+    #[test]
+    fn a_datagram_without_a_label_is_dropped_with_the_upgrade_step() {
+        let key = Key::new("shop", None);
+        let message = ChitchatMessage::BadCluster.serialize_to_vec();
+        let datagram = Seal::new(&key, [7; 16]).unwrap().close(&message).unwrap();
+        assert_eq!(decode(&[key], &datagram).err(), Some(OLDER_RELEASE));
     }
 
     #[test]

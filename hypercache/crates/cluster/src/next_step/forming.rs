@@ -58,7 +58,7 @@ fn start_missing(known: &Knowledge) -> Option<NextStep> {
 /// The step for two founders with the same name. The founder that started later is the namesake.
 fn duplicate_name(known: &Knowledge) -> Option<NextStep> {
     let mut nodes: Vec<_> = known.live.values().collect();
-    nodes.sort_by_key(|node| (&node.name, node.claim().started, node.id));
+    nodes.sort_by_key(|node| (&node.name, node.claim.started, node.id));
     // If both have the same address, the earlier process has ended.
     let pair = nodes.windows(2).find(|pair| {
         pair[0].name == pair[1].name && (pair[0].endpoints.rpc != pair[1].endpoints.rpc || known.is_overdue())

@@ -9,7 +9,7 @@ use crate::next_step::steps::{
 };
 use crate::next_step::{Kind, Knowledge, NextStep, namesakes, quoted};
 use crate::recovery::Verdict;
-use crate::{NodeId, features, placement};
+use crate::{NodeId, placement};
 
 /// The step for the most urgent problem, if there is a problem.
 pub(super) fn decide(known: &Knowledge) -> Option<NextStep> {
@@ -39,10 +39,9 @@ fn without_leader(known: &Knowledge) -> Option<NextStep> {
     if partitions.is_empty() {
         return None;
     }
-    let has_reports = known.metadata.feature_level >= features::RECOVERY;
     let (mut absent, mut pending, mut is_data_lost) = (BTreeSet::new(), BTreeSet::new(), false);
     for partition in &partitions {
-        match if has_reports { partition.verdict(map) } else { Verdict::Absent(partition.in_sync.clone()) } {
+        match partition.verdict(map) {
             Verdict::Elect(..) => {}
             Verdict::Pending(nodes) => pending.extend(nodes),
             Verdict::Absent(nodes) => {
@@ -53,10 +52,7 @@ fn without_leader(known: &Knowledge) -> Option<NextStep> {
         }
     }
     let effect = format!("{} no leader.", share(known, partitions.len(), "has", "have"));
-    let accept = match absent.first().filter(|_| !has_reports) {
-        Some(node) => command(known, &format!("remove --force {}", quoted(&map.name_of(*node)))),
-        None => command(known, "recover --accept-data-loss"),
-    };
+    let accept = command(known, "recover --accept-data-loss");
     if is_data_lost {
         // Any member that is down may still have an older replica, which is better than no data.
         absent.extend(map.down());

@@ -5,32 +5,30 @@
 
 use std::cmp::Reverse;
 
+use crate::NodeId;
 use crate::gossip::Announcement;
 use crate::next_step::steps::{
     await_loading, list, read_log, repair_disk, repair_network, safe, start, subject, wait,
 };
 use crate::next_step::{Kind, Knowledge, NextStep, quoted};
-use crate::{NodeId, features};
 
 const NO_QUORUM: &str = "The cluster has no quorum.";
 
 pub(super) fn decide(known: &Knowledge) -> NextStep {
     let mut serving: Vec<&Announcement> =
-        known.live_members().filter(|node| node.id != known.me && node.claim().has_lease).collect();
+        known.live_members().filter(|node| node.id != known.me && node.claim.has_lease).collect();
     serving.sort_by_key(|node| &node.name);
     if !serving.is_empty() {
         return outside_quorum(known, &serving);
     }
     let last_entry = |node: &Announcement| node.trouble.as_ref()?.last_entry;
-    let is_silent = |node: &&Announcement| last_entry(node).is_none();
-    let (older, pending): (Vec<_>, Vec<_>) =
-        known.live_members().filter(is_silent).partition(|node| node.feature_level < features::NEXT_STEP);
+    let pending: Vec<_> = known.live_members().filter(|node| last_entry(node).is_none()).collect();
     let latest =
         known.live_members().filter_map(|node| Some((last_entry(node)?, Reverse(&node.name), node.id))).max();
     let step = match latest {
         // A member that has not announced its entry yet may have the latest one.
         _ if !pending.is_empty() && !known.is_overdue() => None,
-        Some((.., node)) if node == known.me => Some(as_latest(known, &[older, pending].concat())),
+        Some((.., node)) if node == known.me => Some(as_latest(known, &pending)),
         Some((.., node)) => known.trouble(node).and_then(|trouble| trouble.step.clone()),
         None => None,
     };

@@ -80,7 +80,7 @@ pub(super) fn repair_network(known: &Knowledge, problem: String, nodes: &[NodeId
 pub(super) fn repair_disk(known: &Knowledge, effect: &str, nodes: &[NodeId]) -> Option<NextStep> {
     let faulty = nodes.iter().filter_map(|node| {
         let (name, trouble) = (&known.live.get(node)?.name, known.trouble(*node));
-        // An older release announces no trouble.
+        // The memory report may arrive before gossip does.
         let reported =
             || known.reports.0.get(node).filter(|_| known.map().is_live(*node))?.condition.disk_error.clone();
         let (problem, repair) = match trouble.and_then(|it| it.disk_error.clone()).or_else(reported) {

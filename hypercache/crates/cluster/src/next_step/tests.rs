@@ -2,7 +2,6 @@ use hypercache_config::PlacementGroup;
 
 use super::*;
 use crate::capacity;
-use crate::claim::Claim;
 use crate::map::{MemberStatus, Partition, PartitionId};
 use crate::recovery::{Integrity, Report};
 use crate::{features, fixture};
@@ -13,12 +12,8 @@ const ACCEPT: &str = "hypercache cluster recover --accept-data-loss --url 'http:
 
 /// A running node with the name `node-{name}`.
 fn process(id: u32, name: u32, port: u16) -> Announcement {
-    let member = fixture::member(name, port);
-    let text = serde_json::json!({ "id": id, "name": member.name, "zone": "", "endpoints": member.endpoints,
-        "has_formed": false, "is_ready": true, "feature_level": features::SUPPORTED });
-    let claim = Claim { started: id.into(), ..Claim::implied(member.endpoints.rpc, false) };
     let trouble = Trouble { data_dir: Some(format!("/data/it's {id}")), ..Trouble::default() };
-    Announcement { claim: Some(claim), trouble: Some(trouble), ..serde_json::from_value(text).unwrap() }
+    Announcement { name: format!("node-{name}"), trouble: Some(trouble), ..fixture::announcement(id, port) }
 }
 
 fn ids(nodes: &[u32]) -> Vec<NodeId> {
@@ -42,7 +37,8 @@ impl Knowledge {
         metadata.map.placements.insert(PlacementGroup::sharded(factor), vec![partition]);
         let member = |id| {
             let mut node = process(id, id, id as u16);
-            node.claim = Some(Claim { lineage: Some(Default::default()), has_lease: true, ..node.claim() });
+            node.claim.lineage = Some(Default::default());
+            node.claim.has_lease = true;
             (NodeId(id), node)
         };
         Self {
@@ -126,7 +122,7 @@ impl Knowledge {
     /// No node has a lease, and all have the same last entry.
     fn without_quorum(mut self) -> Self {
         for node in self.live.values_mut() {
-            node.claim.as_mut().unwrap().has_lease = false;
+            node.claim.has_lease = false;
             node.trouble.as_mut().unwrap().last_entry = Some(RaftEntry { epoch: 0, term: 2, index: 9 });
         }
         Self { has_lease: false, ..self }
@@ -206,7 +202,6 @@ fn before_a_cluster_has_formed() {
 #[test]
 fn without_a_quorum() {
     let (three, five) = (|| Knowledge::of(3, 3).without_quorum(), || Knowledge::of(5, 3).without_quorum());
-    let older_release = |node: &mut Announcement| (node.trouble, node.feature_level) = (None, 10);
     check(vec![
         (three(), "wait", "election"),
         (three().wiped(&[3]), "wait", "election"),
@@ -226,7 +221,11 @@ fn without_a_quorum() {
         (five().wiped(&[3, 4, 5]), "force-quorum node-1", "Stop node-3, node-4 and node-5, which could"),
         (five().wiped(&[3, 4, 5]).stopped(&[2]), "start-nodes node-2", FORCE),
         (five().wiped(&[3, 4, 5]).node(2, |it| it.trouble = None), "wait", "comparing"),
-        (five().wiped(&[3, 4, 5]).node(2, older_release), "force-quorum node-1", "node-2 may have a later"),
+        (
+            five().wiped(&[3, 4, 5]).node(2, |it| it.trouble = None).after(PATIENCE),
+            "force-quorum node-1",
+            "node-2 may have a later",
+        ),
     ]);
 }
 
@@ -258,11 +257,6 @@ fn with_a_partition_that_has_no_leader() {
         (waiting().after(PATIENCE), "read-log node-3", "have not reported"),
         (waiting().stopped(&[3]).after(PATIENCE), "start-nodes node-3", ACCEPT),
         (waiting().stopped(&[3]).namesake(3, 7).after(PATIENCE), "start-nodes node-3", ACCEPT),
-        (
-            waiting().stopped(&[3]).edit(|it| it.feature_level = 1),
-            "start-nodes node-3",
-            "remove --force node-3",
-        ),
         (waiting().wiped(&[3]), "accept-data-loss", "node-3 has restarted empty"),
         (waiting().wiped(&[3]).after(Duration::ZERO), "wait", "no leader"),
         (waiting().wiped(&[3]).stopped(&[2]), "start-nodes node-2", ACCEPT),

@@ -170,7 +170,7 @@ impl Publisher {
 }
 
 impl Cluster {
-    /// The furthest progress of this node that the reachable voters have recorded. Needs `features::STARTS`.
+    /// The furthest progress of this node that the reachable voters have recorded.
     pub async fn recorded_progress(&self) -> Progress {
         let shared = &self.shared;
         let read = |node| async move {
@@ -188,7 +188,7 @@ impl Cluster {
     }
 
     /// Creates the publisher of this node's progress. `on_recorded` receives each voter's recorded progress, before
-    /// this process overwrites that record. Needs `features::STARTS`.
+    /// this process overwrites that record.
     pub fn progress_publisher(&self, on_recorded: impl Fn(Progress) + Send + Sync + 'static) -> Publisher {
         Publisher {
             shared: Arc::clone(&self.shared),

@@ -6,16 +6,16 @@ mod users;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hypercache_admin::NodeState;
 use hypercache_admin::config::shared;
 use hypercache_admin::shared_state::adoption::Adoption;
 use hypercache_admin::shared_state::{PROPOSAL_TIMEOUT, progress};
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::shared::{Kind, Table};
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Refused};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::{Cluster, features};
 use hypercache_persistence::disk::RealDisk;
 use hypercache_persistence::manifest;
 use hypercache_telemetry::Event;
@@ -33,9 +33,7 @@ const DIRECTORY: &str = "cluster";
 
 /// What differs between users and libraries. The methods may block.
 trait Replica: Send + Sync + 'static {
-    /// Uses the node's own definitions, because the cluster has a node of an older build.
-    fn stay_local(&self, _: &NodeState) {}
-    /// What the node adds to the table at its start, or when the upgrade completes.
+    /// What the node adds to the table at its start.
     fn adopt(&self, state: &NodeState, table: &Table) -> Result<Adoption, String>;
     /// Called once the adoption is committed, with the names that were not adopted.
     fn adopted(&self, state: &NodeState, ignored: &[String]) -> Result<(), String>;
@@ -103,7 +101,7 @@ fn has_found_cluster(cluster: &Cluster) -> bool {
 pub async fn catch_up(cluster: &Cluster) {
     let mut metadata_updates = cluster.metadata_updates();
     drop(metadata_updates.wait_for(|metadata| metadata.map.has_formed()).await);
-    // A read barrier: every build understands this entry, and it changes nothing.
+    // A read barrier: this entry changes nothing.
     let version = loop {
         match cluster.decide(Change::Govern { term: 0 }, PROPOSAL_TIMEOUT).await {
             Ok(version) => break version,
@@ -113,22 +111,6 @@ pub async fn catch_up(cluster: &Cluster) {
         }
     };
     drop(metadata_updates.wait_for(|metadata| metadata.version >= version).await);
-    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-    while is_about_to_share(cluster) && Instant::now() < deadline {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Whether all members support shared state, but the Raft leader has yet to raise the feature level.
-fn is_about_to_share(cluster: &Cluster) -> bool {
-    let status = cluster.status();
-    let supports =
-        |id| status.live_nodes.get(id).is_some_and(|node| node.feature_level >= features::SHARED_STATE);
-    !is_shared(&status.metadata) && status.metadata.map.members.keys().all(supports)
-}
-
-fn is_shared(metadata: &ClusterMetadata) -> bool {
-    metadata.feature_level >= features::SHARED_STATE
 }
 
 struct Follower {
@@ -150,13 +132,6 @@ impl Follower {
     async fn run(mut self) {
         let (state, mut metadata_updates) = (Arc::clone(&self.state), self.cluster.metadata_updates());
         let (catch_up, progress) = (state.authenticator.catch_up(), progress(&state, self.kind));
-        if !is_shared(&metadata_updates.borrow()) {
-            self.replica.stay_local(&state);
-            catch_up.end(progress);
-            if metadata_updates.wait_for(|metadata| is_shared(metadata)).await.is_err() {
-                return;
-            }
-        }
         while let Err(message) = self.adopt().await {
             self.failed(message, self.table().revision).await;
         }

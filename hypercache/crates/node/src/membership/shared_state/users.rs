@@ -39,23 +39,11 @@ impl Users {
     }
 }
 
-fn configured(state: &NodeState) -> Definitions {
-    users::definitions_of(&state.authenticator.configured())
-}
-
 impl Replica for Users {
-    fn stay_local(&self, state: &NodeState) {
-        users::apply(state, &configured(state), |_| false);
-    }
-
     fn adopt(&self, state: &NodeState, table: &Table) -> Result<Adoption, String> {
-        let (node, configured) = (&state.config.node.id, configured(state));
-        let mut adoption = if state.authenticator.catch_up().users.borrow().is_behind {
-            adoption::apply_changes(table, node, &configured, self.has_history)
-        } else {
-            // The node has been serving during an upgrade, so commands may have changed its users.
-            adoption::add_unknown(table, &users::definitions_of(&state.authenticator.users().everyone()))
-        };
+        let node = &state.config.node.id;
+        let configured = users::definitions_of(&state.authenticator.configured());
+        let mut adoption = adoption::apply_changes(table, node, &configured, self.has_history);
         adoption.edit.source = Some((node.clone(), adoption::digests(&configured)));
         Ok(adoption)
     }
