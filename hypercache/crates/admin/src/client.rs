@@ -6,10 +6,8 @@ mod info;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_client::activity::Source;
 use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::pause::Held;
-use hypercache_client::usage::Owner;
 use hypercache_client::{Client, CloseReason, Session};
 use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Group, NodeCommand, SessionCommand, Spec, Tip};
@@ -136,7 +134,7 @@ fn kill(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     }
     let flow = disconnect(&victims, cx.session);
     if victims.iter().any(|client| client.id != me) {
-        cx.node.clients.failures().note(&cx.session.client, Occurrence::new(Class::Kill, "CLIENT KILL"));
+        cx.node.clients.note_failure(&cx.session.client, Occurrence::new(Class::Kill, "CLIENT KILL"));
     }
     if old_form {
         reply.ok()
@@ -166,7 +164,7 @@ fn pause(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let millis = decimal(timeout).ok_or(TIMEOUT_NOT_A_NUMBER)?;
     let duration = u64::try_from(millis).map(Duration::from_millis).map_err(|_| TIMEOUT_NEGATIVE)?;
     let client = &cx.session.client;
-    cx.node.pause.begin_for((Owner::of(client), Source::of(client, None)), held, duration);
+    cx.node.pause.begin_for((client.owner(), client.source(None)), held, duration);
     ok(reply)
 }
 

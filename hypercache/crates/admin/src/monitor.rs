@@ -1,6 +1,6 @@
 //! `MONITOR`.
 
-use hypercache_client::profiler::monitors::Monitoring;
+use hypercache_client::monitors::Monitoring;
 use hypercache_command::Flow;
 use hypercache_command::spec::{Flags, Group, SessionCommand, Spec};
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -17,7 +17,7 @@ pub const COMMANDS: &[Spec] = &[Spec::session("MONITOR", 1, &Handler::new(monito
 fn monitor(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if cx.session.pushes.monitoring.is_none() {
         cx.session.pushes.monitoring =
-            Some(Box::new(Monitoring::begin(&cx.node.profiler, &cx.session.client)));
+            Some(Box::new(Monitoring::begin(&cx.node.profiler.monitors, &cx.session.client)));
         reply.ok();
     }
     Ok(Flow::Continue)

@@ -30,8 +30,10 @@ use hypercache_routing::Router;
 use hypercache_script::Scripting;
 use hypercache_security::Authenticator;
 use hypercache_store::eviction::Evictor;
-use hypercache_store::{Registry, Store, compression, diagnostics, prediction, traffic};
+use hypercache_store::{Registry, Store, compression, diagnostics};
 use hypercache_system::background::Yielder;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::store::KeyHot;
 use hypercache_telemetry::{Telemetry, process};
 use hypercache_tls::Tls;
 use tokio::sync::mpsc;
@@ -121,6 +123,24 @@ impl NodeState {
         Evictor::new(Arc::clone(&self.registry), Arc::<Notifier>::clone(&self.notifier))
     }
 
+    /// Decays the counts of hot keys, and logs at most one per store and minute.
+    fn log_hot_keys(&self) {
+        for store in self.registry.all() {
+            let Some((key, share)) = store.traffic().tick() else { continue };
+            let shown = self.telemetry.shown_key(&key);
+            let field =
+                |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
+            KeyHot {
+                store: &store.name(),
+                share,
+                key_text: field("hypercache.key.text"),
+                key_hash: field("hypercache.key.hash"),
+                key_prefix: field("hypercache.key.prefix"),
+            }
+            .emit();
+        }
+    }
+
     /// Samples the rates and peaks for `INFO`, ages key statistics and enforces client limits. Call it about once per
     /// second.
     pub fn tick(&self) {
@@ -131,9 +151,9 @@ impl NodeState {
         self.statistics.memory_peak(process::memory().map_or(0, |memory| memory.allocated_bytes));
         yielder.step();
         diagnostics::tick(&self.registry);
-        prediction::tick(&self.registry);
+        self.registry.age_curves();
         yielder.step();
-        traffic::tick(&self.registry, &self.telemetry);
+        self.log_hot_keys();
         compression::report(&self.registry, &self.telemetry);
         yielder.step();
         self.limit_clients();

@@ -1,5 +1,7 @@
 //! `/api/bulk`: background jobs that delete keys or set their TTL by pattern.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use base64::Engine as _;
@@ -190,7 +192,7 @@ pub async fn start(
     let command = request.command()?;
     let reply = context.runner(store).run(command.view().iter().collect::<Vec<_>>()).await?;
     let lookup = Lookup::one(context.caller.user.as_ref(), item::bytes(&reply).ok_or_else(item::unexpected)?);
-    let job = lookup.local_job(&context.state.bulk_jobs).ok_or_else(item::unexpected)?;
+    let job = lookup.local_job(&jobs(&context)).ok_or_else(item::unexpected)?;
     let location = HeaderValue::from_str(&format!("/api/bulk/{}", job.id)).map_err(|_| item::unexpected())?;
     Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(job.into())))
 }
@@ -201,7 +203,7 @@ pub async fn list(context: Context) -> Result<Json<BulkJobs>, Problem> {
     let (NoQuery {}, state) = (context.query()?, &context.state);
     context.permit("BULK LIST")?;
     let survey =
-        survey::ask(state, (Lookup::all(context.caller.user.as_ref()), &state.bulk_jobs), None).await?;
+        survey::ask(state, (Lookup::all(context.caller.user.as_ref()), &jobs(&context)), None).await?;
     let jobs = status::merge(&survey).into_iter().map(BulkJob::from).collect();
     let nodes = survey.replies.into_iter().map(|(node, _)| node).collect();
     let (nodes, missing_nodes) = state.cluster.is_some().then_some((nodes, survey.missing)).unzip();
@@ -235,7 +237,11 @@ pub async fn cancel(context: Context) -> Result<Json<BulkJob>, Problem> {
     one(&context, Lookup::cancel(context.caller.user.as_ref(), &context.item_name())).await
 }
 
+fn jobs(context: &RequestContext) -> Arc<hypercache_bulk::BulkJobs> {
+    Arc::clone(&context.state.bulk_jobs).downcast().expect("the node passes its jobs to the HTTP server")
+}
+
 async fn one(context: &RequestContext, lookup: Lookup) -> Result<Json<BulkJob>, Problem> {
-    let survey = survey::ask(&context.state, (lookup.clone(), &context.state.bulk_jobs), None).await?;
+    let survey = survey::ask(&context.state, (lookup.clone(), &jobs(context)), None).await?;
     Ok(Json(lookup.job(&survey)?.into()))
 }

@@ -8,7 +8,7 @@ use hypercache_http::problem::Problem;
 use hypercache_http::survey::NodeQuery;
 use hypercache_http::{HttpState, item, survey};
 use hypercache_openapi::untyped::MissRatios;
-use hypercache_store::prediction::{Prediction, SIZES};
+use hypercache_store::prediction::SIZES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -37,7 +37,7 @@ impl Query for Curve {
 
     fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
         let store = state.registry.find(self.store.as_bytes()).ok_or("does not have the store")?;
-        let prediction = Prediction::of(store, &state.registry).ok_or("miss-ratio curves are disabled")?;
+        let prediction = state.registry.prediction(store).ok_or("miss-ratio curves are disabled")?;
         let point = |(bytes, misses)| json!({ "bytes": bytes, "miss_ratio": item::number(misses) });
         let ratio = |(size, halves): (&str, _)| {
             (size.to_owned(), prediction.hit_ratio(halves).map(item::number).into())

@@ -8,14 +8,11 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hypercache_command::{Call, Command};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::named_enum;
-use hypercache_store::{Registry, Store};
+use hypercache_store::prefixes::{Prefixes, Settings};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-
-use crate::Client;
 
 /// Two limits on the number of rows. Once the table has `SOURCES_MAX[0]` rows, a new row omits the host, client name
 /// and user. Once the table has `SOURCES_MAX[1]` rows, all events without a row are counted in one shared row.
@@ -101,11 +98,13 @@ pub struct Source {
     pub store: Option<usize>,
 }
 
-impl Source {
-    pub fn of(client: &Client, command: Option<&Command>) -> Self {
-        let (host, command) = (Some(client.host()), command.map(|command| command.id));
-        Self { host, name: client.name_number(), user: client.user(), command, store: None }
-    }
+/// The store in which an event happened, and how its keys map to patterns.
+#[derive(Debug, Clone, Copy)]
+pub struct Place<'a> {
+    /// The store's index.
+    pub store: usize,
+    pub prefixes: &'a Prefixes,
+    pub settings: &'a Settings,
 }
 
 /// A sampled event.
@@ -133,23 +132,24 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Counts a command, whose keys share the amounts equally.
-    pub fn add_call(&self, client: &Client, call: &Call<'_>, place: (&Registry, &Store), event: Event<'_>) {
-        let (source, count) = (Source::of(client, Some(call.command)), call.keys().count());
+    /// Counts an event in a store. Its `count` keys share the amounts equally.
+    pub fn add_keys<'k>(
+        &self,
+        source: Source,
+        (keys, count): (impl Iterator<Item = &'k [u8]>, usize),
+        place: Place<'_>,
+        event: Event<'_>,
+    ) {
+        let source = Source { store: Some(place.store), ..source };
         if count == 0 {
-            return self.add_key(source, None, place, event);
+            return self.add(source, event);
         }
         let stride = count.div_ceil(KEYS_MAX);
-        for key in call.keys().step_by(stride) {
-            self.add_part(source.clone(), key, place, (event, 1.0 / count.div_ceil(stride) as f64));
-        }
-    }
-
-    /// Counts an event in a store, for the pattern of its key if it has one.
-    pub fn add_key(&self, source: Source, key: Option<&[u8]>, place: (&Registry, &Store), event: Event<'_>) {
-        match key.filter(|_| place.0.prefix_settings().samples() > 0) {
-            Some(key) => self.add_part(source, key, place, (event, 1.0)),
-            None => self.add(Source { store: Some(place.1.index()), ..source }, event),
+        let part = (event, 1.0 / count.div_ceil(stride) as f64);
+        for key in keys.step_by(stride) {
+            place
+                .prefixes
+                .with_pattern(place.settings, key, |pattern| self.insert(source.clone(), pattern, part));
         }
     }
 
@@ -160,19 +160,6 @@ impl Activity {
     /// Returns the sums since the last call.
     pub fn take(&self) -> Sums {
         std::mem::take(&mut self.sums.lock())
-    }
-
-    fn add_part(
-        &self,
-        source: Source,
-        key: &[u8],
-        (registry, store): (&Registry, &Store),
-        part: (Event<'_>, f64),
-    ) {
-        let source = Source { store: Some(store.index()), ..source };
-        store
-            .prefixes()
-            .with_pattern(registry.prefix_settings(), key, |pattern| self.insert(source, pattern, part));
     }
 
     fn insert(

@@ -4,17 +4,16 @@
 //! lose their details, but no reason is ever left out.
 
 use std::hash::{BuildHasher, Hash};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::Instant;
 
 use hashbrown::HashMap;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::clock::unix_millis;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::Client;
+use crate::activity::Source;
 use crate::usage::Owner;
 
 /// A gap longer than this ends a failure. The next occurrence resets the row's counts, unless the reason is in
@@ -28,13 +27,10 @@ const LOSS_REPORTED_SECONDS: u64 = 300;
 const ROWS_MAX: usize = 256;
 /// Once a host has this many rows, its new rows have only a class, a reason and the host.
 const ROWS_PER_HOST_MAX: usize = 32;
-const PROBES_MAX: usize = 16;
 const CHANNEL_BYTES_MAX: usize = 256;
 
 /// The reasons for closing a connection that lose its unsent messages.
 pub const LOSSES: [&str; 2] = ["output_limit", "evicted"];
-/// The reasons for which a connection ends in normal operation. Health checks often end with a reset.
-const NORMAL_ENDS: [&str; 4] = ["client", "quit", "shutdown", "io_error"];
 
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -76,6 +72,15 @@ impl Occurrence<'_> {
     pub fn new(class: Class, reason: &'static str) -> Self {
         Self { class, reason, ..Self::default() }
     }
+}
+
+/// The client that an occurrence concerns.
+pub struct Party<'a> {
+    pub id: u64,
+    /// Its host is `None` if the address is unknown.
+    pub source: Source,
+    /// Called only for a new row, because it allocates.
+    pub owner: &'a dyn Fn() -> Owner,
 }
 
 /// The occurrences with one client, reason and command, since the last long pause.
@@ -132,62 +137,6 @@ fn shifted(recent: u64, seconds: u64) -> u64 {
 pub struct Failures(Mutex<HashMap<u64, Row>>);
 
 impl Failures {
-    #[cold]
-    pub fn note(&self, client: &Client, occurrence: Occurrence<'_>) {
-        self.note_at(client, occurrence, Instant::now());
-    }
-
-    /// Notes a connection that has not become a client, from an address that may be unknown.
-    #[cold]
-    pub fn note_refusal(&self, address: Option<SocketAddr>, reason: &'static str, message: &str) {
-        let address = address.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
-        let occurrence = Occurrence { message, ..Occurrence::new(Class::Refusal, reason) };
-        self.note(&Client::new(0, address, address), occurrence);
-    }
-
-    /// Notes a failed TLS handshake, unless the peer has only closed the connection.
-    pub fn note_handshake(&self, address: SocketAddr, reason: &str) {
-        if !NORMAL_ENDS.contains(&reason) {
-            self.note_refusal(Some(address), "tls_handshake", reason);
-        }
-    }
-
-    /// Records the error of a command that clients use to probe for a capability. The first such error on a connection
-    /// is not a failure, unless `is_doubtful` is set and the client then gives up.
-    #[cold]
-    pub fn note_probe(&self, client: &Client, (id, is_doubtful): (u16, bool), occurrence: Occurrence<'_>) {
-        let mut guard = client.meter.notes.lock();
-        let notes = guard.get_or_insert_default();
-        if notes.probes.len() >= PROBES_MAX || notes.probes.iter().any(|known| **known == *occurrence.command)
-        {
-            notes.doubtful = None;
-            drop(guard);
-            return self.note(client, occurrence);
-        }
-        notes.probes.push(occurrence.command.into());
-        if is_doubtful {
-            notes.doubtful = Some((id, occurrence.command.into(), occurrence.reason));
-        }
-    }
-
-    /// Notes the end of a RESP connection, whatever the reason.
-    pub fn note_end(&self, client: &Client, reason: &'static str) {
-        let notes = client.meter.notes.lock().take().unwrap_or_default();
-        // After `NOAUTH`, a client has given up if it never authenticated. After another error, a client has given up
-        // if the probe was its last command.
-        let gave_up = |(id, _, reason): &(u16, Box<str>, &str)| {
-            if *reason == "NOAUTH" { client.user().is_none() } else { *id == client.last_command() }
-        };
-        if let Some((_, command, reason)) = notes.doubtful.filter(gave_up) {
-            let class = if reason == "NOAUTH" { Class::Authentication } else { Class::Command };
-            self.note(client, Occurrence { command: &command, ..Occurrence::new(class, reason) });
-        }
-        if !NORMAL_ENDS.contains(&reason) && !client.is_sentinel() {
-            let channel = notes.channel.as_ref().map(|(channel, _)| &**channel);
-            self.note(client, Occurrence { channel, ..Occurrence::new(Class::Disconnect, reason) });
-        }
-    }
-
     /// Whether the latest occurrence of a row is from this connection, at or after `since`.
     pub fn has_noted(&self, client_id: u64, since: Instant) -> bool {
         self.0.lock().values().any(|row| row.last_client == client_id && row.last >= since)
@@ -200,16 +149,21 @@ impl Failures {
         rows.values().map(|row| row.at(now)).collect()
     }
 
-    fn note_at(&self, client: &Client, occurrence: Occurrence<'_>, now: Instant) {
+    pub fn note(
+        &self,
+        client: &Party<'_>,
+        occurrence: Occurrence<'_>,
+        (now, unix_now): (Instant, UnixMillis),
+    ) {
         let Occurrence { class, reason, command, script, message, channel, .. } = occurrence;
-        let (logged_in, host) = (client.user(), client.host());
+        let Source { host, name, user: ref logged_in, .. } = client.source;
         let user = occurrence.user.or(logged_in.as_deref()).unwrap_or_default();
         let mut rows = self.0.lock();
-        let mut key = hash(&rows, (class, reason, host, command, script, user, client.name_number()));
-        let (mut has_host, mut has_details) = (!host.is_unspecified(), true);
+        let mut key = hash(&rows, (class, reason, host, command, script, user, name));
+        let (mut has_host, mut has_details) = (host.is_some(), true);
         if !rows.contains_key(&key) {
             forget(&mut rows, now);
-            let of_host = rows.values().filter(|row| row.failure.address == Some(host)).count();
+            let of_host = rows.values().filter(|row| host.is_some() && row.failure.address == host).count();
             if of_host >= ROWS_PER_HOST_MAX || rows.len() >= ROWS_MAX {
                 (key, has_details) = (hash(&rows, (class, reason, host)), false);
             }
@@ -219,20 +173,20 @@ impl Failures {
         }
         let row = rows.entry(key).or_insert_with(|| {
             let mut failure = Failure { class, reason: reason.to_owned(), ..Failure::default() };
-            if has_host {
+            if let Some(host) = host.filter(|_| has_host) {
                 (failure.address, failure.owner.host) = (Some(host), host.to_string());
             }
             if has_details {
                 (failure.command, failure.script) = (command.to_owned(), script.to_owned());
             }
             if has_host && has_details {
-                failure.owner = Owner { user: user.to_owned(), ..Owner::of(client) };
+                failure.owner = Owner { user: user.to_owned(), ..(client.owner)() };
             }
             Row { failure, last: now, last_client: client.id }
         });
         let (age, failure) = (row.age(now), &mut row.failure);
         if failure.count == 0 || age > PAUSE_SECONDS_MAX && !LOSSES.contains(&reason) {
-            (failure.count, failure.seconds, failure.recent, failure.since) = (0, 0, 0, unix_millis());
+            (failure.count, failure.seconds, failure.recent, failure.since) = (0, 0, 0, unix_now);
         }
         failure.seconds += u64::from(age > 0 || failure.count == 0);
         failure.count += 1;
@@ -265,10 +219,10 @@ mod tests {
 
     use super::*;
 
-    fn client(host: u16) -> Client {
+    fn client(host: u16) -> Party<'static> {
         let [high, low] = host.to_be_bytes();
-        let address = SocketAddr::from(([10, 0, high, low], 1));
-        Client::new(1, address, address)
+        let source = Source { host: Some([10, 0, high, low].into()), ..Source::default() };
+        Party { id: 1, source, owner: &Owner::default }
     }
 
     fn at(second: u64) -> Instant {
@@ -278,25 +232,13 @@ mod tests {
     #[test]
     fn a_row_counts_seconds_until_a_long_pause() {
         let (failures, client) = (Failures::default(), client(1));
-        let note = |second| failures.note_at(&client, Occurrence::new(Class::Command, "ERR"), at(second));
+        let note = |second| failures.note(&client, Occurrence::new(Class::Command, "ERR"), (at(second), 0));
         let state =
             |second| failures.recent(at(second)).first().map(|it| (it.count, it.seconds, it.recent, it.age));
         [0, 0, 1, 4].into_iter().for_each(note);
         assert_eq!(state(5), Some((4, 3, 0b11_0010, 1)));
         note(40);
         assert_eq!((state(40), state(101)), (Some((1, 1, 1, 0)), None));
-    }
-
-    #[test]
-    fn a_probe_fails_only_if_it_is_repeated_or_the_client_gives_up() {
-        let probe = Occurrence { command: "FT.INFO", ..Occurrence::new(Class::Command, "ERR") };
-        for (probes, last_command, count) in [(1, 3, 0), (1, 7, 1), (3, 7, 2)] {
-            let (failures, client) = (Failures::default(), client(1));
-            (0..probes).for_each(|_| failures.note_probe(&client, (7, true), probe));
-            client.note_command(last_command);
-            failures.note_end(&client, "client");
-            assert_eq!(failures.recent(Instant::now()).iter().map(|it| it.count).sum::<u64>(), count);
-        }
     }
 
     proptest! {
@@ -311,7 +253,7 @@ mod tests {
             for (host, command, is_full) in &occurrences {
                 let (command, reason) = (&command.to_string(), if *is_full { "OOM" } else { "ERR" });
                 let occurrence = Occurrence { command, ..Occurrence::new(Class::Command, reason) };
-                failures.note_at(&client(host % hosts), occurrence, at(0));
+                failures.note(&client(host % hosts), occurrence, (at(0), 0));
             }
             let rows = failures.recent(at(0));
             prop_assert!(rows.len() <= ROWS_MAX + 2);

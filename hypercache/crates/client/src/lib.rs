@@ -4,6 +4,7 @@
 //! `Clients` lists them all. Higher crates that attach their own state to a session use a `Slot`.
 
 pub mod activity;
+mod attribution;
 pub mod caller;
 pub mod deferred;
 pub mod failures;
@@ -14,6 +15,7 @@ pub mod limits;
 pub mod mailbox;
 pub mod memory;
 pub mod meter;
+pub mod monitors;
 pub mod overload;
 pub mod parked;
 pub mod pause;

@@ -5,26 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Measure {
-    /// Commands received.
-    Commands,
-    /// Their execution time in nanoseconds, on whichever node they ran.
-    Execution,
-    /// Bytes of requests.
-    Received,
-    /// Bytes of replies.
-    Sent,
-    /// Commands that failed.
-    Errors,
-    /// Commands that reached the slow log's threshold.
-    Slow,
-    /// Connections opened.
-    Connections,
-}
-
-/// A number for each `Measure`.
-pub type Amounts<T> = [T; Measure::Connections as usize + 1];
+use crate::usage::Amounts;
 
 /// The counters of one connection that `Client::traffic` does not have.
 #[derive(Debug, Default)]

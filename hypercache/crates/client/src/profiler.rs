@@ -7,24 +7,24 @@ pub mod command_log;
 mod costs;
 pub mod hot_keys;
 pub mod latency;
-pub mod monitors;
 mod observers;
 pub mod slots;
 pub mod stalls;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub use command_log::CommandLog;
-pub use costs::{Costs, EXPENSIVE_NS, script_name};
+pub use costs::{Costs, EXPENSIVE_NS, add_call, script_name};
 pub use hot_keys::HotKeys;
 use hypercache_command::Call;
 use hypercache_command::spec::{Flags, Keys};
 pub use latency::LatencyMonitor;
-pub use monitors::Monitors;
 
 use crate::Session;
+use crate::monitors::Monitors;
 use crate::profiler::observers::Observer;
 use crate::profiler::slots::{Metrics, SlotUsage};
 
@@ -37,7 +37,7 @@ pub struct Profiler {
     /// Execution time and traffic by hash slot.
     pub slots: SlotUsage,
     pub latency: LatencyMonitor,
-    pub monitors: Monitors,
+    pub monitors: Arc<Monitors>,
     pub stalls: stalls::Stalls,
     pub sweeps: Sweeps,
 }
@@ -89,7 +89,7 @@ impl Profiler {
             costs: Costs::default(),
             slots: SlotUsage::default(),
             latency: LatencyMonitor::default(),
-            monitors: Monitors::default(),
+            monitors: Arc::default(),
             stalls: stalls::Stalls::default(),
             sweeps: Sweeps::default(),
         }

@@ -94,7 +94,7 @@ impl Clients {
 
     /// Brings the ledger up to date.
     pub fn collect_usage(&self) {
-        self.in_any_order().iter().for_each(|client| self.ledger.collect(client));
+        self.in_any_order().iter().for_each(|client| self.collect(client));
     }
 
     /// Updates a client's memory in the pool, and evicts the largest clients if the total exceeds the limit.
@@ -183,15 +183,15 @@ impl Registration {
         &self.client
     }
 
-    pub fn failures(&self) -> &Failures {
-        &self.clients.failures
+    pub fn clients(&self) -> &Clients {
+        &self.clients
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
         self.clients.connected.lock().remove(&self.client.id);
-        self.clients.ledger.collect(&self.client);
+        self.clients.collect(&self.client);
         self.client.leave_pool();
     }
 }

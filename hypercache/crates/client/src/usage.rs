@@ -8,15 +8,11 @@ use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::{OTHER, smooth};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::Client;
-use crate::activity;
-use crate::activity::{Activity, Event, Source};
-use crate::meter::{Amounts, Measure};
+use crate::activity::Activity;
 
 /// The owners with a host that a table lists, and likewise those without. The rest count under `other`.
 pub const ACCOUNTS_MAX: usize = 64;
@@ -34,6 +30,27 @@ const STALL_NS: u64 = 50_000_000;
 const STALLS_MAX: usize = 8;
 /// How long stalls are remembered, and the pause after which an expensive command counts as new.
 const STALL_SECONDS: f64 = 120.0;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Measure {
+    /// Commands received.
+    Commands,
+    /// Their execution time in nanoseconds, on whichever node they ran.
+    Execution,
+    /// Bytes of requests.
+    Received,
+    /// Bytes of replies.
+    Sent,
+    /// Commands that failed.
+    Errors,
+    /// Commands that reached the slow log's threshold.
+    Slow,
+    /// Connections opened.
+    Connections,
+}
+
+/// A number for each `Measure`.
+pub type Amounts<T> = [T; Measure::Connections as usize + 1];
 
 /// What usage is charged to. A part that does not apply is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -53,16 +70,10 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// The client's current identity.
-    #[inline]
-    pub fn of(client: &Client) -> Self {
-        let label = |text: Option<&str>| {
-            text.map_or("", |text| &text[..text.floor_char_boundary(LABEL_BYTES_MAX)]).to_owned()
-        };
-        let user = label(client.user().as_deref());
-        let labels = client.labels();
-        let (name, library) = (label(labels.name.as_deref()), label(labels.library.as_deref()));
-        let host = if name.is_empty() { client.host().to_string() } else { String::new() };
+    /// A client with these labels. Only an unnamed client is identified by its host.
+    pub fn client(name: Option<&str>, user: Option<&str>, library: Option<&str>, host: IpAddr) -> Self {
+        let [name, user, library] = [name, user, library].map(|text| label(text.unwrap_or_default()));
+        let host = if name.is_empty() { host.to_string() } else { String::new() };
         Self { name, user, library, host, script: String::new() }
     }
 
@@ -76,12 +87,28 @@ impl Owner {
     }
 
     fn script(script: &str) -> Self {
-        Self { script: script[..script.floor_char_boundary(LABEL_BYTES_MAX)].to_owned(), ..Self::default() }
+        Self { script: label(script), ..Self::default() }
     }
 
     fn other() -> Self {
         Self { name: OTHER.to_owned(), ..Self::default() }
     }
+}
+
+fn label(text: &str) -> String {
+    text[..text.floor_char_boundary(LABEL_BYTES_MAX)].to_owned()
+}
+
+/// One execution of a command that has used much CPU time.
+#[derive(Debug)]
+pub struct Execution<'a> {
+    pub command: &'a str,
+    /// The script or function that it calls, if any.
+    pub script: Option<String>,
+    pub began: UnixMillis,
+    pub ns: u64,
+    /// Only the time of a command that holds locks can be a stall.
+    pub holds_locks: bool,
 }
 
 /// The executions of one command that were expensive.
@@ -151,37 +178,8 @@ struct Accounts {
 }
 
 impl Ledger {
-    /// Adds what a connection has used since the last call.
-    pub fn collect(&self, client: &Client) {
-        self.add(client, 1);
-    }
-
-    /// Adds what an HTTP request has used. Its client is not a connection.
-    pub fn collect_request(&self, client: &Client) {
-        self.add(client, 0);
-    }
-
-    fn add(&self, client: &Client, connections: u64) {
-        let mut collected = client.meter.collected.lock();
-        let (traffic, [execution, errors, slow]) = (client.traffic(), client.meter.read());
-        let now =
-            [traffic.commands, execution, traffic.bytes_in, traffic.bytes_out, errors, slow, connections];
-        let before = std::mem::replace(&mut *collected, now);
-        if before == now {
-            return;
-        }
-        let new: Amounts<u64> = std::array::from_fn(|at| now[at].saturating_sub(before[at]));
-        // Commands count their own replies, but not the messages that the node pushes.
-        let is_listening =
-            client.subscriptions.any() && new[Measure::Commands as usize] <= 1 || client.is_monitor();
-        let (opened, pushed) =
-            (new[Measure::Connections as usize], new[Measure::Sent as usize] * u64::from(is_listening));
-        if opened + pushed > 0 {
-            let amounts =
-                &[(activity::Measure::Connections, opened as f64), (activity::Measure::Bytes, pushed as f64)];
-            self.activity.add(Source::of(client, None), Event { amounts, weight: 1.0 });
-        }
-        let (owner, host) = (Owner::of(client), client.host());
+    /// Adds what a client on this host has used since the last call.
+    pub fn add(&self, owner: Owner, host: IpAddr, new: Amounts<u64>) {
         let identity = Owner { host: String::new(), ..owner.clone() };
         self.identities.lock().charge(identity, Owner::other, new, None);
         self.usage.lock().charge(owner, Owner::other, new, Some(host));
@@ -209,21 +207,16 @@ impl Ledger {
         );
     }
 
-    /// Notes a command that has used much CPU time on this node. Only the time of one that `holds_locks` can be a stall.
+    /// Notes an expensive command that has run on this node.
     #[cold]
-    pub fn note_expensive(
-        &self,
-        client: &Client,
-        (command, script): (&str, Option<String>),
-        ns: u64,
-        holds_locks: bool,
-    ) {
-        let (owner, mut accounts) =
-            (Owner { library: String::new(), ..Owner::of(client) }, self.expensive.lock());
+    pub fn note_expensive(&self, owner: Owner, host: IpAddr, execution: Execution<'_>) {
+        let Execution { command, script, began, ns, holds_locks } = execution;
+        let owner = Owner { library: String::new(), ..owner };
+        let mut accounts = self.expensive.lock();
         let account = accounts.of((owner, Owner::other), ns as f64, Duration::ZERO);
         account.totals[Measure::Execution as usize] += ns;
-        account.address = Some(client.host());
-        let (known, began) = (&mut account.expensive, unix_millis().saturating_sub(ns / 1_000_000));
+        account.address = Some(host);
+        let known = &mut account.expensive;
         let at =
             known.iter().position(|it| it.command == command && it.script == script).unwrap_or_else(|| {
                 let weight = |it: &Expensive| it.execution_rate + it.pending.0 as f64;
@@ -357,15 +350,12 @@ impl Accounts {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use super::*;
 
-    fn client(name: &str) -> Client {
-        let address = SocketAddr::from(([127, 0, 0, 1], 1));
-        let client = Client::new(1, address, address);
-        client.set_name(Some(name.into()));
-        client
+    /// Adds a new connection that has executed commands for `ns`.
+    fn connect(ledger: &Ledger, name: Option<&str>, host: u8, ns: u64) {
+        let host = IpAddr::from([10, 0, 0, host]);
+        ledger.add(Owner::client(name, None, None, host), host, [0, ns, 0, 0, 0, 0, 1]);
     }
 
     fn totals(ledger: &Ledger, name: &str) -> Option<Amounts<u64>> {
@@ -373,27 +363,10 @@ mod tests {
     }
 
     #[test]
-    fn usage_is_counted_once_and_follows_a_renamed_client() {
-        let (ledger, client) = (Ledger::default(), client("web"));
-        client.meter.executed(500);
-        client.meter.failed();
-        ledger.collect(&client);
-        ledger.collect(&client);
-        client.set_name(Some("worker".into()));
-        client.meter.was_slow();
-        ledger.collect(&client);
-        assert_eq!(totals(&ledger, "web"), Some([0, 500, 0, 0, 1, 0, 1]));
-        assert_eq!(totals(&ledger, "worker"), Some([0, 0, 0, 0, 0, 1, 0]));
-    }
-
-    #[test]
     fn many_hosts_are_bounded_and_displace_no_name() {
         let ledger = Ledger::default();
-        for host in 0..=255 {
-            let address = SocketAddr::from(([10, 0, 0, host], 1));
-            ledger.collect(&Client::new(1, address, address));
-        }
-        ledger.collect(&client("web"));
+        (0..=255).for_each(|host| connect(&ledger, None, host, 0));
+        connect(&ledger, Some("web"), 1, 0);
         assert!(totals(&ledger, "web").is_some());
         assert!(ledger.accounts().iter().any(|(owner, _)| owner.label() == "10.0.0.7"));
         let tables = [ledger.accounts(), ledger.hosts(), ledger.identities()];
@@ -409,14 +382,12 @@ mod tests {
     #[test]
     fn the_list_is_bounded_and_an_expensive_client_gets_a_place() {
         let ledger = Ledger::default();
-        (0..1000).for_each(|number| ledger.collect(&client(&format!("job-{number}"))));
+        (0..1000).for_each(|number| connect(&ledger, Some(&format!("job-{number}")), 1, 0));
         assert_eq!(ledger.accounts().len(), ACCOUNTS_MAX + 1);
         assert_eq!(totals(&ledger, OTHER).unwrap()[Measure::Connections as usize], 1000 - 64);
         ledger.tick(Instant::now() + Duration::from_secs(1));
-        ledger.collect(&client("late"));
-        let report = client("report");
-        report.meter.executed(80_000_000);
-        ledger.collect(&report);
+        connect(&ledger, Some("late"), 1, 0);
+        connect(&ledger, Some("report"), 1, 80_000_000);
         assert_eq!(ledger.accounts().len(), ACCOUNTS_MAX + 1);
         assert!(totals(&ledger, "late").is_none() && totals(&ledger, "report").is_some());
     }

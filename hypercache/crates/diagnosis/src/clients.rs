@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::meter::Measure;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::{Query, Survey};
 use serde::{Deserialize, Serialize};

@@ -227,7 +227,7 @@ impl Diagnoser {
         now: UnixMillis,
     ) -> StoreEvidence {
         let (registry, name) = (&self.sources.registry, store.name());
-        let (basis, limit) = Basis::of(store, registry);
+        let (basis, limit) = registry.current_size(store);
         let census = store.census();
         let predict = |it: Prediction| Some([it.hit_ratio(2)?, it.hit_ratio(4)?, it.hit_ratio(8)?]);
         let stampedes = store.stampedes().recent().into_iter().map(|it| Stampede {
@@ -251,7 +251,7 @@ impl Diagnoser {
             rejects_writes: census.keys > 0 && !store.may_evict() && registry.limit_reached(store).is_some(),
             is_at_process_limit: registry.pressure_limit().is_some(),
             memory_remedy: Some(registry.remedy(store, registry.binding_limit(store))),
-            predictions: Prediction::of(store, registry).and_then(predict),
+            predictions: registry.prediction(store).and_then(predict),
             hot_keys: readings.hot_keys.get(&name).cloned().unwrap_or_default(),
             big_keys: snapshot
                 .big_keys

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hypercache_client::meter::Measure;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Owner};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Figure;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use hypercache_cluster::NodeId;
 use hypercache_persistence::log::Tally;
 use hypercache_replication::status::ReplicaStatus;
+use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::traffic::{Measure, Top};
-use hypercache_store::{Store, prefixes};
 use serde::{Deserialize, Serialize};
 
 use crate::Diagnoser;
@@ -58,7 +58,7 @@ impl Diagnoser {
         sources.clients.ledger().tick(Instant::now());
         self.tick_queues();
         for store in self.stores() {
-            prefixes::tick(store, &sources.registry, unix_millis());
+            sources.registry.tick_patterns(store, unix_millis());
             store.stampedes().tick(store.keyspace(), unix_millis());
             self.readings.lock().measure_hot_keys(store);
         }

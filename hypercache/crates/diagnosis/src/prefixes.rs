@@ -274,7 +274,7 @@ impl Query for Request {
         {
             // The survey's time limit must also hold with many stores.
             if unix_millis() < now + 500 {
-                prefixes::refresh_if_small(store, registry, now);
+                registry.refresh_patterns_if_small(store, now);
             }
             let snapshot = store.prefixes().snapshot(settings);
             let age = snapshot.measured.map_or(0, |measured| now.saturating_sub(measured));

@@ -195,7 +195,7 @@ impl Diagnoser {
         watch.monitors.retain(|(id, ..)| monitors.iter().any(|client| client.id == *id));
         for client in monitors {
             if watch.monitors.len() < MONITORS_MAX && watch.monitors.iter().all(|(id, ..)| *id != client.id) {
-                watch.monitors.push((client.id, Owner::of(&client), Onset::now()));
+                watch.monitors.push((client.id, client.owner(), Onset::now()));
             }
         }
         if let Some((hosts, subscribers, latency)) = period {

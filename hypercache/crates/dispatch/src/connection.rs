@@ -104,7 +104,7 @@ fn authenticate(
             AuthenticationFailed { client, client_id, user: meant, method, reason }.emit();
             if refusal != Refusal::NoPasswordSet {
                 let failure = Occurrence::new(Class::Authentication, reason);
-                node.clients.failures().note(&session.client, Occurrence { user: meant, ..failure });
+                node.clients.note_failure(&session.client, Occurrence { user: meant, ..failure });
                 let scene =
                     if session.in_transaction { DenialContext::Multi } else { DenialContext::TopLevel };
                 node.authenticator.note_refusal(&session.client, method.as_bytes(), user, scene);

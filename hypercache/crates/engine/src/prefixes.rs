@@ -70,7 +70,12 @@ fn count_activity(context: &Context<'_>, call: &Call<'_>, (client, costs): (&Cli
             (Measure::Writes, writes.into()),
             (Measure::Deletions, deletions.into()),
         ];
-        activity.add_call(client, call, (context.registry(), context.store()), Event { amounts, weight });
+        hypercache_client::profiler::add_call(
+            activity,
+            (client, call),
+            (context.registry(), context.store()),
+            Event { amounts, weight },
+        );
     }
 }
 

@@ -128,7 +128,7 @@ fn authenticate(
             if refusal != Refusal::NoPasswordSet {
                 let requester = Client::new(client_id, client, peer.local);
                 let failure = Occurrence::new(Class::Authentication, refusal.label());
-                state.clients.failures().note(&requester, Occurrence { user: refusal.user(user), ..failure });
+                state.clients.note_failure(&requester, Occurrence { user: refusal.user(user), ..failure });
                 authenticator.note_refusal(&requester, b"http", user, DenialContext::TopLevel);
             }
             let text = refusal.reply().text;

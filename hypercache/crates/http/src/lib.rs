@@ -39,11 +39,11 @@ pub mod value;
 pub mod why;
 pub mod zsets;
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_bulk::BulkJobs;
 use hypercache_client::Clients;
 use hypercache_client::pause::Pause;
 use hypercache_client::profiler::Profiler;
@@ -84,7 +84,8 @@ pub struct HttpState {
     /// Holds responses until their writes are persisted and replicated.
     pub durability: Arc<Durability>,
     pub accounting: Arc<Accounting>,
-    pub bulk_jobs: Arc<BulkJobs>,
+    /// The `BULK` jobs, whose type and routes belong to a higher crate.
+    pub bulk_jobs: Arc<dyn Any + Send + Sync>,
     pub profiler: Arc<Profiler>,
     /// The reports by key pattern and by client, and the diagnosis.
     pub diagnosis: Arc<Diagnoser>,

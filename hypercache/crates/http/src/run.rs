@@ -346,6 +346,6 @@ impl Drop for Runner<'_> {
             self.session.timer.last(),
             Activity { command: 0, commands, bytes_in, bytes_out, query_bytes: 0 },
         );
-        self.state.clients.ledger().collect_request(client);
+        self.state.clients.collect_request(client);
     }
 }

@@ -105,7 +105,7 @@ impl HttpServer {
             match accepted {
                 Ok((stream, client)) if open.len() >= limit => {
                     ConnectionRefused { client, reason: "max_connections", limit, protocol: "http" }.emit();
-                    self.state.clients.failures().note_refusal(Some(client), "max_http_connections", "");
+                    self.state.clients.note_refusal(Some(client), "max_http_connections", "");
                     reject(stream);
                 }
                 Ok((stream, client)) => {
@@ -114,7 +114,7 @@ impl HttpServer {
                 Err(error) => {
                     let message = &error.to_string();
                     ConnectionAcceptFailed { protocol: "http", message }.emit();
-                    self.state.clients.failures().note_refusal(None, "accept_failed", message);
+                    self.state.clients.note_refusal(None, "accept_failed", message);
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
@@ -189,7 +189,7 @@ async fn connection(stream: TcpStream, client: SocketAddr, router: Router, state
         Err(failure) => {
             HandshakeFailed { protocol: "http", client, reason: failure.reason, message: &failure.message }
                 .emit();
-            state.clients.failures().note_handshake(client, failure.reason);
+            state.clients.note_handshake(client, failure.reason);
         }
     }
 }
@@ -235,7 +235,7 @@ async fn serve(
     {
         let (client_id, message) = (open.client_id, error.to_string());
         ProtocolViolated { protocol: "http", client, client_id, message: &message }.emit();
-        open.state.clients.failures().note_end(&Client::new(client_id, client, local), "protocol_error");
+        open.state.clients.note_end(&Client::new(client_id, client, local), "protocol_error");
     }
     if open.reason != "shutdown" {
         open.reason = ended.map_or_else(|error| close_reason(&error), |()| "client");

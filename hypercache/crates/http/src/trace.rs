@@ -143,7 +143,7 @@ fn note_failure(
         &if route == NO_ROUTE { "an unknown HTTP route".to_owned() } else { format!("{method} {route}") };
     let occurrence =
         Occurrence { command, user: user.map(|user| &**user.name()), ..Occurrence::new(class, reason) };
-    state.clients.failures().note(&Client::new(peer.client_id, peer.client, peer.local), occurrence);
+    state.clients.note_failure(&Client::new(peer.client_id, peer.client, peer.local), occurrence);
 }
 
 /// A placeholder peer for a request that did not arrive on a socket.

@@ -58,10 +58,12 @@ fn set(state: &NodeState, http: &HttpState) {
         catalogue::STORE_MEMORY.of(&[&name]).set(census.total_bytes() as f64);
         catalogue::STORE_PROTECTED.of(&[&name]).set(store.protected_bytes() as f64);
         catalogue::STORE_LIMIT.of(&[&name]).set(store.limit_bytes() as f64);
-        if let Some(prediction) = Prediction::of(store, &state.registry) {
+        if let Some(prediction) = state.registry.prediction(store) {
             set_prediction(&name, &prediction);
         }
-        traffic::set_gauges(store);
+        let hottest = store.traffic().top(traffic::Measure::Count, 10);
+        catalogue::STORE_HOT_KEYS.of(&[&name, "1"]).set(hottest.share(1));
+        catalogue::STORE_HOT_KEYS.of(&[&name, "10"]).set(hottest.share(10));
         // Creating the series at 0 makes the first event visible as an increase.
         for reason in LimitKind::ALL.map(LimitKind::label) {
             catalogue::WRITES_REFUSED.of(&[&name, reason]).increment(0);

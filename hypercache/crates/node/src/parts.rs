@@ -12,9 +12,9 @@ use hypercache_bulk as bulk_jobs;
 use hypercache_bulk::BulkJobs;
 use hypercache_client::Clients;
 use hypercache_client::io_threads::IoThreads;
+use hypercache_client::monitors::Monitors;
 use hypercache_client::pause::Pause;
 use hypercache_client::profiler::Profiler;
-use hypercache_client::profiler::monitors::Monitors;
 use hypercache_client::pubsub::{Broker, Notifier};
 use hypercache_client::settings::Settings;
 use hypercache_command::Names;
@@ -164,7 +164,7 @@ fn settings(config: &Config) -> Arc<Settings> {
 
 fn profiler(config: &Config, names: &Names) -> Arc<Profiler> {
     Arc::new(Profiler {
-        monitors: Monitors::new(names.clone()),
+        monitors: Arc::new(Monitors::new(names.clone())),
         ..Profiler::new(config.telemetry.slow_command)
     })
 }
@@ -241,7 +241,7 @@ fn http_state(
         pause: Arc::clone(&state.pause),
         durability: Arc::clone(&state.durability),
         accounting: Arc::clone(&state.accounting),
-        bulk_jobs: Arc::clone(&state.bulk_jobs),
+        bulk_jobs: Arc::<BulkJobs>::clone(&state.bulk_jobs),
         profiler: Arc::clone(&state.profiler),
         diagnosis: Arc::clone(&state.diagnosis),
         tls: Arc::clone(&state.tls),

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use hypercache_client::Session;
 use hypercache_client::hold::Hold;
+use hypercache_client::monitors::Mirror;
 use hypercache_client::profiler::Profiler;
-use hypercache_client::profiler::monitors::Mirror;
 use hypercache_client::session::Origin;
 use hypercache_cluster::NodeId;
 use hypercache_command::spec::{Run, SessionCommand};

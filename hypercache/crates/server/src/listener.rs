@@ -140,7 +140,7 @@ impl Listener {
     fn report_failure(&self, error: &io::Error) {
         let message = &error.to_string();
         ConnectionAcceptFailed { protocol: "resp", message }.emit();
-        self.shared.clients.failures().note_refusal(None, "accept_failed", message);
+        self.shared.clients.note_refusal(None, "accept_failed", message);
     }
 
     fn admit(&mut self, accepted: Accepted, assignment: Assignment) {
@@ -149,7 +149,7 @@ impl Listener {
         let local = if is_unix { address } else { stream.local_addr().unwrap_or(address) };
         let refused = |reason| {
             ConnectionRefused { client: address, reason, limit, protocol: "resp" }.emit();
-            self.shared.clients.failures().note_refusal(Some(address), reason, "");
+            self.shared.clients.note_refusal(Some(address), reason, "");
         };
         if self.shared.authenticator.rejects_address(address.ip()) {
             refused("protected_mode");

@@ -92,7 +92,7 @@ impl Conflicts {
         keys.iter().filter(|it| it.is_lasting()).cloned().collect()
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.keys.lock().clear();
     }
 }

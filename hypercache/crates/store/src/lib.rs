@@ -39,6 +39,7 @@ pub mod stampedes;
 pub mod streams;
 pub mod sweep;
 pub mod traffic;
+mod workload;
 
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};

@@ -24,7 +24,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 pub use baseline::Shift;
 pub use behavior::{Behavior, Episode, Wave, has_fallen};
-pub use census::BigKey;
+pub use census::{BigKey, Measurable};
 pub use figures::{Estimate, Figure, Figures, Rates, smooth};
 use hypercache_data::keyspace::entry::{Entry, UnixMillis};
 use hypercache_data::value::view::ValueRef;
@@ -38,7 +38,6 @@ pub use writers::{WriteCounts, Writer};
 use crate::prefixes::census::Schedule;
 use crate::prefixes::table::Table;
 use crate::prefixes::vocabulary::{Origin, Vocabulary};
-use crate::{Registry, Store};
 
 thread_local! {
     static EVICTIONS: Sampler = const { Sampler::new() };
@@ -149,8 +148,39 @@ impl Prefixes {
         self.flushed.store(now, Relaxed);
     }
 
+    /// Updates the rates, and takes a census if one is due. Call it once per second, on a background thread.
+    pub fn tick(&self, store: &dyn Measurable, settings: &Settings, now: UnixMillis) {
+        let keyspace = store.keyspace();
+        for (pattern, key) in self.with_table(settings, |table| table.tick(now)) {
+            let key = keyspace.hashed(&key);
+            // A locked shard ends the probes, so that a long script delays the tick only once.
+            let Some(shard) = keyspace.try_lock_for(keyspace.shard_of(key.hash), census::LOCK_TIMEOUT) else {
+                break;
+            };
+            let has_ttl = shard.see(key).map(|seen| seen.deadline().is_some());
+            drop(shard);
+            let is_disposable = has_ttl.map(|has_ttl| has_ttl || store.evicts_without_ttl(key.bytes));
+            self.with_table(settings, |table| table.conclude(&pattern, is_disposable));
+        }
+        self.schedule.lock().refresh(self, store, settings, now);
+    }
+
+    /// Takes a census now if the store has changed and is small enough for a client to wait.
+    pub fn refresh_if_small(&self, store: &dyn Measurable, settings: &Settings, now: UnixMillis) {
+        if store.own_census().keys > census::ON_DEMAND_KEYS_MAX {
+            return;
+        }
+        if let Some(mut schedule) = self.schedule.try_lock() {
+            schedule.expedite();
+            schedule.refresh(self, store, settings, now);
+        } else {
+            // The census that is in progress may have missed the client's writes.
+            Schedule::default().refresh(self, store, settings, now);
+        }
+    }
+
     /// Forgets everything, for a new store in the same slot.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         *self.table.lock() = None;
     }
 
@@ -159,36 +189,5 @@ impl Prefixes {
         let table = table.get_or_insert_default();
         table.configure(settings);
         work(table)
-    }
-}
-
-/// Updates a store's rates, and takes a census if one is due. Call it once per second, on a background thread.
-pub fn tick(store: &Store, registry: &Registry, now: UnixMillis) {
-    let (prefixes, settings, keyspace) = (store.prefixes(), registry.prefix_settings(), store.keyspace());
-    for (pattern, key) in prefixes.with_table(settings, |table| table.tick(now)) {
-        let key = keyspace.hashed(&key);
-        // A locked shard ends the probes, so that a long script delays the tick only once.
-        let Some(shard) = keyspace.try_lock_for(keyspace.shard_of(key.hash), census::LOCK_TIMEOUT) else {
-            break;
-        };
-        let has_ttl = shard.see(key).map(|seen| seen.deadline().is_some());
-        drop(shard);
-        let is_disposable = has_ttl.map(|has_ttl| has_ttl || store.evicts_without_ttl(key.bytes));
-        prefixes.with_table(settings, |table| table.conclude(&pattern, is_disposable));
-    }
-    prefixes.schedule.lock().refresh(store, registry, now);
-}
-
-/// Takes a census now if the store has changed and is small enough for a client to wait.
-pub fn refresh_if_small(store: &Store, registry: &Registry, now: UnixMillis) {
-    if registry.own_census(store).keys > census::ON_DEMAND_KEYS_MAX {
-        return;
-    }
-    if let Some(mut schedule) = store.prefixes().schedule.try_lock() {
-        schedule.expedite();
-        schedule.refresh(store, registry, now);
-    } else {
-        // The census that is in progress may have missed the client's writes.
-        Schedule::default().refresh(store, registry, now);
     }
 }

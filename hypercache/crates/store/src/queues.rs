@@ -114,7 +114,7 @@ impl Tracker {
     }
 
     /// Halves the default number of records this often. The next `retain` drops the surplus.
-    pub(crate) fn limit(&self, halvings: u32) {
+    pub fn limit(&self, halvings: u32) {
         self.halvings.store(halvings, Relaxed);
     }
 
@@ -122,7 +122,7 @@ impl Tracker {
         (RECORDS >> self.halvings.load(Relaxed)).max(RECORDS_MIN)
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.retain(|_, _| false);
     }
 }

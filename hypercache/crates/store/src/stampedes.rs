@@ -204,7 +204,7 @@ impl Stampedes {
         self.suspects.lock().iter().filter(|suspect| suspect.is_rewritten).cloned().collect()
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.suspects.lock().clear();
     }
 }

@@ -1,11 +1,7 @@
 //! Finds a store's hot keys by accesses and by bytes. It is always on, samples the accesses and uses bounded memory.
 
 use hypercache_data::value::heavy_hitters::HeavyHitters;
-use hypercache_telemetry::events::store::KeyHot;
-use hypercache_telemetry::{Event, Telemetry, catalogue};
 use parking_lot::Mutex;
-
-use crate::{Registry, Store};
 
 /// The counters per measure. A count is too low by at most 1/256 of the total.
 const COUNTERS: usize = 256;
@@ -117,7 +113,7 @@ impl Traffic {
     }
 
     /// Halves the default number of counters this often. A change resets the counts.
-    pub(super) fn limit(&self, halvings: u32) {
+    pub fn limit(&self, halvings: u32) {
         let (mut state, counters) = (self.state.lock(), (COUNTERS >> halvings).max(COUNTERS_MIN));
         if std::mem::replace(&mut state.counters, counters) != counters {
             (state.by_count, state.by_bytes) = (HeavyHitters::new(counters), HeavyHitters::new(counters));
@@ -125,15 +121,15 @@ impl Traffic {
     }
 
     /// Resets the counts and the log's rate limit.
-    pub(super) fn clear(&self) {
+    pub fn clear(&self) {
         let mut state = self.state.lock();
         state.by_count.clear();
         state.by_bytes.clear();
         state.quiet_until = 0;
     }
 
-    /// Decays the counts. Returns the hottest key and its share if it should be logged.
-    fn tick(&self) -> Option<(Box<[u8]>, f64)> {
+    /// Decays the counts. Call it once per second. Returns the hottest key and its share, at most once per minute.
+    pub fn tick(&self) -> Option<(Box<[u8]>, f64)> {
         let mut state = self.state.lock();
         state.seconds += 1;
         let hot = (state.seconds >= state.quiet_until).then(|| state.hottest()).flatten();
@@ -158,32 +154,6 @@ impl State {
         let share = count as f64 / total as f64;
         (share >= HOT_SHARE).then(|| (key.into(), share))
     }
-}
-
-/// Decays the counts of all stores, and logs at most one hot key per store and minute. Call it once per second.
-pub fn tick(registry: &Registry, telemetry: &Telemetry) {
-    for store in registry.all() {
-        if let Some((key, share)) = store.traffic().tick() {
-            let shown = telemetry.shown_key(&key);
-            let field =
-                |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
-            KeyHot {
-                store: &store.name(),
-                share,
-                key_text: field("hypercache.key.text"),
-                key_hash: field("hypercache.key.hash"),
-                key_prefix: field("hypercache.key.prefix"),
-            }
-            .emit();
-        }
-    }
-}
-
-pub fn set_gauges(store: &Store) {
-    let top = store.traffic().top(Measure::Count, 10);
-    let name = store.name();
-    catalogue::STORE_HOT_KEYS.of(&[&name, "1"]).set(top.share(1));
-    catalogue::STORE_HOT_KEYS.of(&[&name, "10"]).set(top.share(10));
 }
 
 #[cfg(test)]

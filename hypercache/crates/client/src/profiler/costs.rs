@@ -8,16 +8,17 @@ use hypercache_command::spec::{ReadKind, Run, ScriptCommand, SessionCommand};
 use hypercache_command::{Call, Command};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::resp::Args;
-use hypercache_store::Registry;
+use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::{Access, Figure, Sample, Sampler};
+use hypercache_store::{Registry, Store};
 use hypercache_telemetry::{catalogue, nanoseconds};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::activity::{Activity, Event, Measure, Source, Stream};
+use crate::activity::{Activity, Event, Measure, Place, Source, Stream};
 use crate::parked::Parked;
 use crate::profiler::Measured;
-use crate::usage::Owner;
+use crate::usage::{Execution, Owner};
 use crate::{Client, Clients, Session};
 
 /// The CPU time from which a command counts as expensive, in nanoseconds.
@@ -132,7 +133,7 @@ impl Costs {
             && registry.prefix_settings().samples() > 0
             && let Some(store) = registry.selected(session.selected())
         {
-            activity.add_call(&session.client, call, (registry, store), event);
+            add_call(activity, (&session.client, call), (registry, store), event);
         }
     }
 
@@ -140,7 +141,10 @@ impl Costs {
     pub fn add_event(&self, source: Source, (store, key): (usize, Option<&[u8]>), event: Event<'_>) {
         let Some((activity, registry)) = self.activity().zip(self.registry()) else { return };
         match registry.get(store) {
-            Some(store) => activity.add_key(source, key, (registry, store), event),
+            Some(store) => {
+                let key = key.filter(|_| registry.prefix_settings().samples() > 0);
+                activity.add_keys(source, (key.into_iter(), key.iter().len()), place(registry, store), event);
+            }
             None => activity.add(source, event),
         }
     }
@@ -153,7 +157,7 @@ impl Costs {
         store.conflicts().aborted(key, session.client.host(), session.now());
         if let Some(weight) = Stream::Failures.sample(0, 1.0, session.now()) {
             let event = Event { amounts: &[(Measure::Aborts, 1.0)], weight };
-            self.add_event(Source::of(&session.client, Some(call.command)), (index, Some(key)), event);
+            self.add_event(session.client.source(Some(call.command)), (index, Some(key)), event);
         }
     }
 
@@ -185,7 +189,7 @@ impl Costs {
     pub fn script_running_for(&self, duration: Duration) -> Option<(Owner, String, Duration)> {
         let (client, parked, began) = self.script.lock().clone().filter(|it| it.2.elapsed() >= duration)?;
         let call = parked.call();
-        Some((Owner::of(&client), script_name(call.command, call.args)?, began.elapsed()))
+        Some((client.owner(), script_name(call.command, call.args)?, began.elapsed()))
     }
 
     /// Notes a command that this thread has just run for `ns`, if it was expensive. Returns an upper bound of its CPU
@@ -208,10 +212,27 @@ impl Costs {
             }
             let script = if is_exec { nested } else { script_name(call.command, call.args) };
             let holds_locks = is_exec || script.is_some() || matches!(call.command.spec.run, Run::Data(_));
-            clients.ledger().note_expensive(&session.client, (&call.command.name, script), ns, holds_locks);
+            let began = unix_millis().saturating_sub(ns / 1_000_000);
+            let execution = Execution { command: &call.command.name, script, began, ns, holds_locks };
+            clients.ledger().note_expensive(session.client.owner(), session.client.host(), execution);
         }
         ns
     }
+}
+
+/// Counts a command for the patterns of its keys.
+pub fn add_call(
+    activity: &Activity,
+    (client, call): (&Client, &Call<'_>),
+    (registry, store): (&Registry, &Store),
+    event: Event<'_>,
+) {
+    let keys = (call.keys(), call.keys().count());
+    activity.add_keys(client.source(Some(call.command)), keys, place(registry, store), event);
+}
+
+fn place<'a>(registry: &'a Registry, store: &'a Store) -> Place<'a> {
+    Place { store: store.index(), prefixes: store.prefixes(), settings: registry.prefix_settings() }
 }
 
 /// The digest of the script that a command calls, or the name of the function. None if the argument cannot be one.

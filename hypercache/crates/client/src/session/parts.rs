@@ -7,7 +7,7 @@ use hypercache_store::Selected;
 use hypercache_telemetry::{CommandRecord, Peer, TraceContext};
 
 use crate::Slot;
-use crate::profiler::monitors::Monitoring;
+use crate::monitors::Monitoring;
 use crate::pubsub::broker::Subscriptions;
 use crate::pubsub::tracking::Tracked;
 

@@ -29,7 +29,7 @@ fn mrc(context: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         2 => context.registry().find(&args[1]).ok_or(error::UNKNOWN_STORE)?,
         _ => return Err(error::SYNTAX),
     };
-    let prediction = Prediction::of(store, context.registry()).ok_or(SWITCHED_OFF)?;
+    let prediction = context.registry().prediction(store).ok_or(SWITCHED_OFF)?;
     let Prediction { curve, basis, bytes, .. } = &prediction;
     reply.map(10);
     reply.field("store").bulk(store.name());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use hypercache_client::meter;
+use hypercache_client::usage;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Figure;
@@ -131,8 +131,8 @@ fn subjects(diagnoser: &Diagnoser, evidence: &Evidence) -> Vec<(Name, f64)> {
             Measure::PatternAccesses,
             patterns(|it| significant(it.rates[Figure::Reads] + it.rates[Figure::Writes])),
         ),
-        (Measure::ClientCpu, clients(evidence, meter::Measure::Execution, 1e-9)),
-        (Measure::ClientCommands, clients(evidence, meter::Measure::Commands, 1.0)),
+        (Measure::ClientCpu, clients(evidence, usage::Measure::Execution, 1e-9)),
+        (Measure::ClientCommands, clients(evidence, usage::Measure::Commands, 1.0)),
         (Measure::QueueDepth, diagnoser.queue_summary().depths.iter().map(queue).collect()),
     ];
     let top = measures.into_iter().flat_map(|(measure, mut values)| {
@@ -149,11 +149,11 @@ fn significant(per_second: f64) -> f64 {
 }
 
 /// By name, or by host if a client has none.
-fn clients(evidence: &Evidence, measure: meter::Measure, scale: f64) -> Vec<(Subject, f64)> {
+fn clients(evidence: &Evidence, measure: usage::Measure, scale: f64) -> Vec<(Subject, f64)> {
     let mut sums = BTreeMap::new();
     for (owner, account) in &evidence.clients {
         let subject = Subject::new(Class::Public, None, owner.label());
-        if significant(account.rates[meter::Measure::Commands as usize]) > 0.0 {
+        if significant(account.rates[usage::Measure::Commands as usize]) > 0.0 {
             *sums.entry(subject).or_default() += account.rates[measure as usize] * scale;
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use hypercache_client::meter::Measure;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_config::human::{count, duration, percent};
 

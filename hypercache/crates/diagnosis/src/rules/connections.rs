@@ -1,7 +1,7 @@
 //! Findings about what connections hold: the connection limit, a pause, and `MONITOR`.
 
 use hypercache_client::failures::PAUSE_SECONDS_MAX;
-use hypercache_client::meter::Measure;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::Owner;
 use hypercache_config::human::{count, duration};
 

@@ -1,6 +1,6 @@
 //! Each rule fires for its incident, and not for the healthy situation that resembles it.
 
-use hypercache_client::meter::Measure;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::Missing;
 use hypercache_store::prefixes::{Figure, Trend};

@@ -1,8 +1,8 @@
 //! The rules on a node's vitals fire for their incidents, and not for the healthy situations that resemble them.
 
-use hypercache_client::meter::Measure;
 use hypercache_client::pause::PauseStatus;
 use hypercache_client::profiler::stalls::Stall;
+use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::{Absence, Missing};
 

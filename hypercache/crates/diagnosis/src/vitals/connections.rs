@@ -148,7 +148,7 @@ fn largest(clients: &Clients, amount: fn(&Holder) -> usize) -> Vec<(IpAddr, Hold
     let mut hosts: Vec<_> = hosts.into_iter().collect();
     hosts.sort_by_key(|(_, (holder, ..))| Reverse(amount(holder)));
     let described = hosts.into_iter().take(HOSTS_MAX).map(|(host, (holder, _, example))| {
-        (host, Holder { owner: Owner { host: host.to_string(), ..Owner::of(&example) }, ..holder })
+        (host, Holder { owner: Owner { host: host.to_string(), ..example.owner() }, ..holder })
     });
     described.collect()
 }

@@ -48,7 +48,7 @@ impl Subscribers {
             let limit = client.output_limit();
             let limits = [limit.soft_bytes, limit.hard_bytes].into_iter().filter(|it| *it > 0);
             Laggard {
-                owner: Owner { host: client.host().to_string(), ..Owner::of(client) },
+                owner: Owner { host: client.host().to_string(), ..client.owner() },
                 bytes: waiting_bytes(client),
                 limit_bytes: limits.min().unwrap_or(0),
                 ..Laggard::default()

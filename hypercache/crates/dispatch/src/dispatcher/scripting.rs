@@ -227,8 +227,7 @@ impl Dispatch {
         if is_new {
             self.node
                 .clients
-                .failures()
-                .note(&host.session.client, Occurrence::new(Class::NewScript, "new_script"));
+                .note_failure(&host.session.client, Occurrence::new(Class::NewScript, "new_script"));
         }
         if let Some(router) = &self.node.router {
             // An `EVAL` of a known script also counts as a use of the script's source.

@@ -3,8 +3,8 @@
 
 use std::borrow::Cow;
 
-use hypercache_client::Session;
-use hypercache_client::failures::{Class, Failures, Occurrence};
+use hypercache_client::failures::{Class, Occurrence};
+use hypercache_client::{Clients, Session};
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Run};
 use hypercache_command::{Command, ReplyError};
@@ -38,7 +38,7 @@ const MESSAGES: [&str; 15] = [
 /// Records an error reply in the table of failures. Returns whether the error is certainly a failure.
 #[cold]
 pub(super) fn note(
-    failures: &Failures,
+    clients: &Clients,
     (command, args): (&Command, Arguments<'_>),
     error: &ReplyError,
     session: &Session,
@@ -59,11 +59,11 @@ pub(super) fn note(
         || command.container.unwrap_or(command.spec).flags.has(Flags::PROBE);
     let is_failure = !session.may_wait() || fault::is_server_side(error) || !is_probe;
     if is_failure {
-        failures.note(&session.client, occurrence);
+        clients.note_failure(&session.client, occurrence);
     } else if name != "CLIENT SETINFO" {
         // A pooled connection that is never used sends nothing after its handshake.
         let is_handshake = matches!(first_word, "CLIENT" | "HELLO") && reason != "NOAUTH";
-        failures.note_probe(&session.client, (command.id, !is_handshake), occurrence);
+        clients.note_probe(&session.client, (command.id, !is_handshake), occurrence);
     }
     is_failure
 }

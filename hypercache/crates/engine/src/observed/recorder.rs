@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use hypercache_client::Session;
-use hypercache_client::activity::{Event, Measure, Source, Stream};
+use hypercache_client::activity::{Event, Measure, Stream};
 use hypercache_client::deferred::{Deferred, Excerpt, Nested, Observation, SavedArgs, Stage};
 use hypercache_client::profiler::command_log::excerpt;
 use hypercache_client::profiler::{Measured, Profiler, script_name};
@@ -206,7 +206,7 @@ impl Recorder<'_> {
         let (observed, saved) = &deferred.commands[rand::random_range(..deferred.commands.len())];
         let key = Arguments::saved(saved, deferred.args.view()).key(observed.command);
         let key = key.filter(|_| observed.stage != Stage::Refused);
-        let source = Source::of(&session.client, Some(observed.command));
+        let source = session.client.source(Some(observed.command));
         self.profiler.costs.add_event(source, (observed.store.into(), key), event);
     }
 
@@ -273,17 +273,13 @@ impl Recorder<'_> {
     ) {
         session.client.meter.failed();
         if let Some(clients) = self.profiler.costs.clients()
-            && failure::note(clients.failures(), (command, args), error, session)
+            && failure::note(clients, (command, args), error, session)
             && let Some(weight) = Stream::Failures.sample(0, 1.0, session.now())
         {
             // A client without access to a key must not teach the store new patterns.
             let key = args.key(command).filter(|_| !refused || error.code() == "OOM");
             let event = Event { amounts: &[(Measure::Errors, 1.0)], weight };
-            self.profiler.costs.add_event(
-                Source::of(&session.client, Some(command)),
-                (session.store, key),
-                event,
-            );
+            self.profiler.costs.add_event(session.client.source(Some(command)), (session.store, key), event);
         }
         self.telemetry.meters().error(command.id, error.code(), fault::of(command, error));
         if refused {

@@ -95,6 +95,6 @@ impl Drop for Closing {
         if self.end_reason == EndReason::QueryBuffer || LOSSES.contains(&self.end_reason.label()) {
             self.log_exceeded_limit();
         }
-        self.registration.failures().note_end(client, self.end_reason.label());
+        self.registration.clients().note_end(client, self.end_reason.label());
     }
 }

@@ -10,17 +10,16 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use hypercache_data::keyspace::biggest::BYTES_MIN;
+use hypercache_data::keyspace::compression::Trial;
 use hypercache_data::keyspace::entry::{Entry, UnixMillis};
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::keyspace::{Census, Keyspace};
 use hypercache_data::value::view::TYPE_NAMES;
 use hypercache_system::background::Yielder;
 
-use crate::compression::Trial;
 use crate::prefixes::classifier::Classifier;
 use crate::prefixes::vocabulary::Origin;
-use crate::prefixes::{Figure, Figures, Wave};
-use crate::{Registry, Store};
+use crate::prefixes::{Figure, Figures, Prefixes, Settings, Wave};
 
 /// A client waits for a census of up to this many keys.
 pub(super) const ON_DEMAND_KEYS_MAX: usize = 20_000;
@@ -45,6 +44,25 @@ const BIG_KEYS: usize = 8;
 /// Expiries are counted for this many seconds ahead.
 const HORIZON_SECONDS: usize = 310;
 const WAVE_SECONDS: usize = 10;
+
+/// A store, as a census sees it.
+pub trait Measurable {
+    fn keyspace(&self) -> &Keyspace;
+
+    /// Whether this node leads the shard's keys.
+    fn leads(&self, shard: usize) -> bool;
+
+    /// Changes when the store is dropped, because its slot may then hold another store.
+    fn incarnation(&self) -> u32;
+
+    /// Whether the store can evict `key` even if the key has no TTL.
+    fn evicts_without_ttl(&self, key: &[u8]) -> bool;
+
+    fn compression_trial(&self) -> Option<Arc<Trial>>;
+
+    /// The sizes of the shards that this node leads.
+    fn own_census(&self) -> Census;
+}
 
 /// The stored keys of one pattern.
 #[derive(Debug, Default)]
@@ -104,12 +122,18 @@ impl Schedule {
     }
 
     /// Takes a census if one is due.
-    pub(super) fn refresh(&mut self, store: &Store, registry: &Registry, now: UnixMillis) {
-        let (prefixes, settings) = (store.prefixes(), registry.prefix_settings());
+    pub(super) fn refresh(
+        &mut self,
+        prefixes: &Prefixes,
+        store: &dyn Measurable,
+        settings: &Settings,
+        now: UnixMillis,
+    ) {
         if settings.samples() == 0 {
             return;
         }
-        let (selected, sizes) = (store.selected(), registry.own_census(store));
+        let incarnation = store.incarnation();
+        let sizes = store.own_census();
         let (writes, is_new) =
             prefixes.with_table(settings, |table| (table.writes(), table.measured.is_none()));
         let (fingerprint, elapsed) =
@@ -127,11 +151,11 @@ impl Schedule {
         let classifier = prefixes.with_table(settings, |table| table.classifier.clone());
         let (version, sample) = (classifier.vocabulary.version(), SAMPLE_MIN << self.doublings);
         let share = sample as f64 / sizes.keys.max(1) as f64;
-        let Some(mut count) = Count::take(store, registry, classifier, share, now) else { return };
+        let Some(mut count) = Count::take(store, classifier, share, now) else { return };
         let has_learned = count.classifier.vocabulary.version() != version;
         if has_learned {
             // The first keys were classified with an older vocabulary.
-            let Some(again) = Count::take(store, registry, count.classifier, share, now) else { return };
+            let Some(again) = Count::take(store, count.classifier, share, now) else { return };
             count = again;
         }
         if let Some(trial) = &fingerprint.3 {
@@ -146,7 +170,7 @@ impl Schedule {
         let visited = sample.min(sizes.keys) * if has_learned { 2 } else { 1 };
         (self.fingerprint, self.taken) = (fingerprint, now);
         self.pause_ms = PAUSE_MIN_MS.max((visited / KEYS_PER_MS) as u64);
-        if store.selected() == selected {
+        if store.incarnation() == incarnation {
             prefixes.with_table(settings, |table| {
                 if number < table.census {
                     return;
@@ -189,16 +213,10 @@ struct Count {
 
 impl Count {
     /// Visits `share` of the keys. Returns none if a shard stays locked.
-    fn take(
-        store: &Store,
-        registry: &Registry,
-        classifier: Classifier,
-        share: f64,
-        now: UnixMillis,
-    ) -> Option<Self> {
+    fn take(store: &dyn Measurable, classifier: Classifier, share: f64, now: UnixMillis) -> Option<Self> {
         let (mut count, mut yielder) = (Self { classifier, ..Self::default() }, Yielder::begin());
         let keyspace = store.keyspace();
-        for at in (0..keyspace.shards()).filter(|at| registry.leads(store, *at)) {
+        for at in (0..keyspace.shards()).filter(|at| store.leads(*at)) {
             let sizes = keyspace.census_of(at);
             if sizes.keys == 0 {
                 continue;

@@ -1,7 +1,11 @@
 //! Patterns are discovered, bounded and stable, and the census is accurate.
 
-use hypercache_config::Config;
+use std::sync::Arc;
+
+use hypercache_data::keyspace::compression::Trial;
 use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::keyspace::setup::Setup;
+use hypercache_data::keyspace::{Census, Keyspace};
 use hypercache_data::value::split_mix;
 use hypercache_data::value::string::Str;
 use proptest::prelude::*;
@@ -26,22 +30,46 @@ fn name(random: &mut u64) -> String {
 }
 
 struct Bench {
-    registry: Registry,
+    keyspace: Keyspace,
+    prefixes: Prefixes,
+    settings: Settings,
     now: UnixMillis,
+}
+
+impl Measurable for Bench {
+    fn keyspace(&self) -> &Keyspace {
+        &self.keyspace
+    }
+
+    fn leads(&self, _: usize) -> bool {
+        true
+    }
+
+    fn incarnation(&self) -> u32 {
+        1
+    }
+
+    fn evicts_without_ttl(&self, _: &[u8]) -> bool {
+        false
+    }
+
+    fn compression_trial(&self) -> Option<Arc<Trial>> {
+        None
+    }
+
+    fn own_census(&self) -> Census {
+        self.keyspace.census()
+    }
 }
 
 impl Bench {
     fn new() -> Self {
-        let config = Config::default();
-        Self { registry: Registry::new(&config.stores, &config.cache, HashSeed(5)), now: NOW }
-    }
-
-    fn store(&self) -> &Store {
-        self.registry.get(0).unwrap()
+        let keyspace = Keyspace::new(64, Setup::plain(HashSeed(5)));
+        Self { keyspace, prefixes: Prefixes::default(), settings: Settings::default(), now: NOW }
     }
 
     fn set(&self, key: &str, bytes: usize, deadline: Option<UnixMillis>) {
-        let keyspace = self.store().keyspace();
+        let keyspace = &self.keyspace;
         let key = keyspace.hashed(key.as_bytes());
         keyspace.lock(keyspace.shard_of(key.hash)).set(
             key,
@@ -55,16 +83,16 @@ impl Bench {
         let amounts = &[(Figure::Reads, 1.0)];
         let access = Access::default();
         let sample = Sample { key: key.as_bytes(), amounts, weight: 1.0, group: 1, now: self.now, access };
-        self.store().prefixes().add(self.registry.prefix_settings(), sample);
+        self.prefixes.add(&self.settings, sample);
     }
 
     fn pass(&mut self, seconds: u64) {
         self.now += seconds * 1000;
-        tick(self.store(), &self.registry, self.now);
+        self.prefixes.tick(self, &self.settings, self.now);
     }
 
     fn rows(&self) -> std::collections::BTreeMap<String, Row> {
-        let rows = self.store().prefixes().snapshot(self.registry.prefix_settings()).rows;
+        let rows = self.prefixes.snapshot(&self.settings).rows;
         rows.into_iter().map(|(pattern, row)| (pattern.into(), row)).collect()
     }
 
@@ -275,15 +303,15 @@ fn the_vocabulary_is_bounded_whatever_the_keys_are() {
 #[test]
 fn pinned_patterns_win_and_replace_others_in_a_full_list() {
     let mut bench = Bench::new();
-    let settings = bench.registry.prefix_settings();
+    let settings = &bench.settings;
     settings.set_patterns_max(2);
     ["a:1", "a:2", "a:3", "b:1", "b:2", "c:1"].into_iter().for_each(|key| bench.set(key, 10, None));
     bench.pass(1);
     assert_eq!(bench.values(Figure::Keys), expected(&[("a:*", 3), ("b:*", 2), (OTHER, 1)]));
-    bench.registry.prefix_settings().pin(vec!["[bc]:1".into()]);
+    bench.settings.pin(vec!["[bc]:1".into()]);
     bench.pass(3);
     assert_eq!(bench.values(Figure::Keys), expected(&[("[bc]:1", 2), ("a:*", 3), (OTHER, 1)]));
-    bench.registry.prefix_settings().pin(Vec::new());
+    bench.settings.pin(Vec::new());
     bench.pass(3);
     assert_eq!(bench.values(Figure::Keys), expected(&[("a:*", 3), ("b:*", 2), (OTHER, 1)]));
 }
@@ -307,7 +335,7 @@ fn a_sampled_census_is_within_five_percent_and_adds_up() {
     );
     assert_eq!(rows["large:*"].figures[Figure::Keys], Estimate { value: 30.0, variance: 0.0 });
     let memory: f64 = rows.values().map(|row| row.figures[Figure::Memory].value).sum();
-    assert!((memory / bench.store().census().total_bytes() as f64 - 1.0).abs() < 0.01, "{memory}");
+    assert!((memory / bench.keyspace.census().total_bytes() as f64 - 1.0).abs() < 0.01, "{memory}");
 }
 
 #[test]
@@ -331,7 +359,7 @@ fn a_client_takes_its_own_census_while_another_is_in_progress() {
     bench.set("user:1", 10, None);
     bench.pass(1);
     bench.set("user:2", 10, None);
-    let _in_progress = bench.store().prefixes().schedule.lock();
-    refresh_if_small(bench.store(), &bench.registry, bench.now);
+    let _in_progress = bench.prefixes.schedule.lock();
+    bench.prefixes.refresh_if_small(&bench, &bench.settings, bench.now);
     assert_eq!(bench.values(Figure::Keys).iter().map(|(_, keys)| keys).sum::<u64>(), 2);
 }

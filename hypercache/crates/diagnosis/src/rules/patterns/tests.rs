@@ -127,7 +127,7 @@ impl World {
             self.second += 1;
             let store = self.registry.get(0).unwrap();
             store.keyspace().lock(0).sweep(self.now(), u64::MAX);
-            prefixes::tick(store, &self.registry, self.now());
+            self.registry.tick_patterns(store, self.now());
             for finding in if self.second.is_multiple_of(2) { judge(&self.nodes()) } else { Vec::new() } {
                 let Culprit::Pattern(_, pattern) = &finding.culprit else { panic!("{finding:?}") };
                 let name = format!("{} {pattern}", finding.kind.name());

@@ -108,20 +108,20 @@ impl Monitors {
 /// Registers a client as a monitor until it is dropped.
 #[derive(Debug)]
 pub struct Monitoring {
-    profiler: Arc<crate::profiler::Profiler>,
+    monitors: Arc<Monitors>,
     client: Arc<Client>,
 }
 
 impl Monitoring {
-    pub fn begin(profiler: &Arc<crate::profiler::Profiler>, client: &Arc<Client>) -> Self {
-        profiler.monitors.add(client);
-        Self { profiler: Arc::clone(profiler), client: Arc::clone(client) }
+    pub fn begin(monitors: &Arc<Monitors>, client: &Arc<Client>) -> Self {
+        monitors.add(client);
+        Self { monitors: Arc::clone(monitors), client: Arc::clone(client) }
     }
 }
 
 impl Drop for Monitoring {
     fn drop(&mut self) {
-        self.profiler.monitors.remove(&self.client);
+        self.monitors.remove(&self.client);
     }
 }
 
