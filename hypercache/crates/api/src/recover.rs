@@ -2,9 +2,9 @@
 
 use axum::Json;
 use axum::http::HeaderMap;
+use hypercache_cluster::ClusterMap;
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::metadata::Change;
-use hypercache_cluster::{ClusterMap, features};
 use hypercache_http::context::Context;
 use hypercache_http::problem::Problem;
 use hypercache_openapi::errors::{Conflict, Unavailable};
@@ -37,13 +37,7 @@ pub async fn post(context: Context<RecoverQuery>, headers: HeaderMap) -> Result<
             "this can lose acknowledged writes; confirm with accept_data_loss=true",
         ));
     }
-    let metadata = cluster.status().metadata;
-    if metadata.feature_level < features::RECOVERY {
-        let detail =
-            "not every member has been upgraded; remove a lost node with `hypercache cluster remove --force`";
-        return Err(Problem::conflict("NOT_CHANGED", detail));
-    }
-    let partitions = select(&metadata.map, query.partitions.as_deref())?;
+    let partitions = select(&cluster.status().metadata.map, query.partitions.as_deref())?;
     let names: Vec<String> = partitions.iter().map(|(id, _)| id.to_string()).collect();
     // Commit even an empty list, so that a node without a quorum cannot report success from an old map.
     members::decide(cluster, Change::AcceptLoss { partitions }, "").await?;

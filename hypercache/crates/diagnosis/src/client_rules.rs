@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_client::rules::{ActiveRule, Counts, InvalidRule, Rule};
-use hypercache_cluster::features::{self, Level};
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -35,7 +34,6 @@ pub const RESTRICTED: &str = "a rule applies to all users and keys, so RULE need
 
 impl Entry for Rule {
     const SETTING: &str = "client-rules";
-    const LEVEL: Level = features::CLIENT_RULES;
 
     fn until(&self) -> UnixMillis {
         self.until
@@ -48,8 +46,6 @@ pub enum RuleError {
     Invalid(#[from] InvalidRule),
     #[error("{ENTRIES_MAX} rules exist already; delete one with RULE DEL")]
     TooMany,
-    #[error("rules cannot be used until all nodes are upgraded")]
-    Outdated,
     #[error("the change is not confirmed: {0}")]
     Unconfirmed(ProposeError),
     #[error("the change is in force, but a restart would undo it, because {FILE} could not be written: {0}")]
@@ -60,7 +56,6 @@ impl From<EditError> for RuleError {
     fn from(error: EditError) -> Self {
         match error {
             EditError::TooMany => Self::TooMany,
-            EditError::Outdated => Self::Outdated,
             EditError::Unconfirmed(error) => Self::Unconfirmed(error),
         }
     }

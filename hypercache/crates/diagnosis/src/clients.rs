@@ -24,7 +24,7 @@ const GROUPINGS: [(&str, Table, Parts); 6] = [
     ("script", Table::Scripts, [false, false, false, false, true]),
 ];
 
-/// A table of the ledger. Older nodes always reply with their clients.
+/// A table of the ledger.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum Table {
     #[default]
@@ -43,7 +43,6 @@ pub struct Request {
     /// An index into `GROUPINGS`.
     #[serde(skip)]
     grouping: usize,
-    #[serde(default)]
     table: Table,
 }
 

@@ -49,7 +49,6 @@ pub struct Request {
     /// The period of the changes to list. Only a client's request has one.
     changes: Option<Period>,
     /// Whether the client gave no baseline.
-    #[serde(default)]
     has_default_baseline: bool,
 }
 

@@ -1,31 +1,27 @@
 //! What a node reports about the value compression of a store.
 
 use hypercache_config::ValueCompression;
-use hypercache_store::{Registry, Store};
+use hypercache_store::Store;
 use serde::{Deserialize, Serialize};
 
 use crate::Document;
 use crate::document::Field;
 
-/// The figures include replicas. A node of an older build sends none of them.
+/// The figures include replicas.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Compression {
     /// Whether the setting is `no`.
     pub is_off: bool,
-    /// Whether a node of the cluster has yet to be upgraded.
-    pub is_unsupported: bool,
     pub saved_bytes: u64,
     pub estimated_saved_bytes: u64,
     pub cpu_seconds: f64,
 }
 
 impl Compression {
-    pub(super) fn of(store: &Store, registry: &Registry) -> Self {
-        let (stats, mode) = (store.compression_stats(), registry.compression_mode(store));
+    pub(super) fn of(store: &Store) -> Self {
+        let stats = store.compression_stats();
         Self {
-            is_off: mode == Some(ValueCompression::No),
-            is_unsupported: mode.is_none(),
+            is_off: store.rules().value_compression == ValueCompression::No,
             saved_bytes: stats.saved_bytes(),
             estimated_saved_bytes: stats.estimated_saved_bytes,
             cpu_seconds: stats.operations().iter().map(|(.., seconds)| seconds).sum(),
@@ -34,7 +30,7 @@ impl Compression {
 
     /// The memory that compression will free before the store is full.
     pub(super) fn pending_bytes(&self) -> f64 {
-        if self.is_off || self.is_unsupported { 0.0 } else { self.estimated_saved_bytes as f64 }
+        if self.is_off { 0.0 } else { self.estimated_saved_bytes as f64 }
     }
 
     /// Adds another node's figures.

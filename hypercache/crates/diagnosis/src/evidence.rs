@@ -33,9 +33,6 @@ use crate::vitals::Vitals;
 const TRACES_MAX: usize = 64;
 /// No trace is offered for an older slow log entry.
 const TRACE_AGE_MS: u64 = 60_000;
-/// The advice for a node of an older release, which does not report which memory limit applies.
-pub(super) const UNKNOWN_REMEDY: &str =
-    "Raise the store's max_memory, maxmemory or the container's limit, whichever is the lowest";
 
 /// One node's evidence. Fields that another version lacks are empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -65,13 +62,12 @@ pub struct Evidence {
     /// The free bytes in partly used pages, if they cause the pressure.
     pub(super) fragmented_bytes: Option<u64>,
     /// How to raise the process's memory limit.
-    pub(super) memory_remedy: Option<String>,
+    pub(super) memory_remedy: String,
     /// The newest first.
     pub(super) traces: Vec<Trace>,
     pub(super) changes: Vec<Change>,
     pub(super) mutes: Vec<Mute>,
     pub(super) rules: Vec<hypercache_client::rules::Report>,
-    /// None if the node's build cannot compare periods.
     #[serde(deserialize_with = "if_understood")]
     pub(super) recent: Option<Recent>,
 }
@@ -82,7 +78,7 @@ pub(super) struct StoreEvidence {
     pub name: String,
     /// Whether its policy can evict keys that have no TTL.
     pub evicts_any_key: bool,
-    /// Whether `no_evict_prefixes` would have an effect. False from an older build.
+    /// Whether `no_evict_prefixes` would have an effect.
     pub can_protect: bool,
     /// Whether a cluster spreads its keys over the nodes.
     pub is_sharded: bool,
@@ -94,7 +90,7 @@ pub(super) struct StoreEvidence {
     /// Whether the limit that was reached is the process's, rather than a data limit.
     pub is_at_process_limit: bool,
     /// How to raise the memory limit that constrains the store.
-    pub memory_remedy: Option<String>,
+    pub memory_remedy: String,
     /// The predicted hit ratios at 1, 2 and 4 times the limit.
     pub predictions: Option<[f64; 3]>,
     pub hot_keys: HotKeys,
@@ -114,7 +110,6 @@ pub(super) struct Stampede {
     pub clients: u32,
     pub seconds_ago: u64,
     /// Whether the key was deleted or evicted, rather than expired.
-    #[serde(default)]
     pub was_removed: bool,
 }
 
@@ -157,7 +152,6 @@ pub(super) struct Replica {
 pub(super) struct Trace {
     pub id: String,
     pub client_name: String,
-    #[serde(default)]
     pub host: String,
     pub command: String,
     pub first_argument: Box<[u8]>,
@@ -170,7 +164,7 @@ impl Evidence {
     /// period.
     pub(super) fn remedy(&self, store: Option<&str>) -> &str {
         let part = self.stores.iter().find(|it| Some(it.name.as_str()) == store);
-        part.map_or(&self.memory_remedy, |it| &it.memory_remedy).as_deref().unwrap_or(UNKNOWN_REMEDY)
+        part.map_or(&self.memory_remedy, |it| &it.memory_remedy)
     }
 }
 
@@ -186,7 +180,7 @@ impl Diagnoser {
             vitals: self.vitals(),
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
             fragmented_bytes: sources.registry.fragmented_bytes(),
-            memory_remedy: Some(sources.registry.pressure().limit().remedy()),
+            memory_remedy: sources.registry.pressure().limit().remedy(),
             queues: self.queue_summary().evidence.clone(),
             traces: self.traces(now),
             changes: self.changes(),
@@ -250,7 +244,7 @@ impl Diagnoser {
             limit_bytes: (basis != Basis::UsedBytes).then_some(limit),
             rejects_writes: census.keys > 0 && !store.may_evict() && registry.limit_reached(store).is_some(),
             is_at_process_limit: registry.pressure_limit().is_some(),
-            memory_remedy: Some(registry.remedy(store, registry.binding_limit(store))),
+            memory_remedy: registry.remedy(store, registry.binding_limit(store)),
             predictions: registry.prediction(store).and_then(predict),
             hot_keys: readings.hot_keys.get(&name).cloned().unwrap_or_default(),
             big_keys: snapshot
@@ -260,7 +254,7 @@ impl Diagnoser {
                 .collect(),
             stampedes: stampedes.collect(),
             conflicts: conflicts.collect(),
-            compression: Compression::of(store, registry),
+            compression: Compression::of(store),
             protection: Protection::of(store, registry),
             name,
         }

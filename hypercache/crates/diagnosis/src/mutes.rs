@@ -3,8 +3,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hypercache_cluster::features::Level;
-use hypercache_cluster::metadata::shared::settings;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::clock::unix_millis;
@@ -33,7 +31,6 @@ pub struct Mute {
 
 impl Entry for Mute {
     const SETTING: &str = "diagnose-mutes";
-    const LEVEL: Level = settings::LEVEL;
 
     fn until(&self) -> UnixMillis {
         self.until
@@ -75,8 +72,6 @@ pub enum MuteError {
     Duration,
     #[error("{ENTRIES_MAX} findings are muted already; unmute one, or mute a whole kind with the culprit *")]
     TooMany,
-    #[error("findings cannot be muted until all nodes are upgraded")]
-    Outdated,
     #[error("the change is not confirmed: {0}")]
     Unconfirmed(ProposeError),
 }
@@ -85,7 +80,6 @@ impl From<EditError> for MuteError {
     fn from(error: EditError) -> Self {
         match error {
             EditError::TooMany => Self::TooMany,
-            EditError::Outdated => Self::Outdated,
             EditError::Unconfirmed(error) => Self::Unconfirmed(error),
         }
     }

@@ -84,9 +84,7 @@ struct Encoded {
     figures: Vec<[f64; 3]>,
     trends: Vec<Option<EncodedTrend>>,
     /// The slopes of each trend that `EncodedTrend` has no room for.
-    #[serde(default)]
     more_slopes: Vec<[[f64; 3]; 2]>,
-    #[serde(default)]
     profile: Profile,
 }
 
@@ -240,7 +238,6 @@ pub struct Part {
     age_seconds: f64,
     patterns_max: usize,
     /// By store.
-    #[serde(default)]
     compression: Vec<(String, Compression)>,
 }
 
@@ -280,7 +277,7 @@ impl Query for Request {
             let age = snapshot.measured.map_or(0, |measured| now.saturating_sub(measured));
             part.age_seconds = part.age_seconds.max(age as f64 / 1e3);
             part.patterns.extend(diagnosis.patterns(store, &snapshot, now));
-            part.compression.push((store.name(), Compression::of(store, registry)));
+            part.compression.push((store.name(), Compression::of(store)));
         }
         Ok(part)
     }
@@ -351,22 +348,17 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_from_an_older_build_keeps_its_figures_and_has_no_role() {
-        let older = serde_json::json!({
+    fn a_pattern_keeps_its_form_between_nodes() {
+        let sent = serde_json::json!({
             "store": "a", "text": "session:*", "label": null, "is_pinned": false, "seconds": 60.0,
             "figures": vec![[7.0, 0.0, 1.0]; 16], "trends": [[24.0, [1.0, 2.0, 3.0], [4.0, 5.0, 6.0]], null, null],
+            "more_slopes": [[[7.0, 8.0, 9.0], [1.0, 1.0, 1.0]]], "profile": {},
         });
-        let pattern: Pattern = serde_json::from_value(older.clone()).unwrap();
-        assert_eq!((merge([&pattern].into_iter())[0].role, pattern.value(Figure::Cpu)), (Role::Unknown, 7.0));
+        let pattern: Pattern = serde_json::from_value(sent.clone()).unwrap();
+        assert_eq!(pattern.value(Figure::Cpu), 7.0);
         let again = serde_json::to_value(pattern).unwrap();
-        assert_eq!(again["trends"], older["trends"]);
-        assert_eq!(again["figures"].as_array().unwrap()[..16], older["figures"].as_array().unwrap()[..]);
-    }
-
-    #[test]
-    fn the_report_of_an_older_build_has_no_compression() {
-        let older = serde_json::json!({ "patterns": [], "age_seconds": 1.0, "patterns_max": 64 });
-        assert!(serde_json::from_value::<Part>(older).unwrap().compression.is_empty());
+        assert_eq!((&again["trends"], &again["more_slopes"]), (&sent["trends"], &sent["more_slopes"]));
+        assert_eq!(again["figures"].as_array().unwrap()[..16], sent["figures"].as_array().unwrap()[..]);
     }
 
     #[test]

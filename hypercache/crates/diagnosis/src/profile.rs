@@ -7,11 +7,11 @@ use hypercache_store::prefixes;
 use hypercache_store::prefixes::{Onsets, Row, WriteCounts};
 use serde::{Deserialize, Serialize};
 
-/// Mirrors `prefixes::Behavior`, which documents the fields. A node of an older build sends no profile.
+/// Mirrors `prefixes::Behavior`, which documents the fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Profile {
-    /// The node's time; 0 for an older build.
+    /// The node's time.
     pub now: UnixMillis,
     pub pinned_role: Option<String>,
     /// When the store was last flushed.
@@ -58,9 +58,7 @@ pub(super) struct Shift {
     pub since: UnixMillis,
     pub before: f64,
     pub now: f64,
-    /// None from an older build.
-    #[serde(default)]
-    pub mean: Option<f64>,
+    pub mean: f64,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -126,9 +124,9 @@ impl Profile {
                 keys_before: it.keys_before,
             })
         };
-        let [hit_ratio_shift, traffic_shift, size_shift, ttl_shift] = behavior.shifts().map(|it| {
-            it.map(|it| Shift { since: it.since, before: it.before, now: it.now, mean: Some(it.mean) })
-        });
+        let [hit_ratio_shift, traffic_shift, size_shift, ttl_shift] = behavior
+            .shifts()
+            .map(|it| it.map(|it| Shift { since: it.since, before: it.before, now: it.now, mean: it.mean }));
         let writers = behavior.writers.top.iter().map(|(writer, counts)| Writer {
             name: CLIENTS.name(writer.name).map(|name| name.to_string()),
             host: writer.host.to_canonical().to_string(),

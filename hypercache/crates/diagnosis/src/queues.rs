@@ -101,7 +101,6 @@ pub struct Group {
     /// A lower bound of the entries that were trimmed before it read them.
     pub lost: u64,
     /// The highest delivery count among its first 256 pending entries.
-    #[serde(default)]
     pub max_deliveries: u64,
 }
 

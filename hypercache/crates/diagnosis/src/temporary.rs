@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use hypercache_cluster::Cluster;
-use hypercache_cluster::features::Level;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -20,8 +19,6 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) trait Entry: Clone + Serialize + DeserializeOwned {
     /// The name of the list among the cluster's settings.
     const SETTING: &str;
-    /// The feature level at which every node understands the list.
-    const LEVEL: Level;
 
     /// When the entry ends.
     fn until(&self) -> UnixMillis;
@@ -30,8 +27,6 @@ pub(super) trait Entry: Clone + Serialize + DeserializeOwned {
 #[derive(Debug)]
 pub(super) enum EditError {
     TooMany,
-    /// The cluster's feature level is too low.
-    Outdated,
     Unconfirmed(ProposeError),
 }
 
@@ -67,9 +62,6 @@ impl<T: Entry> List<T> {
         let Some(cluster) = cluster else {
             return apply(&mut self.0.lock(), is_replaced, new, unix_millis());
         };
-        if cluster.metadata_updates().borrow().feature_level < T::LEVEL {
-            return Err(EditError::Outdated);
-        }
         let mut outcome = Ok(false);
         let update = |metadata: &ClusterMetadata| {
             let mut entries = stored(metadata);

@@ -7,7 +7,6 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use hypercache_backup as backup;
 use hypercache_backup::rpc;
-use hypercache_cluster::features;
 use hypercache_cluster::survey::Query as _;
 use hypercache_config::PlacementGroup;
 use hypercache_http::context::{Context, NoQuery};
@@ -68,10 +67,6 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
     if let Some(cluster) = &state.cluster {
         let forwarded = state.settings.request_limits(true).bulk_bytes;
         inventory.max_value_bytes = forwarded.min(FORWARDED_BYTES_MAX - RESERVED_BYTES) as u64;
-        let level = cluster.metadata_updates().borrow().feature_level;
-        inventory.accepts_parts = level >= features::MEMORY_LIMITS;
-        inventory.can_compress = level >= features::VALUE_COMPRESSION;
-        inventory.can_search = level >= features::SEARCH;
         let capacity = backup::capacity(cluster, &state.registry).await.map_err(unavailable)?;
         (inventory.replicas, inventory.nodes) = (capacity.replicas, capacity.nodes);
     }

@@ -1,7 +1,6 @@
 //! What `cluster leave` checks besides the partitions: the node's vote, and how many nodes remain.
 
 use hypercache_cluster::controller::keeps_draining_voter;
-use hypercache_cluster::features;
 use serde_json::Value;
 
 use crate::json::list;
@@ -21,9 +20,7 @@ pub(super) fn needs_vote(status: &Value, name: &str) -> bool {
     let has_role = |node: &Value| {
         node["name"] == name && node["standing"] != "down" && (node["votes"] == true || node["leads"] == true)
     };
-    // A Raft leader of an earlier release takes no vote away.
-    let loses_role = !keeps_draining_voter(nodes(status).filter(stays).count())
-        && status["feature_level"].as_u64() >= Some(features::SAFEGUARDS.into());
+    let loses_role = !keeps_draining_voter(nodes(status).filter(stays).count());
     !has_quorum || loses_role && nodes(status).any(has_role)
 }
 

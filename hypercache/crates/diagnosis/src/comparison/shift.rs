@@ -57,7 +57,6 @@ pub(crate) struct Shift {
     pub flows: Vec<Contribution>,
     pub split: Option<Split>,
     /// Parts that do not overlap, the largest first.
-    #[serde(default)]
     pub rows: Vec<Row>,
 }
 

@@ -44,7 +44,6 @@ pub(crate) struct Recent {
     pub latest: Frame,
     pub lately: Frame,
     /// The activity in the short baseline, and before the current findings.
-    #[serde(default)]
     pub baselines: Vec<Frame>,
 }
 

@@ -5,13 +5,13 @@
 //! over. This needs no quorum, so each side of a network partition has an evaluator. When two evaluators meet, the one
 //! with the lower name continues.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use hypercache_cluster::Cluster;
-use hypercache_cluster::survey::{Absence, Query, Scope};
+use hypercache_cluster::survey::{Query, Scope};
 use serde::{Deserialize, Serialize};
 
 use crate::history::journal::Page;
@@ -27,9 +27,6 @@ pub(super) struct Role {
     pub is_evaluator: bool,
     /// The last heartbeat of another evaluator.
     heard: Option<Instant>,
-    /// The nodes that do not support the query. Such a node is not asked again until it sends the query itself, after
-    /// an upgrade.
-    outdated: BTreeSet<String>,
 }
 
 impl Role {
@@ -63,7 +60,6 @@ impl Query for Exchange {
 
     fn answer(&self, recording: &Recording) -> Result<Reply, String> {
         let mut role = recording.role.lock();
-        role.outdated.remove(&self.node);
         if !role.is_running {
             return Err("starting or stopping".to_owned());
         }
@@ -102,11 +98,8 @@ impl Peers {
         cluster: &Cluster,
         mut nodes: Vec<String>,
     ) -> BTreeMap<String, u64> {
-        let was_evaluator = {
-            let role = recording.role.lock();
-            nodes.retain(|node| *node != recording.node && !role.outdated.contains(node));
-            role.is_evaluator
-        };
+        let was_evaluator = recording.role.lock().is_evaluator;
+        nodes.retain(|node| *node != recording.node);
         let asking = nodes.iter().map(|node| self.ask(recording, cluster, node, was_evaluator));
         let outcomes = join_all(asking).await;
         let (mut runs, mut is_outranked) = (BTreeMap::new(), false);
@@ -149,9 +142,6 @@ impl Peers {
         let query = Exchange { node: recording.node.clone(), is_evaluator, page, known };
         let scope = Scope::all(&recording.node, Some(cluster)).filter(Some(node)).ok()?;
         let mut survey = scope.ask(query, Arc::clone(recording)).await;
-        if survey.missing.iter().any(|missing| missing.reason == Absence::OlderVersion) {
-            recording.role.lock().outdated.insert(node.to_owned());
-        }
         survey.replies.pop().map(|(_, reply)| (reply, sent))
     }
 }

@@ -190,7 +190,7 @@ fn room(store: &Store, registry: &Registry, all_fixed: f64) -> Option<Room> {
         keyspace.mean_deadline(shard).saturating_sub(now) as f64 * keyspace.census_of(shard).expiring as f64
     };
     let ttl = (0..keyspace.shards()).map(ttl).sum::<f64>() / 1e3 / store.census().expiring.max(1) as f64;
-    let (saved, pending) = (saved_bytes(store), Compression::of(store, registry).pending_bytes());
+    let (saved, pending) = (saved_bytes(store), Compression::of(store).pending_bytes());
     Some(Room {
         free: (limit - used + pending * fixed_share(store)).max(0.0),
         used,

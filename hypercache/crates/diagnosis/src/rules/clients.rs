@@ -60,7 +60,7 @@ pub(super) fn judge(nodes: &Nodes) -> Vec<Finding> {
     found
 }
 
-/// The client's name, or else its host. Older nodes report only the address at which they last saw the client.
+/// The client's name, or else its host or the address at which it was last seen.
 fn culprit(owner: &Owner, address: Option<IpAddr>) -> Culprit {
     let address = address.filter(|_| owner.label().is_empty());
     Culprit::Client(address.map_or_else(|| owner.label().to_owned(), |address| address.to_string()))

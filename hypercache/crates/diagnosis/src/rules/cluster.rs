@@ -62,7 +62,6 @@ fn fault(name: &str, node: &Evidence) -> Finding {
         .map(|fault| format!("The node reports that some keys are unavailable: {fault}."));
     let evidence: Vec<String> =
         reported.chain(node.next_step.iter().map(|step| step.problem.clone())).collect();
-    // A node of an older release reports no next step.
     let action =
         node.next_step.as_ref().map_or("Run `hypercache cluster status`.".to_owned(), NextStep::advice);
     Finding::warning(Kind::ClusterFault, Culprit::Node(name.to_owned()), 3.0, evidence.join(" "), &action)

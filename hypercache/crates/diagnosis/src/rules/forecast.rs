@@ -5,7 +5,6 @@ use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Size;
 
 use crate::document::Field;
-use crate::evidence::UNKNOWN_REMEDY;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::recording::trends::Outlook;
@@ -27,28 +26,20 @@ struct Forecast<'a> {
 
 /// A forecast for each disk, and for each store on the node where the store fills first. Sorted by the time left.
 fn forecasts<'a>(nodes: &'a Nodes, patterns: &[Pattern]) -> Vec<Forecast<'a>> {
-    let all = nodes.iter().flat_map(|(name, node)| node.outlooks.iter().map(move |outlook| (name, outlook)));
-    let remedy = |name: &str, outlook: &Outlook| {
-        let node = nodes.iter().find(|(other, _)| other == name);
-        node.map_or(UNKNOWN_REMEDY, |(_, node)| node.remedy(outlook.store.as_deref()))
-    };
+    let all = nodes.iter().flat_map(|it| it.1.outlooks.iter().map(move |outlook| (it, outlook)));
     let mut all: Vec<_> = all.filter(|(_, outlook)| outlook.bytes_per_second > 0.0).collect();
     all.sort_by(|(_, left), (_, right)| {
         right.is_near.cmp(&left.is_near).then(left.seconds_left().total_cmp(&right.seconds_left()))
     });
     let mut forecasts = Vec::<Forecast<'_>>::new();
-    for (node, outlook) in all {
+    for ((node, evidence), outlook) in all {
         let culprit = match &outlook.store {
             None => Some(Culprit::Node(node.clone())),
             Some(_) if forecasts.iter().any(|known| known.outlook.store == outlook.store) => None,
             Some(store) => driver(nodes, patterns, store, outlook),
         };
-        forecasts.extend(culprit.map(|culprit| Forecast {
-            node,
-            outlook,
-            remedy: remedy(node, outlook),
-            culprit,
-        }));
+        let remedy = evidence.remedy(outlook.store.as_deref());
+        forecasts.extend(culprit.map(|culprit| Forecast { node, outlook, remedy, culprit }));
     }
     forecasts
 }

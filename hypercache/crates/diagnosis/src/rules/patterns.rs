@@ -13,7 +13,7 @@ use hypercache_config::human::{bytes, count, percent};
 use hypercache_data::value::glob;
 use hypercache_store::prefixes::{Figure, Rates};
 
-use crate::evidence::{Evidence, UNKNOWN_REMEDY};
+use crate::evidence::Evidence;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::profile::{Writer, Writes};
@@ -121,7 +121,7 @@ impl Store<'_> {
         let held =
             |node: &&Evidence| node.stores.iter().find(|it| it.name == self.name).map(|it| it.used_bytes);
         let fullest = self.nodes.iter().map(|(_, node)| node).max_by_key(held);
-        fullest.map_or(UNKNOWN_REMEDY, |node| node.remedy(Some(self.name)))
+        fullest.expect("a node has reported the store").remedy(Some(self.name))
     }
 
     fn total(&self, figure: Figure) -> f64 {

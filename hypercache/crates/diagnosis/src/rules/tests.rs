@@ -9,6 +9,7 @@ use super::*;
 use crate::compression::Compression;
 use crate::evidence::{Conflict, Replica};
 use crate::prefixes::Pattern;
+use crate::profile::Episode;
 use crate::queues::{Group, Problem};
 
 pub(super) fn findings(survey: &Survey<Evidence>) -> Vec<Finding> {
@@ -31,6 +32,7 @@ fn healthy() -> Evidence {
     ] {
         (pattern.figures[figure].value, pattern.rates[figure]) = (value, rate);
     }
+    pattern.profile.writing = Some(Episode { first: 0, last: 0, events: 1e4, keys_before: 0.0 });
     let mut account = Account::default();
     account.rates[Measure::Commands as usize] = 1100.0;
     Evidence {
@@ -53,7 +55,7 @@ fn expect(kinds: &[&str], change: impl Fn(&mut Evidence)) {
 }
 
 #[test]
-fn the_evidence_of_an_older_build_still_shows_a_leak() {
+fn steady_growth_of_a_written_pattern_is_a_leak() {
     let grow = |evidence: &mut Evidence, memory: [f64; 3], without_ttl: [f64; 3]| {
         let slopes = [memory, without_ttl, [0.0; 3], [0.0; 3]];
         evidence.patterns[0].trends[0] = Some(Trend { seconds: 24.0, slopes });

@@ -78,8 +78,7 @@ impl Pattern {
     }
 
     fn is_written(&self, within_seconds: f64) -> bool {
-        let is_from_older_build = self.profile.writing.is_none() && self.rates[Figure::Writes] >= 1.0;
-        is_from_older_build || self.profile.recent(self.profile.writing, within_seconds).is_some()
+        self.profile.recent(self.profile.writing, within_seconds).is_some()
     }
 
     /// Whether the lists are mailboxes. No single mailbox backs up, so the rules for queues miss such a leak.

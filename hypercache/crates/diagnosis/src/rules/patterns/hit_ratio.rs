@@ -90,9 +90,9 @@ impl Pattern {
 
     /// Whether a hit ratio that has fallen is rising again, or fell too recently to judge.
     fn is_recovering(&self, shift: Shift) -> bool {
-        let (ratio, Some(mean)) = (self.hit_ratio(), shift.mean) else { return false };
+        let ratio = self.hit_ratio();
         let margin = 0.01 + 2.0 * (ratio * (1.0 - ratio) / (self.rates.lookups() * 20.0)).sqrt();
-        let is_rising = ratio > mean + margin && shift.now >= RECOVERY_RATIO_MIN;
+        let is_rising = ratio > shift.mean + margin && shift.now >= RECOVERY_RATIO_MIN;
         self.is_refilling() && (self.profile.seconds_since(shift.since) < WARM_UP_SECONDS || is_rising)
     }
 
