@@ -29,7 +29,7 @@ write that was acknowledged before the backup started, and is restored into runn
 
 A tar archive has that archive and also the data files of each node, so it can be restored into
 stopped nodes too. For this the script needs read and write access to the nodes' data directories.
-If `hypercache backup` cannot be used (an older node, or a user with restrictions), the tar archive
+If `hypercache backup` cannot be used (by a user with restrictions), the tar archive
 has only the files, and the script fails if a store without persistence has keys.
 
 The script looks for the hypercache binary in $BINARY, PATH and target/. An existing archive is

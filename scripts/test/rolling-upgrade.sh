@@ -12,9 +12,8 @@ upgrades them one at a time under write load. One node is rolled back and upgrad
 last one. Then all nodes are killed and restarted.
 
 After each step, the script checks every acknowledged write, a user from an ACL file and a function
-library. It also checks that the partitions keep their replicas, and that the feature level rises and
-the features that the release lacks are accepted only after the last upgrade. Scans that began on the
-release must be complete when they end on the new build.
+library. It also checks that the partitions keep their replicas, and that the feature level does not rise
+before the last upgrade. Scans that began on the release must be complete when they end on the new build.
 
   --old PROGRAM   a hypercache binary of the release. By default, the script builds one from Git
                   and caches it in target/released. The clone must contain the commit.

@@ -5,7 +5,7 @@ use crate::sources::{Source, leading_names, report};
 
 /// Files that read an error's text, and why they must.
 const READERS_OF_TEXT: &[&str] = &[
-    // Reports classify the errors of scripts and of older nodes.
+    // Reports classify the errors of scripts and those that other nodes relay as text.
     "crates/command/src/error/fallback.rs",
     // Lua reports a failed allocation only by its message.
     "crates/script/src/heap.rs",

@@ -9,7 +9,6 @@ mod imports;
 #[cfg(test)]
 mod portability;
 #[cfg(test)]
-mod released_paths;
 #[cfg(test)]
 mod sources;
 #[cfg(test)]

@@ -18,9 +18,6 @@ fn start(policy: &str, limits: [u64; 3]) -> Cluster {
         cluster.start(index);
     }
     cluster.wait_until_settled();
-    cluster.wait_for_status("all nodes support compression", |status| {
-        status["feature_level"] == hypercache::cluster::features::SUPPORTED
-    });
     cluster
 }
 
@@ -106,9 +103,6 @@ fn a_restart_evicts_nothing_because_one_leader_has_room_for_uncompressed_values(
         cluster.wait_until_settled();
     };
     start_all(&mut cluster);
-    cluster.wait_for_status("all nodes support compression", |status| {
-        status["feature_level"] == hypercache::cluster::features::SUPPORTED
-    });
     let numbers = fill(&cluster[1], order);
     // This leaves room for a worse dictionary after the restart.
     let deletions = numbers.clone().step_by(6).map(|number| wire(&["DEL", &order(number).0]));

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use hypercache::client::session::Frontend;
 use hypercache::command::table::table;
 use hypercache::config::{Config, Store};
 use hypercache::engine::client::Client;
 use hypercache::engine::identity::Identity;
 use hypercache::engine::parked::Answer;
-use hypercache::engine::session::Door;
 use hypercache::engine::{Call, Executor, Flow, Session};
 use hypercache::node;
 use hypercache::resp::{OwnedArgs, Protocol, ReplyWriter};
@@ -56,7 +56,7 @@ pub fn session(id: u64, seed: u64) -> Session {
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
     Session::new(
         Arc::new(Client::new(id, nowhere, nowhere)),
-        Door::Resp,
+        Frontend::Resp,
         Some(Arc::new(Identity::new("default"))),
         seed,
     )

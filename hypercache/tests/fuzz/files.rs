@@ -19,8 +19,7 @@ pub fn run(data: &[u8], allocated: impl Fn() -> u64) {
         let items = items(data);
         check_allocated(data, allocated() - before);
         // Only the Redis 8.8 format holds the complete state of every stream.
-        let is_recent =
-            |item: &Item| matches!(item, Item::Entry(entry) if entry.value.view().feature_level() > 0);
+        let is_recent = |item: &Item| matches!(item, Item::Entry(entry) if entry.value.view().as_stream().is_some_and(|it| it.needs_redis_8()));
         let format = if items.iter().any(is_recent) { Format::Redis8_8 } else { Format::Valkey9 };
         let mut writer = FileWriter::new(Vec::new(), format);
         let mut written = Vec::new();

@@ -2,10 +2,10 @@
 
 use bytes::{Bytes, BytesMut};
 use hypercache::cluster::wire::frame;
-use hypercache::engine::replication::message;
-use hypercache::engine::replication::message::Message;
-use hypercache::engine::routing::letter::{Outcome, Subject};
+use hypercache::replication::message;
+use hypercache::replication::message::Message;
 use hypercache::resp::OwnedArgs;
+use hypercache::routing::forward::protocol::{ForwardRequest, Outcome};
 
 /// The number of decoders. The first input byte selects one.
 pub const KINDS: u8 = 4;
@@ -68,8 +68,8 @@ fn frames(data: &[u8]) {
 /// The header of a forwarded command, and the outcomes of forwarded commands.
 fn forwarded(data: &[u8], mut answer: Bytes) {
     let args = OwnedArgs::new(data.split(|byte| *byte == b' '));
-    if let Some(subject) = Subject::read(args.view()) {
-        subject.write(&mut Vec::new());
+    if let Some(request) = ForwardRequest::read(args.view()) {
+        request.write(&mut Vec::new());
     }
     while let Some(outcome) = Outcome::take(&mut answer) {
         let mut written = Vec::new();

@@ -3,12 +3,6 @@
 use bytes::BytesMut;
 use hypercache::cluster::wire::frame;
 use hypercache::config::Compression;
-use hypercache::engine::replication::backlog::{Position, Run};
-use hypercache::engine::replication::message;
-use hypercache::engine::replication::message::{
-    CatchUpRequest, Mark, Message, PartitionEntries, Piece, Standing,
-};
-use hypercache::engine::routing::letter::Outcome;
 use hypercache::keyspace::Keyspace;
 use hypercache::keyspace::entry::NewValue;
 use hypercache::keyspace::key::HashSeed;
@@ -18,8 +12,14 @@ use hypercache::persistence::record::ReplayInputs;
 use hypercache::persistence::snapshot::parcel::{CaptureChunk, ShardCapture};
 use hypercache::persistence::{block, record};
 use hypercache::rdb::payload;
+use hypercache::replication::backlog::{Position, Run};
+use hypercache::replication::message;
+use hypercache::replication::message::{
+    CatchUpRequest, Mark, Message, PartitionEntries, ReplicaState, SyncChunk,
+};
 use hypercache::resp::frame::{Frame, FrameLimits, decode};
 use hypercache::resp::{Protocol, ReplyWriter};
+use hypercache::routing::forward::protocol::Outcome;
 use hypercache::store::streams::Partition;
 use hypercache::value::limits::Limits;
 
@@ -95,10 +95,10 @@ pub fn nodes() -> Seeds {
         Message::CatchUpRequest(CatchUpRequest { partition, generation: 4, last }),
         Message::SyncStart(mark),
         Message::SyncEnd(mark),
-        Message::SyncChunk(Piece { partition, copy: 77, store: 1, time: 8, entries: "entries".into() }),
+        Message::SyncChunk(SyncChunk { partition, copy: 77, store: 1, time: 8, entries: "entries".into() }),
     ];
     let responses = vec![
-        message::write_states(&[Standing::Has(last), Standing::IsAt(last), Standing::Waits]),
+        message::write_states(&[ReplicaState::Has(last), ReplicaState::IsAt(last), ReplicaState::Waits]),
         message::write_runs(last, &[run]),
     ];
     let mut frames = BytesMut::new();

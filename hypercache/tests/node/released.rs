@@ -1,4 +1,4 @@
-//! Compatibility with every release in `tests/released`: its data loads, and its interface still exists.
+//! The data of every release in `tests/released` loads, and the interface of the latest one still exists.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -8,8 +8,11 @@ use hypercache_test_support::{Cluster, Outcome, TestNode, hypercache, program, t
 use serde_json::Value;
 
 use crate::support::released::{
-    assert_data_loads, assert_replies, nodes_of, read_json, releases, releases_with, stored_clusters, to_json,
+    assert_data_loads, assert_replies, nodes_of, read_json, release, releases, releases_with,
+    stored_clusters, to_json,
 };
+
+const LATEST: &str = "ed2112c";
 
 #[test]
 fn standalone_data_loads() {
@@ -40,26 +43,19 @@ fn backup_archive_is_restored() {
 
 #[test]
 fn configuration_file_loads() {
-    for release in releases() {
-        let mut command = Command::new(program());
-        let output =
-            command.env_clear().arg("check-config").arg(release.join("config.yaml")).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    }
+    let file = release(LATEST).join("config.yaml");
+    let output = Command::new(program()).env_clear().arg("check-config").arg(file).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Asserts that `exists` holds for each name in one section of every `interface.json`.
+/// Asserts that `exists` holds for each name in one section of `interface.json`.
 fn assert_nothing_removed(section: &str, mut exists: impl FnMut(&str) -> bool) {
-    let mut checked = BTreeSet::new();
-    for release in releases() {
-        let interface = read_json(&release.join("interface.json"));
-        let names = interface[section].as_array().unwrap();
-        assert!(!names.is_empty(), "{} lists no {section}", release.display());
-        let names = names.iter().map(|name| name.as_str().unwrap());
-        let removed: Vec<&str> =
-            names.filter(|name| checked.insert(name.to_string()) && !exists(name)).collect();
-        assert!(removed.is_empty(), "{section} of {} no longer exist: {removed:#?}", release.display());
-    }
+    let interface = read_json(&release(LATEST).join("interface.json"));
+    let names = interface[section].as_array().unwrap();
+    assert!(!names.is_empty(), "{LATEST} lists no {section}");
+    let removed: Vec<&str> =
+        names.iter().map(|name| name.as_str().unwrap()).filter(|name| !exists(name)).collect();
+    assert!(removed.is_empty(), "{section} of {LATEST} no longer exist: {removed:#?}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Compatibility with every release in `tests/released`: its data loads, and its interface still exists.
+//! The releases in `tests/released`, and the replies that their data must give.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,11 @@ pub fn releases() -> Vec<PathBuf> {
     let releases: Vec<PathBuf> = entries.filter(|path| path.is_dir()).collect();
     assert!(!releases.is_empty(), "tests/released has no release");
     releases
+}
+
+/// The directory of a release, by its commit.
+pub fn release(commit: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(commit)
 }
 
 pub fn read_json(file: &Path) -> Value {

@@ -12,20 +12,19 @@ pub struct Scan {
     pub command: &'static str,
     /// None once the scan is complete.
     pub cursor: Option<u64>,
-    pub cursor_max: u64,
     pub seen: BTreeSet<String>,
 }
 
 impl Scan {
     pub fn new(command: &'static str) -> Self {
-        Self { command, cursor: Some(0), cursor_max: (1 << 53) - 1, seen: BTreeSet::new() }
+        Self { command, cursor: Some(0), seen: BTreeSet::new() }
     }
 
-    /// Writes the elements, and reads half of them with each command. An old release may return any cursor.
+    /// Writes the elements, and reads half of them with each command.
     pub fn begin_all(client: &mut Client, elements: usize) -> [Self; 4] {
         fill(client, elements);
         COMMANDS.map(|command| {
-            let mut scan = Self { cursor_max: u64::MAX, ..Self::new(command) };
+            let mut scan = Self::new(command);
             scan.advance_to(client, elements / 2);
             scan
         })
@@ -46,7 +45,7 @@ impl Scan {
             let Frame::Array(page) = &parts[1] else { panic!("{line}: {}", text(&reply)) };
             self.seen.extend(page.iter().map(text).filter(|it| it.starts_with("e:")));
             let next: u64 = text(&parts[0]).parse().unwrap();
-            assert!(next <= self.cursor_max, "JavaScript cannot hold {next}");
+            assert!(next < 1 << 53, "JavaScript cannot hold {next}");
             self.cursor = Some(next).filter(|next| *next != 0);
         }
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use hypercache::resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text, wait_for, wait_until};
 
-pub const CREATE_STORE: &str = "STORE CREATE accounts SHARDED NO REPLICAS 3";
+const CREATE_STORE: &str = "STORE CREATE accounts SHARDED NO REPLICAS 3";
 
 /// The number of accounts. Their names hash to different slots.
 const ACCOUNTS: u64 = 32;

@@ -1,4 +1,4 @@
-//! A rolling upgrade from a release, under write load. `scripts/test.sh rolling-upgrade` builds the release.
+//! A rolling upgrade from the previous release, under write load. `scripts/test.sh rolling-upgrade` builds the release.
 
 #![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test that called it")]
 
@@ -13,16 +13,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use hypercache::cluster::features;
-use hypercache::cluster::features::Level;
-use hypercache::resp::frame::Frame;
-use hypercache_test_support::{Client, Cluster, TestNode, program, text};
+use hypercache_test_support::{Cluster, TestNode, program, text};
 use serde_json::Value;
 
 use self::accounts::Accounts;
 use self::load::Load;
+use crate::support::released::{assert_replies, nodes_of, release};
 use crate::support::scans::Scan;
 
-/// Every release must accept this configuration. The release is a debug build, which would otherwise shed commands on a
+/// The release must accept this configuration. The release is a debug build, which would otherwise shed commands on a
 /// busy machine.
 const CONFIGURATION: &str = "network: {max_queue_delay: 0s}
 security: {users_file: users.acl}
@@ -31,17 +30,7 @@ const USERS: &str = "user app on >app-secret ~app:* +@all\n";
 const LIBRARY: &str =
     "#!lua name=upgrade\nredis.register_function('echo_key', function(keys) return keys[1] end)";
 
-const REDIS_8_WRITES: &str = include_str!("../fixtures/redis-8-writes.txt");
 const CREATE_INDEX: &str = "FT.CREATE upgrade PREFIX 1 indexed: SCHEMA tag TAG";
-/// Commands that need a feature level.
-const LATER_CHANGES: [(Level, &str); 6] = [
-    (features::VALUE_COMPRESSION, "CONFIG SET value-compression yes"),
-    (features::VALUE_COMPRESSION, "STORE ALTER default VALUECOMPRESSION no"),
-    (features::VALUE_COMPRESSION, "STORE CREATE compressed VALUECOMPRESSION yes"),
-    (features::SEARCH, CREATE_INDEX),
-    (features::NO_EVICT_PREFIXES, "CONFIG SET no-evict-prefixes job:"),
-    (features::NO_EVICT_PREFIXES, "STORE ALTER default NOEVICTPREFIXES session:"),
-];
 
 /// The writes that must be acknowledged in each mix of versions.
 const WRITES_PER_STEP: usize = 500;
@@ -53,11 +42,6 @@ fn probe_keys() -> impl Iterator<Item = String> {
     (0..PROBES).map(|number| format!("app:{number}"))
 }
 
-/// Release a467455 reports no level, and has level 0.
-fn feature_level(status: &Value) -> Level {
-    status["feature_level"].as_u64().unwrap_or(0) as Level
-}
-
 /// The replicas of each partition, by replication factor and slot range. Leaders move during a restart.
 fn placement(cluster: &Cluster) -> BTreeMap<[u64; 3], BTreeSet<String>> {
     cluster.wait_for_status("no partition has to move", |status| status["misplaced"] == 0);
@@ -66,55 +50,6 @@ fn placement(cluster: &Cluster) -> BTreeMap<[u64; 3], BTreeSet<String>> {
         (id, partition["replicas"].as_array().unwrap().iter().map(Value::to_string).collect())
     };
     cluster[0].status()["partitions"].as_array().unwrap().iter().map(entry).collect()
-}
-
-/// The setup commands, and the writes that need `features::REDIS_8`.
-fn redis_8_lines() -> [Vec<&'static str>; 2] {
-    let blocks: [&str; 2] = REDIS_8_WRITES.split_once("\n\n").unwrap().into();
-    blocks.map(|block| block.lines().filter(|line| !line.starts_with('#')).collect())
-}
-
-/// Runs a command once with each hash tag in place of `@`, and returns the errors.
-fn errors(client: &mut Client, line: &str) -> Vec<String> {
-    let replies = probe_keys().map(|tag| {
-        client.command_when_served(&Vec::from_iter(line.replace('@', &format!("{{{tag}}}")).split(' ')))
-    });
-    replies.filter(|reply| matches!(reply, Frame::Error(_))).map(|error| text(&error)).collect()
-}
-
-fn assert_accepted(client: &mut Client, lines: &[&str]) {
-    lines.iter().for_each(|line| assert_eq!(errors(client, line).first(), None, "{line}"));
-}
-
-/// The features of the release work, and later features are refused. The client's node must be upgraded.
-fn assert_features_of_mixed_cluster(client: &mut Client, old_level: Level) {
-    let [setup, writes] = redis_8_lines();
-    assert_accepted(client, &setup);
-    if old_level >= features::REDIS_8 {
-        assert_accepted(client, &writes);
-    } else {
-        for line in writes {
-            // A leader that runs the release returns its own error.
-            let errors = errors(client, line);
-            let is_refused = errors.len() == PROBES && errors.iter().any(|it| it.contains("is upgraded"));
-            assert!(is_refused, "{line} was refused {} of {PROBES} times: {errors:?}", errors.len());
-        }
-    }
-    if old_level < features::PLACEMENT_GROUPS {
-        let reply = client.run(accounts::CREATE_STORE);
-        assert!(
-            matches!(reply, Frame::Error(_)),
-            "a mixed cluster has created an unsharded store: {reply:?}"
-        );
-    }
-    for (_, line) in LATER_CHANGES.iter().filter(|(level, _)| old_level < *level) {
-        let errors = errors(client, line);
-        assert_eq!(
-            errors.iter().filter(|it| it.contains("every node")).count(),
-            PROBES,
-            "{line}: {errors:?}"
-        );
-    }
 }
 
 fn assert_users_and_functions(node: &TestNode) {
@@ -132,6 +67,10 @@ fn check(cluster: &Cluster, index: usize, load: &Load, step: &str) {
     println!("{step}: all {keys} keys have their acknowledged writes");
 }
 
+fn released_binary() -> PathBuf {
+    std::env::var_os("RELEASED_BINARY").expect("RELEASED_BINARY is not set").into()
+}
+
 fn start_release(release: &Path) -> Cluster {
     let mut cluster = Cluster::builder().persistence("aof+snapshot").yaml(CONFIGURATION).build();
     for index in 0..cluster.size() {
@@ -145,14 +84,15 @@ fn start_release(release: &Path) -> Cluster {
 }
 
 /// Upgrades each node. The second one is rolled back and upgraded again before the last.
-fn upgrade_nodes(cluster: &mut Cluster, load: &Load, release: &Path, old_level: Level) {
+fn upgrade_nodes(cluster: &mut Cluster, load: &Load, release: &Path) {
     let new = &*program();
     for (index, build) in [(0, new), (1, new), (1, release), (1, new), (2, new)] {
         for node in cluster.running() {
-            assert!(feature_level(&node.status()) <= old_level, "the level rose before the last upgrade");
-        }
-        if index == 2 {
-            assert_features_of_mixed_cluster(&mut cluster[0].client(), old_level);
+            assert_eq!(
+                node.status()["feature_level"],
+                features::LOWEST,
+                "the level rose before the last upgrade"
+            );
         }
         cluster.stop(index);
         load.wait_for_writes(WRITES_PER_STEP / 5);
@@ -162,38 +102,31 @@ fn upgrade_nodes(cluster: &mut Cluster, load: &Load, release: &Path, old_level: 
         load.wait_for_writes(WRITES_PER_STEP);
         check(cluster, index, load, &format!("{} runs {}", Cluster::name(index), build.display()));
     }
-    cluster.wait_for_status("the feature level has risen", |it| feature_level(it) == features::SUPPORTED);
+    cluster
+        .wait_for_status("the feature level is the highest", |it| it["feature_level"] == features::SUPPORTED);
     load.wait_for_writes(WRITES_PER_STEP);
-    check(cluster, 0, load, &format!("feature level {} after {old_level}", features::SUPPORTED));
+    check(cluster, 0, load, "all nodes are upgraded");
 }
 
 #[test]
 fn a_rolling_upgrade_with_a_rollback_loses_nothing() {
-    let release = PathBuf::from(std::env::var_os("RELEASED_BINARY").expect("RELEASED_BINARY is not set"));
+    let release = released_binary();
     let mut cluster = start_release(&release);
-    let (old_level, load, accounts) =
-        (feature_level(&cluster[0].status()), Load::default(), Accounts::default());
-    if old_level >= features::PLACEMENT_GROUPS {
-        Accounts::open(&cluster);
-        accounts.transfer_and_audit(&cluster);
-    }
+    let load = Load::default();
+    let accounts = Accounts::default();
+    Accounts::open(&cluster);
+    accounts.transfer_and_audit(&cluster);
+    assert_eq!(cluster[0].query(CREATE_INDEX), "OK");
     let (original, scans) =
         (placement(&cluster), Scan::begin_all(&mut cluster[0].client(), SCANNED_ELEMENTS));
 
     load.run(&mut cluster, |cluster| {
         load.wait_for_writes(WRITES_PER_STEP);
-        upgrade_nodes(cluster, &load, &release, old_level);
+        upgrade_nodes(cluster, &load, &release);
         let client = &mut cluster[0].client();
         scans.into_iter().for_each(|scan| scan.assert_complete(client, SCANNED_ELEMENTS));
         assert_eq!(placement(cluster), original);
-        if old_level < features::REDIS_8 {
-            assert_accepted(client, &redis_8_lines()[1]);
-        }
-        if old_level < features::PLACEMENT_GROUPS {
-            Accounts::open(cluster);
-        }
         accounts.transfer_and_audit(cluster);
-        assert_eq!(client.text(CREATE_INDEX), "OK");
         cluster.kill_all();
     });
 
@@ -210,4 +143,18 @@ fn a_rolling_upgrade_with_a_rollback_loses_nothing() {
         };
         assert_eq!(log.lines().find(is_mismatch), None, "a replica has differed from its leader");
     }
+}
+
+/// The upgrade from 0.4.0 has not finished, and its last node goes straight to this build.
+#[test]
+fn a_node_joins_a_cluster_that_the_release_has_not_raised_yet() {
+    let data = release("4ed14a4");
+    let mut cluster = nodes_of(&data, "cluster", Cluster::builder().factor(2));
+    (0..2).for_each(|index| cluster.set_program(index, &released_binary()));
+    cluster.start_nodes(&[0, 1]);
+    cluster.wait_for_status("the release runs at the old level", |status| status["feature_level"] == 10);
+    cluster.start(2);
+    cluster.wait_for_status("the level is raised", |status| status["feature_level"] == features::LOWEST);
+    cluster.wait_until_in_sync();
+    assert_replies(&cluster[2], &data.join("cluster.json"), "a mixed cluster");
 }

@@ -4,16 +4,14 @@
 step "the last release's manifests in the namespace $namespace"
 create_secret
 mkdir "$folder/manifests"
-git -C "$root" archive 6ba0f74:deploy/kubernetes | tar -x -C "$folder/manifests"
+git -C "$root" archive ed2112c:deploy/kubernetes | tar -x -C "$folder/manifests"
 image=${released_image:-$image} succeeds "all pods are ready" apply
 start_client
 stores=(default)
 succeeds "the service accepts writes" ask --target=hypercache:8080 "${kept[@]}" --mix=set=1
 succeeds "a client in another namespace is ready" start_remote_client
 secret=$(password_of hypercache)
-cannot_resolve_nodes() { ! reads_through_cluster_protocol; }
 succeeds "it reaches the service" comes_true replies +PONG "hypercache.$namespace" 8080 "$secret" PING
-succeeds "as a cluster client, it cannot reach the nodes" cannot_resolve_nodes
 
 serves_everywhere() {
   local node
@@ -27,6 +25,8 @@ serves_everywhere() {
 
 step "deploy/kubernetes is applied over them"
 cp "$root"/deploy/kubernetes/* "$folder/manifests"
+# The pods must restart even if neither the manifests nor the image have changed.
+sed -i 's/max_memory: .*/max_memory: 900MB/' "$folder/manifests/config.yaml"
 under_load 3 "all pods restarted" apply
 serves_everywhere
 

@@ -18,10 +18,6 @@ spec:
   replicas: {{ include "hypercache.replicas" . }}
   # Pods start in parallel because no node is ready until the cluster has formed, or without a quorum.
   podManagementPolicy: Parallel
-  {{- if and $clustered (not .Values.persistence.enabled) }}
-  # A pod without a volume returns as a new member. Older images are ready before it is a voter.
-  minReadySeconds: 10
-  {{- end }}
   selector:
     matchLabels:
       {{- toYaml $selector | nindent 6 }}

@@ -4,8 +4,6 @@
 pub mod creation;
 
 use hypercache_client::{CloseReason, Session};
-use hypercache_cluster::features;
-use hypercache_cluster::features::Support;
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::{Call, Flow, ReplyError};
@@ -69,7 +67,7 @@ impl Administration {
         let Some(cluster) = node.cluster.as_ref().filter(|_| is_swap()) else { return Ok(None) };
         let database = |at: usize| node.registry.find(&call.args[at]).filter(|store| store.is_database());
         let (Some(left), Some(right)) = (database(1), database(2)) else { return Ok(None) };
-        if node.durability.loading.is_active() || cluster.support(features::DATABASES) != Support::Active {
+        if node.durability.loading.is_active() || !cluster.has_metadata() {
             return Ok(None);
         }
         if session.routing.outbox.is_some() {
@@ -123,7 +121,6 @@ impl Administration {
 ///
 /// Some client libraries ignore an error from `SELECT` and continue in the previous database, where a `FLUSHDB` would
 /// delete other keys. So the connection loses its selection and is closed; the client selects again when it reconnects.
-/// A cluster that is being upgraded answers as the older build does, with an `ERR` and an open connection.
 fn refuse(call: &Call<'_>, session: &mut Session, index: usize, error: &ReplyError) {
     if session.transaction.is_some() {
         session.fail_transaction();

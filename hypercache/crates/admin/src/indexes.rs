@@ -5,7 +5,6 @@ mod definitions;
 pub mod flush;
 
 use hypercache_bulk::Task;
-use hypercache_cluster::features;
 use hypercache_command::families::search::no_such_index;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Spec, StoreAccess};
 use hypercache_command::{Flow, ReplyError};
@@ -61,10 +60,10 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
         return Err(ReplyError::text(Rejected::TooLarge.to_string()));
     }
     let index = StoredIndex { id: rand::random(), args: args.from(1).iter().map(<[u8]>::to_vec).collect() };
-    let level = if parse(&index)?.has_geo_field() { features::GEO_FIELDS } else { features::SEARCH };
+    parse(&index)?;
     let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
     background::park(cx, move |_, reply| {
-        let is_added = definitions.add(&index, level, &editor)?;
+        let is_added = definitions.add(&index, &editor)?;
         let is_the_same = is_added || definitions.all().iter().any(|known| known.args == index.args);
         let is_unconfirmed = is_the_same && definitions.claim_change(index.name());
         // Some Redis Cluster clients send the command to every node, and expect each one to succeed.

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_client::Session;
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Refused;
 use hypercache_cluster::metadata::shared::{Edit, Kind, Table};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::{Cluster, features};
 use hypercache_command::error::LOADING;
 use hypercache_command::spec::{Run, ScriptCommand};
 use hypercache_command::{Call, Flow, ReplyError};
@@ -66,11 +66,9 @@ impl Editor {
     }
 }
 
-/// The cluster, if its metadata has the users and libraries.
+/// The cluster, once this node has its metadata, which includes the users and libraries.
 pub fn cluster_of(node: &NodeState) -> Option<&Arc<Cluster>> {
-    node.cluster
-        .as_ref()
-        .filter(|cluster| cluster.metadata_updates().borrow().feature_level >= features::SHARED_STATE)
+    node.cluster.as_ref().filter(|cluster| cluster.has_metadata())
 }
 
 /// How far this node has applied a table.
@@ -191,7 +189,7 @@ fn commit<T>(
 ) -> Result<T, ReplyError> {
     let cluster = cluster_of(node).ok_or(NO_QUORUM)?;
     let deadline = Instant::now() + RETRY_TIMEOUT;
-    // Just after an upgrade, the node's own users and libraries may not be in the table yet.
+    // Just after its start, the node's own users and libraries may not be in the table yet.
     if !wait_until(deadline, || progress(node, kind).borrow().is_shared) {
         return Err(CONTENDED);
     }

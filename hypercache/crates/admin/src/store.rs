@@ -12,7 +12,7 @@ use hypercache_client::Session;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, argument};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config as config;
-use hypercache_config::{NO_EVICT_PREFIXES_KEY, StoreChange, VALUE_COMPRESSION_KEY, ValueCompression, Word};
+use hypercache_config::{NO_EVICT_PREFIXES_KEY, StoreChange, VALUE_COMPRESSION_KEY, Word};
 use hypercache_data::value::number;
 use hypercache_diagnosis::Viewer;
 use hypercache_protocol::resp::{Args, ReplyWriter};
@@ -23,8 +23,8 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::{StoreAltered, StoreChangeRefused, StoreCreated, StoreDropped};
 use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};
 
+use crate::config::no_evict;
 use crate::config::values::memory;
-use crate::config::{compression, no_evict};
 use crate::handler::ok;
 use crate::shared_state::Editor;
 use crate::{Context, Handler, NodeState, Outcome};
@@ -167,10 +167,6 @@ fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyErr
     }
     let persistence = &node.config.persistence;
     let mut store = node.config.new_store(name.to_owned());
-    if !compression::is_settable(node) {
-        // `cache.value_compression` must not prevent the creation of stores during a rolling upgrade.
-        store.value_compression = ValueCompression::default();
-    }
     change.check_persistence(&store, persistence.enabled).map_err(ReplyError::text)?;
     change.apply(&mut store);
     if store.replication_factor > 1 && !node.config.cluster.enabled {

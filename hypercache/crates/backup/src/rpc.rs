@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_cluster::features::Level;
 use hypercache_cluster::peers::{Answer, CallError, Kind, Request, RespondShared};
 use hypercache_cluster::refusal::{Reason, Refusal};
 use hypercache_cluster::survey::Query;
@@ -27,9 +26,6 @@ use tokio::sync::mpsc;
 use crate::capture::STALL_TIMEOUT;
 use crate::{ImageError, Pages, Priority, Source};
 
-/// The feature level from which nodes accept these requests.
-pub const FEATURE_LEVEL: Level = 2;
-
 /// How long a node may take to respond.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -41,8 +37,6 @@ enum Call {
         #[serde(rename = "factor")]
         group: PlacementGroup,
         number: u16,
-        /// The capture's priority. Older builds ignore this field.
-        #[serde(default)]
         priority: Priority,
     },
     /// Returns the next page.

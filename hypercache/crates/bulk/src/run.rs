@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_client::Session;
 use hypercache_client::identity::Identity;
-use hypercache_cluster::survey::{Absence, Query as _, describe};
+use hypercache_cluster::survey::{Query as _, describe};
 use hypercache_command::ReplyError;
 use hypercache_command::error::Cause;
 use hypercache_command::families::why::job_client_name;
@@ -373,11 +373,6 @@ impl<'a> Run<'a> {
         let mut survey = Handle::current().block_on(scope.ask(scan, Arc::clone(jobs)));
         match survey.replies.pop() {
             Some((_, page)) => Ok(page),
-            None if survey.missing.iter().any(|missing| missing.reason == Absence::OlderVersion) => {
-                Err(StepError::Final(format!(
-                    "{name} leads a part of the store and runs an older version; upgrade it first"
-                )))
-            }
             None => Err(StepError::Transient(describe(&survey.missing))),
         }
     }

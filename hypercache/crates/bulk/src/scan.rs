@@ -55,7 +55,6 @@ pub(super) struct Scan {
     /// The page ends once this many keys have matched.
     pub matches_max: u64,
     /// Whether the leader reclaims pages before it reports its `Room`.
-    #[serde(default)]
     pub reclaims: bool,
 }
 
@@ -68,7 +67,6 @@ pub(super) struct Page {
     pub matched: u64,
     pub matched_bytes: u64,
     /// The memory that the TTLs of the matching keys add.
-    #[serde(default)]
     pub growth: u64,
     /// Set if nothing is scanned, and the leader may be short of memory for the TTLs.
     #[serde(default, skip_serializing_if = "Option::is_none")]

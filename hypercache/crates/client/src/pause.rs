@@ -62,7 +62,6 @@ impl PausedTime {
 
 /// A pause that is in force.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct PauseStatus {
     /// The client that last set the pause.
     pub owner: Owner,

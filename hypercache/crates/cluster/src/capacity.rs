@@ -58,14 +58,11 @@ pub struct Report {
     /// The partitions of which it has keys, in ascending order.
     pub partitions: Vec<(PartitionId, Size)>,
     /// The state of its disk and its replicas.
-    #[serde(default)]
     pub condition: Condition,
     /// The bytes of full syncs and spooled writes that it has received since all its replicas were last in sync.
-    #[serde(default)]
     pub received_bytes: u64,
-    /// The partitions that it leads and can evict from, in ascending order. An older release sends `None`.
-    #[serde(default)]
-    pub samples: Option<Vec<(PartitionId, Sample)>>,
+    /// The partitions that it leads and can evict from, in ascending order.
+    pub samples: Vec<(PartitionId, Sample)>,
 }
 
 impl Report {
@@ -110,14 +107,12 @@ impl Reports {
         of_leader.map(|report| report.size(id)).or_else(largest).unwrap_or_default()
     }
 
-    /// A sample of the keys that a partition's leader can evict; empty while the leader is down. `None` if the leader
-    /// sends no samples.
-    pub fn sample(&self, map: &ClusterMap, id: PartitionId) -> Option<Sample> {
+    /// A sample of the keys that a partition's leader can evict; empty while the leader is down.
+    pub fn sample(&self, map: &ClusterMap, id: PartitionId) -> Sample {
         let leader = map.get(id).and_then(|partition| partition.leader).filter(|node| map.is_live(*node));
-        let Some(report) = leader.and_then(|node| self.0.get(&node)) else { return Some(Sample::default()) };
-        let samples = report.samples.as_ref()?;
-        let found = samples.binary_search_by_key(&id, |(id, _)| *id);
-        Some(found.map(|at| samples[at].1.clone()).unwrap_or_default())
+        let Some(report) = leader.and_then(|node| self.0.get(&node)) else { return Sample::default() };
+        let found = report.samples.binary_search_by_key(&id, |(id, _)| *id);
+        found.map(|at| report.samples[at].1.clone()).unwrap_or_default()
     }
 
     /// Which of its partitions a node can hold. All leaders choose in the same order, so concurrent full syncs fit

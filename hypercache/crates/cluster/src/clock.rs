@@ -28,7 +28,7 @@ use crate::metadata::{Change, ClusterMetadata};
 use crate::peers::{Answer, Kind, Request, Respond};
 use crate::raft::ProposeError;
 use crate::survey::encode;
-use crate::{Cluster, NodeId, Peers, Shared, features};
+use crate::{Cluster, NodeId, Peers, Shared};
 
 /// The interval between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -133,17 +133,10 @@ impl ClockCheck {
         state.stepped_at
     }
 
-    /// If the cluster checks clocks, waits until this node knows the cluster time and the map records whether this node
+    /// If this node checks clocks, waits until this node knows the cluster time and the map records whether this node
     /// is skewed.
-    pub(crate) async fn passed(&self, mut metadata_updates: watch::Receiver<Arc<ClusterMetadata>>) {
-        if !*self.is_pending.borrow() {
-            return;
-        }
-        let formed = metadata_updates.wait_for(|metadata| metadata.map.has_formed());
-        let is_checked = formed.await.is_ok_and(|metadata| metadata.feature_level >= features::SAFEGUARDS);
-        if is_checked {
-            drop(self.is_pending.subscribe().wait_for(|is_pending| !is_pending).await);
-        }
+    pub(crate) async fn passed(&self) {
+        drop(self.is_pending.subscribe().wait_for(|is_pending| !is_pending).await);
     }
 
     fn elapsed(&self) -> i64 {
@@ -240,8 +233,7 @@ impl Checker {
 
     async fn run(self: Arc<Self>) {
         let mut metadata_updates = self.shared.raft_group.metadata_updates();
-        if metadata_updates.wait_for(|metadata| metadata.feature_level >= features::SAFEGUARDS).await.is_err()
-        {
+        if metadata_updates.wait_for(|metadata| metadata.map.has_formed()).await.is_err() {
             return;
         }
         let began = Instant::now();

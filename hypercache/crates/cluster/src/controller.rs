@@ -32,7 +32,7 @@ use crate::raft::RaftGroup;
 use crate::stores::FoundingConfig;
 use crate::survey::encode;
 use crate::wire::Wire;
-use crate::{NodeId, Peers, View, features, founding, placement};
+use crate::{NodeId, Peers, View, features, placement};
 
 /// The interval between two rounds.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
@@ -111,7 +111,7 @@ impl Controller {
             let view = self.raft_group.view();
             self.log_leader(view.leader, view.term);
             self.warn_if_isolated(&now, has_formed);
-            if metadata.feature_level >= founding::LEVEL && !self.identity.is_upgraded() {
+            if metadata.map.has_formed() && !self.identity.is_upgraded() {
                 // A failure is retried in the next round.
                 drop(self.raft_group.upgrade_files().await);
             }
@@ -167,7 +167,7 @@ impl Controller {
             if self.raft_group.lacks_map() {
                 self.propose_first_map(live_nodes, join_promise).await;
             }
-            return;
+            return self.raft_group.raise_old_level(CHANGE_TIMEOUT).await;
         }
         let members: BTreeSet<NodeId> = metadata.map.members.keys().copied().collect();
         if let Some(raise) = features::raise(members, metadata.feature_level, live_nodes) {
@@ -207,8 +207,7 @@ impl Controller {
         }
         let is_gone = |(_, since): &(&NodeId, &Instant)| since.elapsed() >= GONE_AFTER;
         let gone = self.state.down.iter().filter(is_gone).map(|(node, _)| *node).collect();
-        let reports =
-            self.view.reports().read(map).filter(|_| metadata.feature_level >= features::MEMORY_LIMITS);
+        let reports = self.view.reports().read(map);
         let plan = placement::next(map, &gone, reports.as_ref());
         if plan.missing_bytes > 0 && !self.state.lacks_memory {
             MemoryMissing { bytes: plan.missing_bytes }.emit();

@@ -16,12 +16,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::features::Level;
 use crate::map::PartitionId;
 use crate::stores::{Rules, SearchIndexes};
-
-/// The feature level that adds inventories, `Change::Found` and format 2 of the Raft files.
-pub const LEVEL: Level = 2;
 
 /// Why a node with keys of its own does not join a running cluster.
 const UNKNOWN_KEYS: &str = "this node has keys but no cluster state, and the cluster has already formed; joining would \

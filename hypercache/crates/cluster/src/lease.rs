@@ -52,8 +52,7 @@ pub struct LeaseRequest {
     pub process: u64,
     /// The node is stopping and releases its lease.
     pub gives_back: bool,
-    /// The latest Raft term that the node knows. Older builds send none.
-    #[serde(default)]
+    /// The latest Raft term that the node knows, if it releases its lease.
     pub term: Option<u64>,
 }
 

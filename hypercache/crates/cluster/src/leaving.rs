@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::metadata::ClusterMetadata;
-use crate::{NodeId, Shared, features};
+use crate::{NodeId, Shared};
 
 /// How long a stopping node waits to be marked down.
 const DOWN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -40,13 +40,10 @@ impl Shared {
         Arc::clone(&self.raft_group.metadata_updates().borrow())
     }
 
-    /// The voter that should lead Raft next, if this node leads and a quorum remains. An older build is the last
-    /// choice, because it waits an election timeout before it marks this node down.
+    /// The voter that should lead Raft next, if this node leads and a quorum remains.
     fn raft_successor(&self) -> Option<NodeId> {
         let (metadata, live_nodes) = (self.metadata(), self.live_nodes());
-        let rank = |node: &NodeId| {
-            live_nodes.get(node).map(|it| (it.is_ready, it.feature_level >= features::PLANNED_STOPS))
-        };
+        let rank = |node: &NodeId| live_nodes.get(node).map(|it| it.is_ready);
         let staying =
             self.raft_group.responsive_voters().into_iter().filter(|node| metadata.map.stays(*node));
         staying.max_by_key(rank).filter(|_| !metadata.map.is_losing_quorum())

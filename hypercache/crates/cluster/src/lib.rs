@@ -148,8 +148,8 @@ struct Shared {
     /// See `Announcement::reported_zone`. It may be set before gossip starts.
     reported_zone: watch::Sender<Option<String>>,
     is_ready: Arc<AtomicBool>,
-    /// Set once the data is loaded: whether all of it survived the restart.
-    returned: watch::Sender<Option<bool>>,
+    /// Set once the data is loaded.
+    returned: watch::Sender<bool>,
     lease: Arc<Holder>,
     /// See `Cluster::hold_lease`.
     is_lease_held: watch::Sender<bool>,
@@ -223,11 +223,10 @@ impl Cluster {
         self.shared.wire.answer(kind, responder);
     }
 
-    /// Announces that this node has loaded its data and can serve clients. `kept` is whether it still has every write
-    /// that it acknowledged before the restart. The node must neither serve keys nor replicate until the cluster has
-    /// recorded this; see `View::may_serve_at`.
-    pub fn ready(&self, kept: bool) {
-        self.shared.ready(kept);
+    /// Announces that this node has loaded its data and can serve clients. The node must neither serve keys nor
+    /// replicate until the cluster has recorded this; see `View::may_serve_at`.
+    pub fn ready(&self) {
+        self.shared.ready();
     }
 
     /// Proposes a change, and returns the first metadata version that includes it. Other nodes may apply the change
@@ -266,10 +265,9 @@ impl Cluster {
         }
     }
 
-    /// Whether every member supports the features of a level.
-    pub fn support(&self, level: features::Level) -> features::Support {
-        let metadata = Arc::clone(&self.shared.raft_group.metadata_updates().borrow());
-        features::support(level, &metadata, &self.shared.live_nodes())
+    /// Whether this node has the metadata of a cluster that has formed. After a restart, that takes a quorum.
+    pub fn has_metadata(&self) -> bool {
+        self.metadata_updates().borrow().map.has_formed()
     }
 
     /// Records that the local stores match this metadata version.
@@ -306,6 +304,9 @@ impl Cluster {
         let live_nodes = self.shared.live_nodes();
         let is_forming = !metadata.map.has_formed() && !self.shared.advisor.had_cluster();
         let fault = match () {
+            () if self.shared.raft_group.old_level().is_some() => {
+                Some("the cluster's feature level has not been raised yet")
+            }
             () if is_forming && self.shared.founder.conflict().is_some() => {
                 Some("the cluster cannot form because the nodes hold conflicting data; see the log")
             }
@@ -388,9 +389,9 @@ impl Shared {
         self.view.newer_than(map.saturating_sub(1)).await;
     }
 
-    fn ready(&self, kept: bool) {
+    fn ready(&self) {
         self.is_ready.store(true, Relaxed);
-        self.returned.send_replace(Some(kept));
+        self.returned.send_replace(true);
     }
 
     /// Waits until every reachable node has updated its stores to this metadata version.
@@ -422,17 +423,7 @@ impl Shared {
 
 /// Proposes a change. For the first store of a placement group, first creates the group's partitions.
 async fn propose(raft_group: &RaftGroup, change: Change, within: Duration) -> Result<u64, ProposeError> {
-    let metadata = Arc::clone(&raft_group.metadata_updates().borrow());
-    if let Some(outdated) = change.unknown_setting(metadata.feature_level) {
-        let refused = if metadata.map.has_formed() { outdated } else { Refused::NotFormed };
-        return Err(ProposeError::Refused(refused));
-    }
-    let Change::MakeStore(rules) = &change else { return raft_group.propose(change, within).await };
-    if !rules.is_sharded() && metadata.map.has_formed() && metadata.feature_level < features::PLACEMENT_GROUPS
-    {
-        return Err(ProposeError::Refused(Refused::Outdated));
-    }
-    // The group depends on the store's index, which a concurrent change can take.
+    // A store's group depends on its index, which a concurrent change can take.
     loop {
         match raft_group.propose(change.clone(), within).await {
             Err(ProposeError::Refused(Refused::NotLaid(group))) => lay(raft_group, group, within).await?,

@@ -71,7 +71,6 @@ impl Phase {
 
 /// What a node knows about its own replicas. A release that reports none counts as healthy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Condition {
     /// The node has not loaded its data yet.
     pub is_loading: bool,

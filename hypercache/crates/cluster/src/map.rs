@@ -158,11 +158,6 @@ impl ClusterMap {
         self.members.keys().copied().filter(|node| !self.is_live(*node)).collect()
     }
 
-    /// The number of partitions whose only complete replica is on this node.
-    pub fn sole_replicas_on(&self, node: NodeId) -> usize {
-        self.used_partitions().filter(|partition| partition.candidates() == [node].into()).count()
-    }
-
     /// The number of replicas that are out of sync, down or unassigned.
     pub fn missing_replicas(&self) -> usize {
         let misses = |partition: &Partition| {

@@ -7,6 +7,7 @@ mod leadership;
 mod members;
 #[cfg(test)]
 mod model;
+mod old_entries;
 #[cfg(test)]
 mod properties;
 mod replicas;
@@ -22,20 +23,20 @@ pub mod stops;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub use change::{Change, Outcome, Proposal, Refused};
-#[cfg(test)]
-pub use failover::USES_OLD_RULES;
 use hypercache_config::index::StoredIndex;
 use hypercache_config::{PlacementGroup, STORES_MAX, index};
 use hypercache_transport::lineage::Lineage;
+#[cfg(test)]
+pub use old_entries::USES_OLD_RULES;
 use serde::{Deserialize, Serialize};
 
 use crate::claim::Claim;
 use crate::features::Level;
-use crate::map::{Member, MemberStatus, Partition};
+use crate::map::{Member, MemberStatus};
 use crate::metadata::resharding::{Cancelled, Resharding};
 use crate::metadata::rewind::Rewinds;
 use crate::stores::{FoundingConfig, Rules, SearchIndexes};
-use crate::{ClusterMap, NodeId, features};
+use crate::{ClusterMap, NodeId};
 
 /// The number of recent proposals remembered for deduplication.
 const RECENT_MAX: usize = 256;
@@ -252,18 +253,12 @@ impl ClusterMetadata {
         self.map.members.get_mut(&node).ok_or(Refused::NoNode(node))
     }
 
-    fn each_partition(&mut self, change: impl Fn(&mut Partition, &dyn Fn(NodeId) -> bool)) {
-        let ClusterMap { members, placements, .. } = &mut self.map;
-        let is_live =
-            |node: NodeId| members.get(&node).is_some_and(|member| member.standing != MemberStatus::Down);
-        placements.values_mut().flatten().for_each(|partition| change(partition, &is_live));
-    }
-
     fn settle(&mut self) {
         if self.recovers_from_reports() {
-            return self.fail_over(|_, _| {});
+            self.fail_over(|_, _| {});
+        } else {
+            self.settle_by_old_rules();
         }
-        self.each_partition(|partition, is_live| partition.settle(is_live));
     }
 
     /// The index that the next named store gets.
@@ -271,10 +266,9 @@ impl ClusterMetadata {
         (0..STORES_MAX).find(|index| !self.stores.contains_key(index))
     }
 
-    /// Records in the map which placement groups have no store. This needs the feature level, because older builds do
-    /// not record them and every node must have the same map.
+    /// Records in the map which placement groups have no store.
     fn note_unused_groups(&mut self) {
-        if self.feature_level >= features::PLACEMENT_GROUPS {
+        if self.has_placement_groups() {
             let used: BTreeSet<_> = self.stores.iter().map(|(index, rules)| rules.group(*index)).collect();
             self.map.unused = self.map.placements.keys().copied().filter(|it| !used.contains(it)).collect();
         }

@@ -12,9 +12,11 @@ mod quorum;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +27,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::capacity::Reports;
+use crate::features::Level;
 use crate::gossip::{Announcement, LiveNodes};
 use crate::map::Member;
 use crate::metadata::ClusterMetadata;
@@ -39,7 +42,8 @@ named_enum! {
     pub enum Kind as word {
         Wait = "wait",
         StartNodes = "start-nodes",
-        RepairNetwork = "repair-network",
+        UpgradeNodes = "upgrade-nodes",
+RepairNetwork = "repair-network",
         RepairDisk = "repair-disk",
         AddCapacity = "add-capacity",
         ResolveConflict = "resolve-conflict",
@@ -144,6 +148,10 @@ struct Knowledge {
     silent_seeds: Vec<String>,
     /// Why the founders' data cannot be combined.
     conflict: Option<String>,
+    /// The gossip address of a running node whose release is refused.
+    older_release: Option<SocketAddr>,
+    /// The cluster's feature level, if it has yet to be raised.
+    old_level: Option<Level>,
     /// How long the lease, the live nodes and the partitions without a leader have stayed the same.
     unchanged_for: Duration,
     /// The time within which an election or a join ends, and gossip notices a failure.
@@ -198,11 +206,15 @@ pub fn is_displaced(member: &Member, live: &LiveNodes) -> bool {
 
 /// The next step, or none if the cluster is fully available and no node needs the operator.
 fn decide(known: &Knowledge) -> Option<NextStep> {
-    if known.has_lease {
-        return partitions::decide(known);
-    }
     let has_cluster = known.map().has_formed() || known.live_members().next().is_some();
-    Some(if has_cluster && !known.live.is_empty() { quorum::decide(known) } else { forming::decide(known) })
+    let step = if known.has_lease {
+        partitions::decide(known)?
+    } else if has_cluster && !known.live.is_empty() {
+        quorum::decide(known)
+    } else {
+        forming::decide(known)
+    };
+    Some(upgrade::instead_of(&step, known).unwrap_or(step))
 }
 
 /// Quotes a word for a POSIX shell, if that is necessary.

@@ -7,6 +7,7 @@ pub mod forks;
 pub mod format;
 pub mod log;
 pub mod network;
+mod old_level;
 pub mod state_machine;
 pub mod stored;
 #[cfg(test)]
@@ -217,7 +218,7 @@ impl RaftGroup {
     }
 
     /// Subscribes to the metadata. After a restart, the metadata is empty until this node has caught up with its
-    /// earlier state.
+    /// earlier state, and the cluster has at least `features::LOWEST`.
     pub fn metadata_updates(&self) -> watch::Receiver<Arc<ClusterMetadata>> {
         self.metadata_updates.subscribe()
     }
@@ -307,7 +308,7 @@ impl RaftGroup {
         self.setup.transport.note_epoch(epoch);
     }
 
-    /// Switches the files to the format of feature level 2, which must be active.
+    /// Switches the files to the current format. The cluster must have formed.
     pub async fn upgrade_files(&self) -> Result<(), String> {
         let log = self.running.load().log.clone();
         log.upgrade().await.map_err(|error| error.to_string())?;
@@ -343,6 +344,9 @@ impl RaftGroup {
     /// Proposes a change once, and only if this node is the leader. After `ProposeError::NoLeader`, it may still
     /// commit.
     pub async fn propose_here(&self, change: Change, within: Duration) -> Result<u64, ProposeError> {
+        if !self.may_propose() {
+            return Err(ProposeError::NoLeader);
+        }
         let raft = self.running.load().raft.clone();
         let proposal = Proposal { token: rand::random(), change };
         match timeout(within, decide(&raft, proposal)).await {
@@ -359,7 +363,7 @@ impl RaftGroup {
     }
 
     async fn attempt(&self, proposal: &Proposal, within: Duration) -> Option<Outcome> {
-        let leader = self.view().leader?;
+        let leader = self.view().leader.filter(|_| self.may_propose())?;
         let (message, running) = (Message::Propose(proposal.clone()), self.running.load_full());
         let raft = &running.raft;
         let reply = if leader == self.me() {

@@ -94,7 +94,7 @@ pub struct Election {
     pub outcome: Outcome,
 }
 
-/// The recovery state of a partition. It stays empty below `features::RECOVERY`.
+/// The recovery state of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Recovery {

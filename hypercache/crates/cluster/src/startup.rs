@@ -77,7 +77,7 @@ impl Shared {
             gossip: OnceLock::new(),
             reported_zone: watch::Sender::new(None),
             is_ready: Arc::default(),
-            returned: watch::Sender::new(None),
+            returned: watch::Sender::new(false),
             lease: Arc::new(lease),
             is_lease_held: watch::Sender::new(false),
             is_cleared: watch::Sender::new(!claim.is_moved),

@@ -16,7 +16,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::features::CLUSTER_TELEMETRY;
 use crate::map::MemberStatus;
 use crate::peers::Kind;
 use crate::survey::asking::ask_targets;
@@ -41,7 +40,7 @@ pub trait Query: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Returns this node's reply, or the reason why it has none.
     fn answer(&self, source: &Self::Source) -> Result<Self::Reply, String>;
 
-    /// The body of the request, as `Responder` reads it. A query that older releases know in another form overrides
+    /// The body of the request, as `Responder` reads it. A query with its own request kind overrides
     /// this method and `KIND`. The handler of that kind then answers with `encode_answer`.
     fn body(&self) -> Result<Bytes, String> {
         encode(&(Self::NAME, self))
@@ -117,15 +116,10 @@ impl Scope {
         let Some(cluster) = cluster else { return Self(targets) };
         let status = cluster.status();
         for member in status.metadata.map.members.values().filter(|member| member.id != status.me) {
-            let announced = status.live_nodes.get(&member.id).map(|node| node.feature_level);
             let target = if member.standing == MemberStatus::Down {
                 Target::Unavailable(Absence::Down)
-            } else if announced.unwrap_or(status.metadata.feature_level) >= CLUSTER_TELEMETRY {
-                Target::Peer(cluster.peers(), member.id)
-            } else if announced.is_some() {
-                Target::Unavailable(Absence::OlderVersion)
             } else {
-                Target::Unavailable(Absence::Other("unreachable".to_owned()))
+                Target::Peer(cluster.peers(), member.id)
             };
             targets.push((member.name.clone(), target));
         }
@@ -159,8 +153,7 @@ impl Scope {
     }
 }
 
-/// Asks these members concurrently, whatever their version, so the caller must check the cluster's feature level.
-/// Returns each one's reply, or the reason why it has none.
+/// Asks these members concurrently. Returns each one's reply, or the reason why it has none.
 pub async fn ask_members<Q: Query>(
     cluster: &Cluster,
     members: Vec<NodeId>,

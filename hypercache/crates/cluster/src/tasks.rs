@@ -32,7 +32,7 @@ impl Cluster {
 impl Shared {
     /// Waits until the node is ready and does not hold back its lease.
     pub(super) async fn await_stores(&self) {
-        drop(self.returned.subscribe().wait_for(Option::is_some).await);
+        drop(self.returned.subscribe().wait_for(|is_ready| *is_ready).await);
         drop(self.is_lease_held.subscribe().wait_for(|is_held| !is_held).await);
     }
 }

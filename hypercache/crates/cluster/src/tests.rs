@@ -73,7 +73,7 @@ impl Plan {
             directory: Path::new("/cluster").to_owned(),
         };
         let cluster = Cluster::start(setup, sockets.rpc, sockets.gossip).unwrap();
-        cluster.ready(true);
+        cluster.ready();
         cluster
     }
 }
@@ -229,6 +229,31 @@ fn a_new_node_is_admitted_unless_its_secret_or_partition_count_differs() {
     }
     assert_eq!(outsider.status().live_nodes.len(), 1);
     [&outsider, &other, &second, &first].into_iter().for_each(|node| stop(node));
+}
+
+#[test]
+fn a_node_that_hears_an_older_release_advises_the_upgrade() {
+    let sockets = Sockets::bind();
+    let older = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let gossip = sockets.gossip.local_addr().unwrap();
+    let address = older.local_addr().unwrap();
+    let plan = Plan {
+        seeds: vec![address.to_string()],
+        expect: 3,
+        secret: SECRET,
+        stores: vec!["default"],
+        partitions: 16,
+    };
+    let node = plan.start("node-1", sockets, &FaultyDisk::default());
+    let key = secret::Key::new(&config::Cluster::default().name, Some(&Secret(SECRET.to_owned())));
+    let step = wait_for("the upgrade is advised", || {
+        older.send_to(&gossip::datagrams::without_label(&key), gossip).unwrap();
+        node.next_step().filter(|step| step.kind == next_step::Kind::UpgradeNodes)
+    });
+    assert!(step.problem.contains(&address.to_string()), "{step:?}");
+    assert!(step.action.contains(wire::hello::UPGRADE_STEP), "{step:?}");
+    assert_eq!(node.live_nodes().len(), 1);
+    stop(&node);
 }
 
 impl Plan {

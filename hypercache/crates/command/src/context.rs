@@ -8,7 +8,6 @@ mod effects;
 mod events;
 mod everything;
 mod expansion;
-mod features;
 mod filter;
 mod growth;
 mod held;
@@ -17,7 +16,7 @@ mod locating;
 mod locks;
 pub mod memory;
 #[cfg(test)]
-mod mock_cluster;
+pub(crate) mod mock_cluster;
 mod past;
 mod patch;
 mod pending_writes;
@@ -28,8 +27,6 @@ mod replica;
 mod session;
 mod shards;
 mod stores;
-#[cfg(test)]
-mod upgrade_tests;
 mod usage;
 pub mod wait;
 

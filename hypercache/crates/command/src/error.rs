@@ -104,7 +104,7 @@ impl ReplyError {
         self.verdict == Verdict::Unknown
     }
 
-    /// The cause that a node has declared. None for the error of a script or an older node.
+    /// The cause that a node has declared. None for an error that has arrived as text.
     pub fn declared_cause(&self) -> Option<Cause> {
         self.cause
     }

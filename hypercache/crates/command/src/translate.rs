@@ -169,10 +169,7 @@ fn restore(args: Args<'_>, clock: Clock) -> Translation {
         return Ok(actions);
     }
     let deadline = deadline.as_deref().unwrap_or("0").as_bytes();
-    // The key's leader may run an earlier release.
-    let downgraded = payload::downgraded(value, &Limits::DEFAULT);
-    let readable = downgraded.as_deref().unwrap_or(value);
-    let restore = command([b"RESTORE", key, deadline, readable, b"ABSTTL"].into_iter().chain(options.iter()));
+    let restore = command([b"RESTORE", key, deadline, value, b"ABSTTL"].into_iter().chain(options.iter()));
     let losses = payload::losses(value, &Limits::DEFAULT).into_iter().map(Action::Loss);
     Ok(std::iter::once(restore).chain(losses).collect())
 }

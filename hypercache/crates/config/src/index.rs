@@ -83,7 +83,7 @@ fn deserialize_args<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Ve
 /// A change to the indexes of one store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Edit {
-    /// As `AddWithin` with `FIXED_INDEXES_MAX`, for a cluster that has older builds.
+    /// As `AddWithin` with `FIXED_INDEXES_MAX`, in the Raft logs of earlier releases.
     Add(StoredIndex),
     /// Adds an index, unless the store has this many.
     AddWithin(StoredIndex, usize),

@@ -15,7 +15,8 @@ use crate::setting::form::Form;
 pub const VALUE_COMPRESSION_KEY: &str = "value_compression";
 pub const NO_EVICT_PREFIXES_KEY: &str = "no_evict_prefixes";
 
-/// The keys that [`Store::rules`] omits when they have these values, because older builds do not know them.
+/// The keys that [`Store::rules`] omits when they have these values, so that a definition equals
+/// the one that an earlier release has stored.
 pub const OMITTED_RULES: [(&str, &str); 3] =
     [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto"), (NO_EVICT_PREFIXES_KEY, "")];
 

@@ -6,7 +6,6 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use hypercache_backup::rpc;
-use hypercache_cluster::features::Support;
 use hypercache_cluster::survey::Scope;
 use hypercache_command::error::LOADING;
 use hypercache_config::STORES_MAX;
@@ -118,16 +117,10 @@ pub fn admit(context: &RequestContext, headers: &HeaderMap, operation: &'static 
     if context.state.durability.loading.is_active() {
         return Err(LOADING.into());
     }
-    match context.state.cluster.as_ref().map(|cluster| cluster.support(rpc::FEATURE_LEVEL)) {
-        None | Some(Support::Active) => Ok(()),
-        Some(Support::Pending) => {
-            Err(unavailable("the cluster is forming, or a node has been down since before the upgrade"))
-        }
-        Some(Support::Outdated(node)) => {
-            let detail = format!("this is available once every node is upgraded, and {node} is not");
-            Err(Problem::conflict("NOT_UPGRADED", detail))
-        }
+    if context.state.cluster.as_ref().is_some_and(|cluster| !cluster.has_metadata()) {
+        return Err(unavailable("the cluster is forming"));
     }
+    Ok(())
 }
 
 pub fn unavailable(detail: impl Into<String>) -> Problem {

@@ -12,15 +12,14 @@ use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
 use hypercache_admin::store::local;
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::stores::Rules;
-use hypercache_cluster::{Cluster, features};
 use hypercache_config as config;
 use hypercache_replication::Replication;
 use hypercache_store::Store;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::{StoreFollowed, StoreNotFollowed};
-use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::persistence::FilesSetAside;
 use parking_lot::Mutex;
 
@@ -52,8 +51,7 @@ pub async fn follow(
     }
     let records = Arc::new(Mutex::new((Catalogs::of(&state.config.node.data_dir), groups)));
     reshardings::start(&state, &cluster);
-    // A store without a WAL may have lost acknowledged writes.
-    cluster.ready(state.registry.all().all(|store| store.wal_policy().is_some()));
+    cluster.ready();
     let mut metadata_updates = cluster.metadata_updates();
     let (mut logged, mut applied) = (String::new(), None::<Arc<ClusterMetadata>>);
     loop {
@@ -201,13 +199,6 @@ fn apply_indexes(state: &NodeState, store: &Store, metadata: &ClusterMetadata) {
         return;
     }
     let name = store.name();
-    for index in present.iter().filter(|_| metadata.feature_level < features::SEARCH) {
-        let message = format!(
-            "search index {} of store {name} is dropped, because the cluster does not support search yet",
-            index.label()
-        );
-        ConfigWarned { name: "stores", message: &message }.emit();
-    }
     if let Err(refusal) = state.registry.change_indexes(store.selected(), |_| Ok(wanted.to_vec())) {
         // The manifest has only a copy, so a failing disk need not hold up the node.
         StoreNotFollowed { store: &name, message: &refusal.to_string() }.emit();

@@ -246,10 +246,6 @@ impl Opened {
         membership::stored::adopt(&parts.state, stored.as_ref(), rewound.as_ref().or(manifest.as_ref()))?;
         let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());
         let stored = stored.filter(|stored| me.is_some_and(|me| stored.map.members.contains_key(&me)));
-        if let Some((replication, stored)) = parts.replication.as_ref().zip(stored.as_ref()) {
-            // Recovery must know whether it may compress.
-            replication.note_feature_level(stored.feature_level);
-        }
         descriptors::limit_connections(&parts.state, descriptors);
         memory_budget::limit(parts.state.registry.pressure().limit().bytes, Arc::downgrade(&parts.state));
         memory_watch::log_limit(&parts.state);

@@ -13,7 +13,7 @@ use hypercache_cluster::metadata::{Change, ClusterMetadata};
 use hypercache_cluster::peers::Kind;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_cluster::stores::Rules;
-use hypercache_cluster::{Cluster, NodeId, features};
+use hypercache_cluster::{Cluster, NodeId};
 use hypercache_config::{PersistenceMode, PlacementGroup};
 use hypercache_durability::Durability;
 use hypercache_replication::isr::{MetadataClient, ProposalOutcome};
@@ -69,7 +69,7 @@ pub async fn begin(replication: Arc<Replication>, cluster: Arc<Cluster>, durabil
     while !cluster.view().may_serve_at(Instant::now()) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    replication.start_reporting(cluster.metadata_updates());
+    replication.start_reporting();
     let start = Start::check(cluster, Arc::clone(&replication), durability).await;
     replication.begin(metadata);
     drop(replication);
@@ -89,10 +89,6 @@ impl MetadataClient for RaftMetadata {
                 Err(_) => ProposalOutcome::Unknown,
             }
         })
-    }
-
-    fn feature_level(&self) -> features::Level {
-        self.0.metadata_updates().borrow().feature_level
     }
 
     fn voters(&self) -> BTreeSet<NodeId> {

@@ -170,6 +170,3 @@ impl Default for Log {
             .expect("an in-memory disk does not fail")
     }
 }
-
-// An earlier name that is part of a released API.
-pub use self::AppendOptions as Handling;

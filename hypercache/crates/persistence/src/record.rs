@@ -223,9 +223,6 @@ impl<'a> Cursor<'a> {
     }
 }
 
-// A released name.
-pub use self::ReplayInputs as Circumstances;
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -22,6 +22,3 @@ pub use progress::Progress;
 pub use read::Snapshot;
 pub use take::SnapshotTask;
 pub use write::{EXTENSION, remove_unfinished};
-
-// A released name.
-pub use self::SnapshotTask as Taking;

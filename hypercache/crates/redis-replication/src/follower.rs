@@ -26,7 +26,6 @@ use std::time::{Duration, Instant};
 
 pub use guard::is_loss;
 use hypercache_cluster::NodeId;
-use hypercache_cluster::features::{REDIS_REPLICATION, Support};
 use hypercache_command::ReplyError;
 use hypercache_config::{Config, ReplicaOf, ServerAddress};
 use hypercache_routing::local::LocalClients;
@@ -168,7 +167,7 @@ impl Follower {
     /// # Errors
     /// The change cannot be committed.
     pub fn follow(&self, primary: &ServerAddress, guard: bool) -> Result<bool, ReplyError> {
-        self.check_support()?;
+        self.check_ready()?;
         self.commands.fetch_add(1, Relaxed);
         let mut is_new = true;
         self.update(|state| {
@@ -178,14 +177,11 @@ impl Follower {
         Ok(is_new)
     }
 
-    fn check_support(&self) -> Result<(), ReplyError> {
-        match self.node.cluster.as_ref().map(|cluster| cluster.support(REDIS_REPLICATION)) {
-            None | Some(Support::Active) => Ok(()),
-            Some(Support::Outdated(node)) => {
-                Err(ReplyError::text(format!("node {node} runs an older build; upgrade it first")))
-            }
-            Some(Support::Pending) => Err(ReplyError::new("TRYAGAIN", "the cluster is not ready yet")),
+    fn check_ready(&self) -> Result<(), ReplyError> {
+        if self.node.cluster.as_ref().is_some_and(|cluster| !cluster.has_metadata()) {
+            return Err(ReplyError::new("TRYAGAIN", "the cluster is not ready yet"));
         }
+        Ok(())
     }
 
     /// Applies the commands that the link has received, ends the link, and accepts writes again. Blocks.

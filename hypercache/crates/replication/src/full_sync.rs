@@ -8,11 +8,10 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use hypercache_cluster::NodeId;
 use hypercache_cluster::peers::{CallError, Kind, Request};
-use hypercache_cluster::{NodeId, features};
 use hypercache_command::context::{Locks, Place, Places};
 use hypercache_data::keyspace::capture::DAMAGED;
-use hypercache_persistence::snapshot::large;
 use hypercache_persistence::snapshot::large::RestoreCommands;
 use hypercache_persistence::snapshot::parcel::{CaptureChunk, ShardCapture};
 use hypercache_store::captures::{Claim, Scope, Work};
@@ -234,13 +233,8 @@ impl FullSync<'_> {
                 Some(CaptureChunk::Entries { shard, bytes }) => {
                     self.add_to_piece(store_of(shard)?, &bytes)?
                 }
-                Some(CaptureChunk::Large { shard, entry })
-                    if self.replication.supports(features::MEMORY_LIMITS) =>
-                {
-                    waiting.push_back((store_of(shard)?, RestoreCommands::new(entry, self.time)));
-                }
                 Some(CaptureChunk::Large { shard, entry }) => {
-                    self.send(Message::SyncChunk, store_of(shard)?, large::to_bytes(&entry))?
+                    waiting.push_back((store_of(shard)?, RestoreCommands::new(entry, self.time)));
                 }
                 None => {
                     let Some((store, commands)) = waiting.front_mut() else { return Ok(()) };

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::capacity::Reports;
-use hypercache_cluster::features::Level;
 use hypercache_cluster::life_cycle::Phase;
 use hypercache_cluster::map::MemberStatus;
 use hypercache_cluster::metadata::Change;
@@ -56,9 +55,6 @@ pub enum ProposalOutcome {
 pub trait MetadataClient: Send + Sync {
     /// Proposes a change.
     fn decide(&self, change: Change) -> Pin<Box<dyn Future<Output = ProposalOutcome> + Send>>;
-
-    /// The cluster's feature level.
-    fn feature_level(&self) -> Level;
 
     /// The Raft voters.
     fn voters(&self) -> BTreeSet<NodeId>;
@@ -280,8 +276,7 @@ impl RoleManager {
     }
 }
 
-/// Whether a replica has loaded its data and is not stopping. The map shows a stop only after a Raft round trip, and not
-/// at all below `features::PLANNED_STOPS`.
+/// Whether a replica has loaded its data and is not stopping. The map shows a stop only after a Raft round trip.
 async fn can_take_over(replication: &Replication, node: NodeId) -> bool {
     let body = Message::Entries(Vec::new()).write().into();
     let request = Request { kind: Kind::Replicate, body, deadline: HANDOVER_TIMEOUT, trace: None };

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_cluster::metadata::Change;
 use hypercache_cluster::recovery::{Election, Integrity, Outcome, Report, Verdict};
-use hypercache_cluster::{ClusterMap, NodeId, features, map};
+use hypercache_cluster::{ClusterMap, NodeId, map};
 use hypercache_config::PersistenceMode;
 use hypercache_store::streams::Partition;
 use hypercache_telemetry::Event;
@@ -59,7 +59,7 @@ pub(super) async fn run(replication: Weak<Replication>) {
         let view = replication.view().clone();
         let map = view.map().clone();
         let mut decided = ProposalOutcome::Made;
-        if let Some(me) = view.me().filter(|_| replication.supports(features::RECOVERY)) {
+        if let Some(me) = view.me() {
             let expired = note_outages(&replication, &mut outages, &map, me);
             let change = replication.reports(&map, me).or(expired);
             if let Some(change) = change {

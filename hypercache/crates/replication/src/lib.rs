@@ -43,7 +43,7 @@ pub mod verify;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::Instant;
@@ -51,7 +51,7 @@ use std::{fmt, io};
 
 use hypercache_client::pending_commit::PendingCommit;
 use hypercache_cluster::host::RoamingTasks;
-use hypercache_cluster::{NodeId, Peers, View, features, map};
+use hypercache_cluster::{NodeId, Peers, View, map};
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_engine::Disposal;
@@ -115,8 +115,6 @@ impl Flow {
 pub struct Replication {
     deps: Dependencies,
     metadata_client: OnceLock<Arc<dyn MetadataClient>>,
-    /// The highest feature level seen so far. A cluster's level never goes down.
-    feature_level: AtomicU32,
     /// By placement group and partition number. A group's streams are created when it first appears in the map.
     streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
     /// Groups with this ID or higher have no streams. The bound matters because senders visit all streams for each
@@ -189,7 +187,6 @@ impl Replication {
             transferred_bytes: AtomicU64::new(0),
             deps,
             metadata_client: OnceLock::new(),
-            feature_level: AtomicU32::new(0),
             streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
             groups_end: AtomicUsize::new(0),
             has_loaded: AtomicBool::new(false),
@@ -220,18 +217,13 @@ impl Replication {
         (self.received.total_bytes.load(Relaxed), self.sent.total_bytes.load(Relaxed))
     }
 
-    /// Records a feature level that the cluster has reached, before its metadata is available.
-    pub fn note_feature_level(&self, level: features::Level) {
-        self.feature_level.fetch_max(level, Release);
-    }
-
     /// Records that the data is loaded. From now on, the node leads a replicated partition only if the map says so.
     pub fn note_loaded(&self) {
         self.positions.end_loading();
         self.has_loaded.store(true, Release);
     }
 
-    /// Gives access to the cluster metadata. A store without replicas needs the feature level before `begin`.
+    /// Gives access to the cluster metadata. A node that stops before `begin` announces its stop there.
     pub fn connect(&self, metadata_client: Arc<dyn MetadataClient>) {
         self.metadata_client.get_or_init(|| metadata_client);
     }
@@ -351,15 +343,6 @@ impl Replication {
         &self.deps.peers
     }
 
-    fn supports(&self, level: features::Level) -> bool {
-        if self.feature_level.load(Acquire) >= level {
-            return true;
-        }
-        let current = self.metadata_client.get().map_or(0, |metadata_client| metadata_client.feature_level());
-        self.feature_level.fetch_max(current, Release);
-        current >= level
-    }
-
     fn metadata_client(&self) -> &dyn MetadataClient {
         &**self
             .metadata_client
@@ -471,10 +454,6 @@ impl Streams for Replication {
 
     fn check_clock(&self) {
         self.suspend_after_clock_step();
-    }
-
-    fn accepts_level(&self, level: features::Level) -> bool {
-        self.supports(level)
     }
 
     fn has_replicas(&self, partition: Partition) -> bool {

@@ -85,7 +85,7 @@ pub struct Mark {
 pub enum Message {
     /// Apply these entries. An empty list asks whether the node can take over a partition.
     Entries(Vec<PartitionEntries>),
-    /// Like `Entries`, with the confirmed positions for the holders of read leases. Needs `features::REPLICA_READS`.
+    /// Like `Entries`, with the confirmed positions for the holders of read leases.
     Confirmed(Vec<Confirmed>, Vec<PartitionEntries>),
     /// Return the entries that the new leader lacks.
     CatchUpRequest(CatchUpRequest),
@@ -97,7 +97,7 @@ pub enum Message {
     SyncPart(SyncChunk),
     /// The image is complete, and replication continues from it.
     SyncEnd(Mark),
-    /// From a stopping replica: respond once the leader has answered its last request. Needs `features::PLANNED_STOPS`.
+    /// From a stopping replica: respond once the leader has answered its last request.
     AwaitDrained,
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use hypercache_cluster::metadata::Change;
 use hypercache_cluster::peers::{Kind, Request};
-use hypercache_cluster::{ClusterMap, NodeId, features};
+use hypercache_cluster::{ClusterMap, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use crate::Replication;
@@ -33,7 +33,7 @@ impl Replication {
     pub async fn announce_stop(&self) {
         self.view().begin_stop();
         let (Some(node), Some(client)) = (self.view().me(), self.metadata_client.get()) else { return };
-        if !self.supports(features::PLANNED_STOPS) {
+        if !self.view().map().has_formed() {
             return;
         }
         let lease_ends = async {

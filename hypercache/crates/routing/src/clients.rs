@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use hypercache_client::{Clients, Session};
-use hypercache_cluster::{ClusterMap, features};
+use hypercache_cluster::ClusterMap;
 use hypercache_command::spec::{Merge, NodeCommand, Run};
 use hypercache_command::{Call, Command, ReplyError};
 use hypercache_data::value::number::decimal;
@@ -42,15 +42,11 @@ impl Router {
     }
 
     /// This node's clients, if this command may also reach the clients of other nodes. Returns `None` for cluster
-    /// clients, which address each node themselves, and while there are older builds, which all number their clients
-    /// from 1.
+    /// clients, which address each node themselves.
     fn own_clients(&self, call: &Call<'_>, session: &Session) -> Option<&Arc<Clients>> {
-        self.clients.get().filter(|_| {
-            acts_on_clients(call.command)
-                && !session.redirected()
-                && !session.on_sentinel_port()
-                && self.registry.streams().is_some_and(|it| it.accepts_level(features::CLIENT_IDS))
-        })
+        self.clients
+            .get()
+            .filter(|_| acts_on_clients(call.command) && !session.redirected() && !session.on_sentinel_port())
     }
 
     /// The plan for a command that concerns the clients of other nodes.

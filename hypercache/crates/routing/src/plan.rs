@@ -216,12 +216,7 @@ impl Planner<'_> {
                 }
                 Ok(self.all(parts, merge))
             }
-            Route::Members(_)
-                if matches!(spec.run, Run::Node(NodeCommand::PubSubNumPat))
-                    && subscribers::are_mirrored(self.registry) =>
-            {
-                Ok(Plan::Here)
-            }
+            Route::Members(_) if matches!(spec.run, Run::Node(NodeCommand::PubSubNumPat)) => Ok(Plan::Here),
             Route::Members(merge) => {
                 if let Some(plan) = self.plan_on_leader(call, store) {
                     return Ok(plan);
@@ -349,11 +344,7 @@ impl Planner<'_> {
             Route::Here | Route::EachKey(_) => Ok(()),
             Route::Keys if command.spec.uses_undeclared_keys(args) => Err(UNDECLARED_KEYS),
             Route::Keys => Ok(()),
-            Route::Members(_)
-                if subscribers::is_query(command) && subscribers::are_mirrored(self.registry) =>
-            {
-                Ok(())
-            }
+            Route::Members(_) if subscribers::is_query(command) => Ok(()),
             Route::Holders(_) | Route::Members(_) | Route::Scan => Err(ReplyError::text(format!(
                 "{} runs on every node of the cluster and cannot be used in a transaction or a script",
                 command.name

@@ -1,6 +1,4 @@
 //! Asks the replicas to fsync a store's writes, and counts those that have, for `WAITAOF`.
-//!
-//! The query is a `ForwardRequest`, which an older build refuses without closing the connection. Such a node does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

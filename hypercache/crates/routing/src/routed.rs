@@ -247,7 +247,7 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         if session.redirected()
-            && let Some(held) = router.prepare_tracking(call, session)?
+            && let Some(held) = router.prepare_tracking(call, session)
         {
             return Ok(held);
         }
@@ -307,7 +307,7 @@ impl<E: Executor> Routed<E> {
     ) -> Result<Execution, ReplyError> {
         router.check_leader_not_busy(call, session).inspect_err(|_| session.fail_transaction())?;
         let map = router.view().map();
-        match router.admit_queued(&map, call, session).and_then(|()| router.prepare_tracking(call, session)) {
+        match router.admit_queued(&map, call, session).map(|()| router.prepare_tracking(call, session)) {
             Ok(Some(held)) => Ok(held),
             Ok(None) => self.inner.execute(call, session, reply),
             Err(refusal) if router.expects_leader(&map, &refusal) => Ok(router.hold(&map, session)),
@@ -399,7 +399,7 @@ impl<E: Executor> Routed<E> {
             }
             SessionCommand::Unwatch => session.routing.remote.clear(),
             SessionCommand::ClientTracking => {
-                if let Some(held) = router.prepare_tracking(call, session)? {
+                if let Some(held) = router.prepare_tracking(call, session) {
                     return Ok(held);
                 }
             }

@@ -16,10 +16,9 @@ use hypercache_client::pubsub::journal::{Cursor, Page};
 use hypercache_client::pubsub::mirror::Table;
 use hypercache_client::pubsub::missed::Missed;
 use hypercache_client::topics::Topic;
-use hypercache_cluster::{NodeId, Peers, View, features};
+use hypercache_cluster::{NodeId, Peers, View};
 use hypercache_command::spec::Group;
 use hypercache_command::{Command, ReplyError};
-use hypercache_store::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -63,7 +62,6 @@ struct Update {
 pub struct SubscriberCounts {
     view: Arc<View>,
     peers: Arc<dyn Peers>,
-    registry: Arc<Registry>,
     broker: Arc<Broker>,
     relay: Arc<Relay>,
     runtime: Handle,
@@ -71,11 +69,6 @@ pub struct SubscriberCounts {
     readers: watch::Sender<BTreeMap<NodeId, Reader>>,
     /// Cancelled when this node gives up its leases.
     left: CancellationToken,
-}
-
-/// Whether the nodes mirror each other's subscriber counts.
-pub fn are_mirrored(registry: &Registry) -> bool {
-    registry.streams().is_some_and(|streams| streams.accepts_level(features::SUBSCRIBER_COUNTS))
 }
 
 /// Whether a command that runs on every node is a subcommand of `PUBSUB`.
@@ -95,7 +88,6 @@ impl Router {
             let counts = Arc::new(SubscriberCounts {
                 view: Arc::clone(&self.view),
                 peers: Arc::clone(&self.peers),
-                registry: Arc::clone(&self.registry),
                 broker: Arc::clone(broker),
                 relay: Arc::clone(relay),
                 runtime: runtime.clone(),
@@ -133,7 +125,7 @@ impl Router {
     }
 
     fn each_table(&self, topics: &[Topic], see: impl FnMut(&Table)) -> Result<(), NodeId> {
-        let Some(counts) = self.subscribers.get().filter(|_| are_mirrored(&self.registry)) else {
+        let Some(counts) = self.subscribers.get() else {
             return Ok(());
         };
         let (map, me) = (self.view.map(), self.view.me());

@@ -17,10 +17,9 @@ use futures_util::future::join_all;
 use hashbrown::HashMap;
 use hypercache_client::{Client, Session};
 use hypercache_cluster::peers::CallError;
-use hypercache_cluster::refusal::Reason;
 use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_command::spec::{Run, SessionCommand};
-use hypercache_command::{Call, Execution, ReplyError};
+use hypercache_command::{Call, Execution};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -33,10 +32,6 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the subscriptions outlast the last `CLIENT TRACKING ON`, if no client tracks any more.
 const LINGER: Duration = Duration::from_secs(10);
 
-const OUTDATED: ReplyError = ReplyError::err(
-    "client-side caching is not supported on this port until every node is upgraded; use the cluster port",
-);
-
 /// The tracking clients whose commands may be forwarded.
 #[derive(Debug, Default)]
 pub struct TrackingClients {
@@ -48,18 +43,8 @@ pub struct TrackingClients {
 struct State {
     clients: HashMap<u64, Weak<Client>>,
     last_joined: Option<Instant>,
-    status: Status,
     /// The result of the last renewal. Clients have been flushed for any events that were missed before it.
     coverage: Option<Coverage>,
-}
-
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Status {
-    #[default]
-    Unsubscribed,
-    Subscribed,
-    /// A leader runs a build that has no subscriptions.
-    Unsupported,
 }
 
 /// The state of the subscriptions after a renewal. If two renewals give equal states without failures, no event was
@@ -74,23 +59,20 @@ struct Coverage {
 }
 
 impl Coverage {
-    fn failures(&self) -> impl Iterator<Item = &CallError> {
-        self.subscriptions.values().filter_map(|id| id.as_ref().err())
-    }
-
     /// Whether no event was missed since `previous`.
     fn continues(&self, previous: &Self) -> bool {
-        self == previous && self.failures().next().is_none()
+        self == previous && self.subscriptions.values().all(Result::is_ok)
     }
 }
 
 impl TrackingClients {
-    fn join(&self, client: &Arc<Client>) -> Status {
+    /// Returns whether this node has subscribed to the events.
+    fn join(&self, client: &Arc<Client>) -> bool {
         let mut state = self.state.lock();
         state.clients.insert(client.id, Arc::downgrade(client));
         state.last_joined = Some(Instant::now());
         self.joined.notify_one();
-        state.status
+        state.coverage.is_some()
     }
 
     /// Whether a client tracks or is about to. If not, the next tracking client must wait for new subscriptions.
@@ -102,7 +84,7 @@ impl TrackingClients {
             |client: Arc<Client>| client.transaction().0.is_some() || client.tracking.mode().is_some();
         state.clients.retain(|_, client| client.upgrade().is_some_and(|client| is_recent || tracks(client)));
         if !is_recent && state.clients.is_empty() {
-            (state.status, state.coverage) = (Status::Unsubscribed, None);
+            state.coverage = None;
             return false;
         }
         true
@@ -114,14 +96,7 @@ impl Router {
     ///
     /// A client of the cluster port needs those events only for a store that is forwarded. The client may select such a
     /// store later, so each of its commands on such a store is checked.
-    ///
-    /// # Errors
-    /// A leader runs an older build.
-    pub(super) fn prepare_tracking(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-    ) -> Result<Option<Execution>, ReplyError> {
+    pub(super) fn prepare_tracking(&self, call: &Call<'_>, session: &mut Session) -> Option<Execution> {
         let starts = matches!(call.command.spec.run, Run::Session(SessionCommand::ClientTracking))
             && call.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"on"));
         let needs_events = if session.redirected() {
@@ -129,14 +104,8 @@ impl Router {
         } else {
             starts
         };
-        if !needs_events {
-            return Ok(None);
-        }
-        match self.tracking_clients.join(&session.client) {
-            Status::Unsubscribed => Ok(Some(self.hold(&self.view.map(), session))),
-            Status::Subscribed => Ok(None),
-            Status::Unsupported => Err(OUTDATED),
-        }
+        (needs_events && !self.tracking_clients.join(&session.client))
+            .then(|| self.hold(&self.view.map(), session))
     }
 
     /// Waits until a client's mailbox has the invalidations for all writes so far. If an invalidation may be missing,
@@ -184,14 +153,7 @@ pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>)
             if let Some(tracking) = router.tracking.get().filter(|_| has_gap) {
                 tracking.invalidate_all_here(0);
             }
-            let is_outdated = coverage.failures().any(
-                |error| matches!(error, CallError::Refused(refusal) if refusal.reason == Reason::Unsupported),
-            );
-            {
-                let mut state = clients.state.lock();
-                state.status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
-                state.coverage = Some(coverage);
-            }
+            clients.state.lock().coverage = Some(coverage);
             drop(router);
             drop(tokio::time::timeout(RENEWAL_INTERVAL, view.newer_than(map.version)).await);
         }

@@ -7,7 +7,6 @@ use hypercache_client::pubsub::broker::Subscriptions;
 use hypercache_client::transaction::Queued;
 use hypercache_client::watch::WatchList;
 use hypercache_client::{Session, Slot};
-use hypercache_cluster::features;
 use hypercache_command::spec::{NodeCommand, Run, SessionCommand};
 use hypercache_command::{Call, Command, Execution, ReplyError};
 use hypercache_config::PlacementGroup;
@@ -30,10 +29,6 @@ pub fn can_pipeline(router: &Router, session: &Session) -> bool {
         && !watches_here(session)
         && session.client.tracking.mode().is_none()
         && !router.monitors.any()
-        && router
-            .registry
-            .streams()
-            .is_some_and(|streams| streams.accepts_level(features::PIPELINED_TRANSACTIONS))
 }
 
 /// Adds a transaction to the outbox, if another node leads its unsharded store and it leaves the connection unchanged.
@@ -255,7 +250,7 @@ fn watches_here(session: &Session) -> bool {
 fn movable(queued: &[Queued], is_unsharded: bool) -> Result<(), ReplyError> {
     let stays = queued.iter().find(|queued| match queued.command.spec.run {
         Run::Session(SessionCommand::Echo | SessionCommand::Ping | SessionCommand::Unwatch) => false,
-        // The leader of a sharded store may run an older build, which does not follow a `SELECT`.
+        // In a sharded store, the commands after a `SELECT` may belong to another leader.
         Run::Session(SessionCommand::Select) => !is_unsharded,
         Run::Node(NodeCommand::ClientKill | NodeCommand::ClientList | NodeCommand::ClientUnblock) => true,
         run => matches!(run, Run::Session(_)),

@@ -115,12 +115,6 @@ impl State {
 }
 
 impl Functions {
-    /// Refuses libraries that use `server` while they load, because a node with an older build could not load
-    /// them.
-    pub fn hide_server_alias(&self) -> Outcome {
-        self.state.loading_globals.raw_set("server", Value::Nil).map_err(sandbox::to_reply)
-    }
-
     /// Starts with no libraries.
     pub fn new(running: Arc<Running>) -> mlua::Result<Self> {
         Ok(Self { state: State::new(&running)?, running, libraries: BTreeMap::new(), is_for_client: false })

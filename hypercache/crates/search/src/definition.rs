@@ -4,7 +4,7 @@ pub mod field;
 
 use crate::arguments;
 use crate::arguments::{Arguments, keyword};
-use crate::definition::field::{Field, Kind};
+use crate::definition::field::Field;
 use crate::error::{Error, excerpt, invalid};
 use crate::text::{Language, StopWords};
 
@@ -108,11 +108,6 @@ impl Definition {
 
     pub fn field_count(&self) -> usize {
         self.fields.len()
-    }
-
-    /// Whether the schema has a `GEO` field, which older builds cannot parse.
-    pub fn has_geo_field(&self) -> bool {
-        self.fields.iter().any(|field| matches!(field.kind, Kind::Geo))
     }
 
     /// The position of the field that queries call `name`.

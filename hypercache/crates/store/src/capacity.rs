@@ -45,8 +45,8 @@ pub struct Placed {
     pub role: Role,
     /// The size that its leader last reported.
     pub reported: Size,
-    /// The keys that its leader last sampled. `None` if the leader runs an older release.
-    pub sample: Option<Sample>,
+    /// The keys that its leader last sampled.
+    pub sample: Sample,
     /// The partition's number of shards. If samples do not show which leader has the coldest keys, this weight
     /// determines the partition's share of a full node.
     pub weight: u64,
@@ -65,7 +65,7 @@ pub struct Holder {
     /// All its partitions, as ascending indexes into `Layout::partitions`.
     pub partitions: Vec<usize>,
     /// How many of the node's coldest keys this leader evicts before the next sample. Set by `Registry::set_layout`.
-    pub cold_keys: Option<u64>,
+    pub cold_keys: u64,
     /// Whether the node holds less than the leaders report, because they have yet to compress what it has compressed.
     /// Meanwhile the node counts as exactly full: only writes evict for it, and only their own size.
     pub awaits_compression: bool,
@@ -95,7 +95,7 @@ pub(crate) struct Load {
     own_evictable: u64,
     weight: u64,
     own_weight: u64,
-    /// What is left of `Holder::cold_keys`. `None` if the leaders evict by their shares.
+    /// What is left of `Holder::cold_keys`. `None` if no other leader can evict.
     pub(crate) cold_keys: Option<u64>,
 }
 
@@ -131,7 +131,7 @@ impl Layout {
                 load.own_weight += placed.weight;
             }
         }
-        let cold_keys = holder.cold_keys.filter(|_| load.others_can_evict());
+        let cold_keys = load.others_can_evict().then_some(holder.cold_keys);
         Load { cold_keys: cold_keys.map(|keys| keys.saturating_sub(self.evicted_keys.load(Relaxed))), ..load }
     }
 
@@ -158,7 +158,7 @@ impl Layout {
     /// Whether this leader has evicted all of a holder's `cold_keys`, and so needs new samples.
     pub(crate) fn is_sample_spent(&self) -> bool {
         let evicted = self.evicted_keys.load(Relaxed);
-        self.holders.iter().filter_map(|holder| holder.cold_keys).any(|keys| (1..=evicted).contains(&keys))
+        self.holders.iter().any(|holder| (1..=evicted).contains(&holder.cold_keys))
     }
 
     /// How much the partitions that this node leads have changed since it reported them.

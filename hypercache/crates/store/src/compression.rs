@@ -17,7 +17,7 @@ use std::time::Duration;
 pub use background::Compressor;
 pub use figures::Figure;
 use hypercache_config::ValueCompression;
-use hypercache_data::keyspace::compression::{Batch, FEATURE_LEVEL, Goal, Pass};
+use hypercache_data::keyspace::compression::{Batch, Goal, Pass};
 pub use hypercache_data::keyspace::compression::{Sample, Trial};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::memory_policy::Fill;
@@ -226,15 +226,9 @@ impl Registry {
         }
     }
 
-    /// A store's setting, or `None` while a node of the cluster is not known to support compression.
-    pub fn compression_mode(&self, store: &Store) -> Option<ValueCompression> {
-        let is_supported = self.streams().is_none_or(|streams| streams.accepts_level(FEATURE_LEVEL));
-        is_supported.then(|| store.rules.load().value_compression)
-    }
-
-    /// Whether the store's setting and the cluster let it compress for memory.
+    /// Whether the store's setting lets it compress for memory.
     pub fn allows_compression(&self, store: &Store) -> bool {
-        self.compression_mode(store).is_some_and(|mode| mode != ValueCompression::No)
+        store.rules.load().value_compression != ValueCompression::No
     }
 
     /// The most data that this node can hold; `u64::MAX` without a limit.

@@ -146,11 +146,6 @@ pub trait Streams: Debug + Send + Sync {
         true
     }
 
-    /// Whether every node supports a feature level.
-    fn accepts_level(&self, _level: u32) -> bool {
-        true
-    }
-
     /// Adds entries to their partitions' streams, and appends the WAL record of the same changes with the positions that
     /// the entries got. The changed shards are locked.
     fn commit(&self, entries: &mut [Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence>;

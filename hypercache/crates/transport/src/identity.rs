@@ -18,9 +18,9 @@ use crate::NodeId;
 pub const DIRECTORY: &str = hypercache_persistence::layout::CLUSTER;
 pub const FILE: &str = "identity.json";
 
-/// The format of the files in `DIRECTORY` until feature level 2 is active. Every build reads it.
+/// The format of the files in `DIRECTORY` until the node has metadata, and in the first release.
 pub const FIRST_FORMAT: u32 = 1;
-/// The format of the files in `DIRECTORY` from feature level 2 on, and the highest format that this build reads.
+/// The format of the files in `DIRECTORY` from then on, and the highest format that this build reads.
 pub const FORMAT: u32 = 2;
 /// The error for a file with a higher format.
 pub const NEWER: &str =
@@ -162,12 +162,12 @@ impl Identity {
         })
     }
 
-    /// Whether the files have the format of feature level 2.
+    /// Whether the files have `FORMAT`.
     pub fn is_upgraded(&self) -> bool {
         self.content.read().format >= FORMAT
     }
 
-    /// Switches to the format of feature level 2, so that older builds refuse the directory before they read the Raft
+    /// Switches to `FORMAT`, so that older builds refuse the directory before they read the Raft
     /// log. The node is a member by then, and no longer needs its origin.
     pub fn upgrade(&self) -> Result<(), String> {
         self.change(self.content.upgradable_read(), |content| {

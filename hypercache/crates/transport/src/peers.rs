@@ -48,31 +48,31 @@ named_enum! {
         Lease(5) = "lease",
         /// Waits until a node has updated its stores to a metadata version.
         Follow(6) = "follow",
-        /// The number of keys that a node holds, for `INFO`. Needs feature level 3.
+        /// The number of keys that a node holds, for `INFO`.
         Census(7) = "census",
-        /// A node's memory report, or a reservation for a large write. Needs `features::MEMORY_LIMITS`.
+        /// A node's memory report, or a reservation for a large write.
         Memory(55) = "memory",
         /// A partition's writes, for a replica.
         Replicate(16) = "replicate",
         /// A full sync.
         Copy(17) = "copy",
-        /// A partition image or a node's limits, for a backup or a restore. Needs feature level 2.
+        /// A partition image or a node's limits, for a backup or a restore.
         Backup(18) = "backup",
-        /// Keys for a shadow store, or a node's memory usage. Needs `features::PLACEMENT_GROUPS`.
+        /// Keys for a shadow store, or a node's memory usage.
         Reshard(19) = "migrate",
-        /// A node's statistics or diagnostics. Needs `features::CLUSTER_TELEMETRY`.
+        /// A node's statistics or diagnostics.
         Survey(45) = "survey",
-        /// The secret with which keys are hashed in logs and spans. Needs `features::CLUSTER_TELEMETRY`.
+        /// The secret with which keys are hashed in logs and spans.
         KeyHash(46) = "key_hash",
-        /// A request for read leases, or a revocation. Needs `features::REPLICA_READS`.
+        /// A request for read leases, or a revocation.
         ReadLease(20) = "read_lease",
-        /// The keys that clients have read from a replica. Needs `features::REPLICA_READS`.
+        /// The keys that clients have read from a replica.
         Accesses(21) = "accesses",
-        /// A node's wall clock and cluster time. Needs `features::SAFEGUARDS`.
+        /// A node's wall clock and cluster time.
         Clock(8) = "clock",
-        /// The changes of a node's subscriber counts. Needs `features::SUBSCRIBER_COUNTS`.
+        /// The changes of a node's subscriber counts.
         Subscribers(9) = "subscribers",
-        /// A node's WAL position, for a voter to record. Needs `features::STARTS`.
+        /// A node's WAL position, for a voter to record.
         Progress(31) = "progress",
     }
 }

@@ -24,24 +24,6 @@ pub enum Reason {
     NotPersisted = 7,
 }
 
-/// The prefixes that identify refusals in node protocol 4, which has no reason numbers. The first match counts.
-/// Released builds compare these texts, so a refusal for one of these reasons must still start with its prefix.
-const TEXTS: [(&str, Reason); 13] = [
-    (NOT_SERVING, Reason::NotServing),
-    ("this node does not accept ", Reason::NotServing),
-    ("this node does not take requests of the kind ", Reason::NotServing),
-    (NO_STORE, Reason::NoStore),
-    (NO_MEMORY, Reason::NoMemory),
-    (UNKNOWN_REQUEST, Reason::Unsupported),
-    ("this is no letter that is known here", Reason::Unsupported),
-    (OLDER_VERSION, Reason::Unsupported),
-    (CAPTURING, Reason::Busy),
-    ("the write may be lost: cannot write the WAL", Reason::NotPersisted),
-    ("the write may be lost", Reason::NotReplicated),
-    ("what was changed may be lost: cannot write the WAL", Reason::NotPersisted),
-    ("what was changed may be lost", Reason::NotReplicated),
-];
-
 /// The text of `Reason::NotServing` for a forwarded request.
 pub const NOT_SERVING: &str = "the node stops";
 /// The text of `Reason::NoStore`.
@@ -58,8 +40,16 @@ pub const CAPTURING: &str = "a snapshot, full sync or backup of the partition is
 impl Reason {
     /// The reason with this number. A newer build may send one that this build does not know.
     pub fn from_number(number: u8) -> Self {
-        let mut known = TEXTS.into_iter().map(|(_, reason)| reason);
-        known.find(|reason| *reason as u8 == number).unwrap_or(Self::Other)
+        match number {
+            1 => Self::NotServing,
+            2 => Self::NoStore,
+            3 => Self::NoMemory,
+            4 => Self::Unsupported,
+            5 => Self::Busy,
+            6 => Self::NotReplicated,
+            7 => Self::NotPersisted,
+            _ => Self::Other,
+        }
     }
 }
 
@@ -74,12 +64,6 @@ pub struct Refusal {
 impl Refusal {
     pub fn new(reason: Reason, text: impl Into<String>) -> Self {
         Self { reason, text: text.into() }
-    }
-
-    /// The refusal of a peer that sends only the text.
-    pub fn from_older_peer(text: String) -> Self {
-        let known = TEXTS.into_iter().find(|(start, _)| text.starts_with(start));
-        Self { reason: known.map_or(Reason::Other, |(_, reason)| reason), text }
     }
 }
 

@@ -405,9 +405,7 @@ impl Wire {
                 other.node.record_name(&other.name);
                 self.wake_lines(other.node);
                 let responders = &self.inner.responders;
-                let protocol = me.negotiate(&other).unwrap_or(*PROTOCOLS.start());
-                let conversation =
-                    InboundConnection::new(stream, other.node, protocol, Arc::clone(responders));
+                let conversation = InboundConnection::new(stream, other.node, Arc::clone(responders));
                 let home = responders.home(other.node, other.lane);
                 hosting::hold(conversation, home, self.inner.leaving.clone()).await;
                 Ok(())
@@ -438,6 +436,3 @@ impl Peers for Wire {
         self.inner.replication.get_or_init(|| Arc::clone(tasks));
     }
 }
-
-// The name of this type in earlier releases.
-pub use self::LocalNode as Speaker;

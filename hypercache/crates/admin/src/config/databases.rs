@@ -1,7 +1,6 @@
 //! The cluster-wide parameters that map to settings of the numbered databases: eviction, value compression and
 //! persistence.
 
-use hypercache_cluster::features;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::metadata::shared::settings::{Rewrites, Settings, Values};
 use hypercache_cluster::stores::Rules;
@@ -34,13 +33,6 @@ pub fn rewrites(
             let key = match scope::find(name.as_bytes())?.target {
                 Target::Setting(_) => return None,
                 Target::Eviction => "eviction",
-                // Below this feature level, every store has the default value, and no other value is accepted.
-                Target::ValueCompression if metadata.feature_level < features::VALUE_COMPRESSION => {
-                    return None;
-                }
-                Target::NoEvictPrefixes if metadata.feature_level < features::NO_EVICT_PREFIXES => {
-                    return None;
-                }
                 Target::NoEvictPrefixes => NO_EVICT_PREFIXES_KEY,
                 Target::ValueCompression => VALUE_COMPRESSION_KEY,
                 Target::Persistence => "persistence",

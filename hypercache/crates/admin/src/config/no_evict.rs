@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use hypercache_client::identity::Identity;
-use hypercache_cluster::features;
-use hypercache_cluster::metadata::Refused;
 use hypercache_config as config;
 use hypercache_config::NoEvictPrefixes;
 use hypercache_diagnosis::Viewer;
@@ -37,10 +35,6 @@ fn get(node: &NodeState) -> String {
 
 fn set<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
     let prefixes: NoEvictPrefixes = value.parse()?;
-    let level = node.cluster.as_ref().map(|cluster| cluster.metadata_updates().borrow().feature_level);
-    if !prefixes.is_empty() && level.is_some_and(|level| level < features::NO_EVICT_PREFIXES) {
-        return Err(Refused::ProtectionOutdated.to_string());
-    }
     let change = move |rules: &mut config::Store| rules.no_evict_prefixes.clone_from(&prefixes);
     for store in node.registry.databases() {
         let mut rules = config::Store::clone(&store.rules());

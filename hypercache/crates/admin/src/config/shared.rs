@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::Cluster;
-use hypercache_cluster::metadata::shared::settings;
 use hypercache_cluster::metadata::shared::settings::{Edit, Settings, Values};
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Refused};
 use hypercache_cluster::raft::ProposeError;
@@ -93,14 +92,14 @@ pub(super) struct Submitted<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Returns none if the change is local: the node is standalone, a member runs an older build, or `values` is empty.
+    /// Returns none if the change is local: the node is standalone, has no metadata yet, or `values` is empty.
     ///
     /// # Errors
     /// The parameter whose value the cluster cannot use, and the reason.
     pub(super) fn new(node: &'a NodeState, values: Values) -> Result<Option<Self>, (String, String)> {
         let Some(cluster) = node.cluster.as_deref().filter(|_| !values.is_empty()) else { return Ok(None) };
         let metadata = Arc::clone(&cluster.metadata_updates().borrow());
-        if metadata.feature_level < settings::LEVEL {
+        if !metadata.map.has_formed() {
             return Ok(None);
         }
         let is_too_long = |value: &String| value.len() > VALUE_BYTES_MAX;

@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 
 use hypercache_client::Session;
 use hypercache_client::hold::Hold;
-use hypercache_cluster::features::Support;
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Change;
-use hypercache_cluster::{Cluster, features};
+use hypercache_command::ReplyError;
 use hypercache_command::error::LOADING;
-use hypercache_command::{ReplyError, error};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::{StoreChangeRefused, StoreCreated};
 use parking_lot::Mutex;
@@ -24,10 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between two checks while the node loads its data or the cluster forms.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-const NOT_READY: ReplyError = ReplyError::new(
-    "CLUSTERDOWN",
-    "the database cannot be created yet: the cluster is forming, or a node has been down since before the upgrade",
-);
+const NOT_READY: ReplyError =
+    ReplyError::new("CLUSTERDOWN", "the database cannot be created yet: the cluster is forming");
 const NOT_APPLIED: ReplyError = ReplyError::new(
     "TRYAGAIN",
     "the cluster has created the database, but this node has not applied that yet",
@@ -99,11 +96,8 @@ fn create_when_ready(node: &NodeState, index: usize) -> Result<bool, ReplyError>
             // The data that is being loaded may have a store at this index.
             _ if node.durability.loading.is_active() => LOADING,
             None => return create_locally(node, index),
-            Some(cluster) => match cluster.support(features::DATABASES) {
-                Support::Active => return create_in_cluster(cluster, index),
-                Support::Outdated(member) => return Err(outdated(&member)),
-                Support::Pending => NOT_READY,
-            },
+            Some(cluster) if cluster.has_metadata() => return create_in_cluster(cluster, index),
+            Some(_) => NOT_READY,
         };
         if Instant::now() >= deadline {
             return Err(obstacle);
@@ -122,9 +116,4 @@ fn create_in_cluster(cluster: &Cluster, index: usize) -> Result<bool, ReplyError
     let is_new = !cluster.metadata_updates().borrow().stores.contains_key(&index);
     cluster.change(Change::CreateDatabase { index }, TIMEOUT).map_err(store::clustered::refusal)?;
     Ok(is_new)
-}
-
-fn outdated(member: &str) -> ReplyError {
-    let reason = "new databases are available once every node is upgraded";
-    ReplyError::text(format!("{}: {reason}, and {member} is not", error::DB_OUT_OF_RANGE.text))
 }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_cluster::features::{Level, Support};
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::{Change, Refused};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::{Cluster, features};
 use hypercache_command::{ReplyError, error};
 use hypercache_config::index::{Edit, Rejected};
 use hypercache_store::indexes::StoredIndex;
@@ -22,10 +21,8 @@ const NO_QUORUM: ReplyError = ReplyError::new(
     "CLUSTERDOWN",
     "search indexes cannot be created or dropped without a quorum; the change may still be applied when it returns",
 );
-const NOT_READY: ReplyError = ReplyError::new(
-    "CLUSTERDOWN",
-    "search indexes cannot be created yet: the cluster is forming, or a node has been down since before the upgrade",
-);
+const NOT_READY: ReplyError =
+    ReplyError::new("CLUSTERDOWN", "search indexes cannot be created yet: the cluster is forming");
 
 /// The definitions of one store. The methods that change them block the thread.
 pub(super) struct Definitions {
@@ -72,15 +69,14 @@ impl Definitions {
         self.registry.selected(self.store).is_some_and(|store| store.claim_index_change(name))
     }
 
-    /// Returns false if the store has an index of this name. Its definition needs the feature level `level`.
-    pub(super) fn add(&self, index: &StoredIndex, level: Level, editor: &Editor) -> Result<bool, ReplyError> {
-        let cluster = self.cluster.as_deref();
-        cluster.map_or(Ok(()), |cluster| await_support(cluster, level))?;
-        let is_added = if cluster.is_none_or(|it| it.support(features::INDEX_LIMIT) == Support::Active) {
-            self.commit(Edit::AddWithin(index.clone(), self.indexes_max))?
-        } else {
-            self.commit(Edit::Add(index.clone()))?
-        };
+    /// Returns false if the store has an index of this name.
+    pub(super) fn add(&self, index: &StoredIndex, editor: &Editor) -> Result<bool, ReplyError> {
+        if let Some(cluster) = &self.cluster
+            && !wait_until(Instant::now() + PROPOSAL_TIMEOUT, || cluster.has_metadata())
+        {
+            return Err(NOT_READY);
+        }
+        let is_added = self.commit(Edit::AddWithin(index.clone(), self.indexes_max))?;
         if is_added {
             let (user, client, client_id) = (editor.user.as_str(), editor.address, editor.id);
             IndexCreated { index: &index.label(), store: &self.store_name, user, client, client_id }.emit();
@@ -132,20 +128,8 @@ impl Definitions {
     fn await_other_edits(&self) {
         let Some(cluster) = &self.cluster else { return };
         let metadata = Arc::clone(&cluster.metadata_updates().borrow());
-        if metadata.feature_level >= features::SEARCH {
+        if metadata.map.has_formed() {
             cluster.await_members(metadata.version, PROPOSAL_TIMEOUT);
         }
-    }
-}
-
-fn await_support(cluster: &Cluster, level: Level) -> Result<(), ReplyError> {
-    wait_until(Instant::now() + PROPOSAL_TIMEOUT, || cluster.support(level) != Support::Pending);
-    let feature = if level == features::SEARCH { "search indexes" } else { "GEO fields" };
-    match cluster.support(level) {
-        Support::Active => Ok(()),
-        Support::Outdated(member) => Err(ReplyError::text(format!(
-            "{feature} are available once every node is upgraded, and {member} is not"
-        ))),
-        Support::Pending => Err(NOT_READY),
     }
 }

@@ -4,13 +4,11 @@
 //! out, so `INFO` never fails.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::identity;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hypercache_client::Session;
-use hypercache_cluster::features::Level;
 use hypercache_cluster::peers::{Answer, Kind, Request, Respond};
 use hypercache_cluster::survey::Query;
 use hypercache_cluster::{Cluster, ClusterMap, NodeId, survey};
@@ -23,32 +21,29 @@ use crate::NodeState;
 use crate::info::keyspace::Count;
 use crate::shared_state::block_in_place;
 
-/// The feature level that adds `Kind::Census`.
-const LEVEL: Level = 3;
 /// How long `INFO` waits for the other nodes.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The same without a quorum, when failed nodes are never marked as down, and where waiting blocks a thread.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The body of a request for `Count::details`. Older nodes send an empty body, and ignore the one they receive.
+/// The body of a request. Without it, a node of 0.5.0 leaves out `Count::details`.
 const DETAILS: &[u8] = b"details";
 
 /// What one node holds: by store number, the count of each of the `cluster.partitions` slot ranges.
-type Counts<T = Count> = BTreeMap<u64, Vec<T>>;
+type Counts = BTreeMap<u64, Vec<Count>>;
 /// The counts of the whole cluster, by store index.
 type Totals = Vec<(usize, Count)>;
 
-fn counts<T>(registry: &Registry, convert: impl Fn(Count) -> T) -> Counts<T> {
+fn counts(registry: &Registry) -> Counts {
     let (shards, now) = (registry.shards_of_partition(), unix_millis());
     let of_store = |store: &Store| {
-        let of_range =
-            |range: usize| convert(Count::of(store.keyspace(), range * shards..(range + 1) * shards, now));
+        let of_range = |range: usize| Count::of(store.keyspace(), range * shards..(range + 1) * shards, now);
         (store.shared_as(), (0..registry.partitions()).map(of_range).collect())
     };
     registry.all().map(of_store).collect()
 }
 
-/// Asks a node for its `Counts`, with details.
+/// Asks a node for its `Counts`.
 #[derive(Clone, Serialize, Deserialize)]
 struct CountKeys;
 
@@ -60,7 +55,7 @@ impl Query for CountKeys {
     type Reply = Counts;
 
     fn answer(&self, registry: &Registry) -> Result<Counts, String> {
-        Ok(counts(registry, identity))
+        Ok(counts(registry))
     }
 
     fn body(&self) -> Result<Bytes, String> {
@@ -68,20 +63,12 @@ impl Query for CountKeys {
     }
 }
 
-fn answer(registry: &Registry, request: &[u8]) -> Result<Bytes, String> {
-    if request == DETAILS {
-        CountKeys.encode_answer(registry)
-    } else {
-        survey::encode(&counts(registry, |count| (count.keys, count.expiring)))
-    }
-}
-
 /// Answers `Kind::Census`. It takes no lock.
 pub struct CensusResponder(pub Arc<Registry>);
 
 impl Respond for CensusResponder {
-    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
-        Box::pin(std::future::ready(answer(&self.0, &request.body)))
+    fn respond(&self, _: NodeId, _: Request) -> Answer<String> {
+        Box::pin(std::future::ready(CountKeys.encode_answer(&self.0)))
     }
 }
 
@@ -97,13 +84,9 @@ pub struct Census {
 }
 
 impl Census {
-    /// Returns none if the local count is the answer: on the cluster port, if this node leads everything, and while a member runs
-    /// an older build.
+    /// Returns none if the local count is the answer: on the cluster port, and if this node leads everything.
     pub fn plan(node: &NodeState, session: &Session) -> Option<Self> {
         let cluster = node.cluster.as_ref().filter(|_| !session.redirected())?;
-        if cluster.metadata_updates().borrow().feature_level < LEVEL {
-            return None;
-        }
         let (map, me) = (Arc::clone(&cluster.view().map()), cluster.me());
         let visible = node.visible_stores(session).into_iter();
         let stores: Vec<_> = visible.map(|store| (store.index(), store.shared_as(), store.group())).collect();
@@ -163,24 +146,18 @@ mod tests {
     use crate::info::{Page, keyspace};
 
     #[test]
-    fn nodes_of_different_versions_understand_each_other() {
+    fn the_answers_of_several_nodes_add_up() {
         let mut fixture = Fixture::with(|config| config.stores.truncate(1));
         fixture.raw("SET a 1");
-        let [old, new] = [&b""[..], DETAILS].map(|request| answer(&fixture.node.registry, request).unwrap());
-        let as_released: Counts<(usize, usize)> = serde_json::from_slice(&old).unwrap();
-        assert_eq!(as_released.into_values().collect::<Vec<_>>(), [[(1, 0)]]);
-        let lines = |answers: [&[u8]; 2]| {
-            let answers = answers.map(|answer| serde_json::from_slice::<Counts>(answer).unwrap());
-            let total = Count::sum(answers.iter().flat_map(BTreeMap::values).flatten());
-            let mut page = Page { text: String::new() };
-            keyspace::keyspace(&mut page, 0, &total);
-            keyspace::key_sizes(&mut page, 0, &total);
-            page.text
-        };
+        let answer = CountKeys.encode_answer(&fixture.node.registry).unwrap();
+        let answers = [&answer; 2].map(|answer| serde_json::from_slice::<Counts>(answer).unwrap());
+        let total = Count::sum(answers.iter().flat_map(BTreeMap::values).flatten());
+        let mut page = Page { text: String::new() };
+        keyspace::keyspace(&mut page, 0, &total);
+        keyspace::key_sizes(&mut page, 0, &total);
         assert_eq!(
-            lines([&new, &new]),
+            page.text,
             "db0:keys=2,expires=0,avg_ttl=0,subexpiry=0\r\ndb0_distrib_strings_sizes:1=2\r\n"
         );
-        assert_eq!(lines([&old, &new]), "db0:keys=2,expires=0,avg_ttl=0\r\n");
     }
 }

@@ -16,18 +16,16 @@ const HISTOGRAMS: [&str; TYPES] =
 /// Writes a section's lines for the store with this index.
 pub(super) type WriteStore = fn(&mut Page, usize, &Count);
 
-/// The keys in some shards of a store. It also deserializes from `[keys, expiring]`, which older nodes send.
-#[derive(Debug, Serialize, Deserialize)]
+/// The keys in some shards of a store.
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Count {
     pub keys: usize,
     /// Keys with a TTL.
     pub expiring: usize,
-    /// None if an older node has counted some of the keys.
-    #[serde(default)]
-    pub details: Option<Details>,
+    pub details: Details,
 }
 
-/// What nodes report from feature level 5 on.
+/// The TTLs and sizes of the keys.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Details {
     /// Hashes that have a field with a TTL.
@@ -49,21 +47,18 @@ impl Count {
             details.subexpiry += census.expiring_in_part;
             details.ttl_sum_ms += u128::from(ttl) * census.expiring as u128;
         }
-        Self { keys, expiring, details: Some(details) }
+        Self { keys, expiring, details }
     }
 
     /// Adds up the counts of disjoint shards.
     pub fn sum<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
-        let mut sum = Self { keys: 0, expiring: 0, details: Some(Details::default()) };
+        let mut sum = Self::default();
         for part in parts.filter(|part| part.keys > 0) {
             sum.keys += part.keys;
             sum.expiring += part.expiring;
-            sum.details = sum.details.zip(part.details.as_ref()).map(|(mut sum, part)| {
-                sum.subexpiry += part.subexpiry;
-                sum.ttl_sum_ms += part.ttl_sum_ms;
-                sum.sizes.add(&part.sizes);
-                sum
-            });
+            sum.details.subexpiry += part.details.subexpiry;
+            sum.details.ttl_sum_ms += part.details.ttl_sum_ms;
+            sum.details.sizes.add(&part.details.sizes);
         }
         sum
     }
@@ -85,15 +80,17 @@ pub fn keyspace(page: &mut Page, index: usize, Count { keys, expiring, details }
     if *keys == 0 {
         return;
     }
-    let ttl = details.as_ref().and_then(|it| it.ttl_sum_ms.checked_div(*expiring as u128)).unwrap_or(0);
-    let subexpiry = details.as_ref().map(|it| format!(",subexpiry={}", it.subexpiry)).unwrap_or_default();
-    page.line(&format!("db{index}"), format_args!("keys={keys},expires={expiring},avg_ttl={ttl}{subexpiry}"));
+    let ttl = details.ttl_sum_ms.checked_div(*expiring as u128).unwrap_or(0);
+    let subexpiry = details.subexpiry;
+    page.line(
+        &format!("db{index}"),
+        format_args!("keys={keys},expires={expiring},avg_ttl={ttl},subexpiry={subexpiry}"),
+    );
 }
 
 pub fn key_sizes(page: &mut Page, index: usize, count: &Count) {
-    let Some(details) = &count.details else { return };
     for (kind, name) in HISTOGRAMS.iter().enumerate() {
-        let mut bins = details.sizes.of_type(kind).peekable();
+        let mut bins = count.details.sizes.of_type(kind).peekable();
         if bins.peek().is_some() {
             page.text.extend(["db", itoa::Buffer::new().format(index), "_distrib_", name, ":"]);
         }

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hypercache_cluster::features::Support;
 use hypercache_cluster::metadata::{Change, Refused};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::{Cluster, features, placement};
+use hypercache_cluster::{Cluster, placement};
 use hypercache_command::{ReplyError, error};
 use hypercache_config::{PlacementGroup, StoreChange};
 use hypercache_routing::resharding::capacity;
@@ -59,8 +58,8 @@ impl Placement {
         name: &str,
         rules: &BTreeMap<String, String>,
     ) -> Result<[PlacementGroup; 2], ReplyError> {
-        if cluster.support(features::PLACEMENT_GROUPS) != Support::Active {
-            return Err(ReplyError::err("REPLICAS and SHARDED can be altered once every node is upgraded"));
+        if !cluster.has_metadata() {
+            return Err(refusal(Refused::NotFormed.into()));
         }
         let metadata = cluster.metadata_updates().borrow().clone();
         let found = metadata.stores.iter().find(|(_, store)| store.name == name);

@@ -86,9 +86,7 @@ impl Scheduler {
     /// Continues the series of another node, if that series has priority. Returns whether both nodes are then in the
     /// same series.
     pub(super) fn follow_series(&mut self, other: &State, cluster: u64) -> bool {
-        let is_released = other.is_active && other.attempted.is_none();
-        let theirs = if is_released { Some(Series { cluster, ..Series::default() }) } else { other.series };
-        let Some(theirs) = theirs.filter(|series| series.cluster == cluster) else { return false };
+        let Some(theirs) = other.series.filter(|series| series.cluster == cluster) else { return false };
         if self.record.series.is_none_or(|own| own.priority() < theirs.priority()) {
             self.record.inherited_until = other.inherited_until.unwrap_or(self.record.inherited_until);
             self.set_series(Some(theirs));

@@ -17,15 +17,14 @@ use crate::scheduler::series::Series;
 use crate::scheduler::{CLOCK_SKEW, unix_seconds};
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct State {
     /// False without a schedule, before the data is loaded, and during the shutdown.
     pub(super) is_active: bool,
     pub(super) destination: String,
     pub(super) series: Option<Series>,
-    /// `Record::attempted`. None from a release without series.
+    /// `Record::attempted`. None until the node has read its record.
     pub(super) attempted: Option<u64>,
-    /// `Record::inherited_until`. None from an earlier release.
+    /// `Record::inherited_until`.
     pub(super) inherited_until: Option<u64>,
     /// The archives that this process has found missing.
     #[serde(skip)]

@@ -17,10 +17,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hypercache_cluster::Cluster;
-use hypercache_cluster::features::Support;
 use hypercache_cluster::survey::{Absence, Scope};
 
-use crate::rpc;
 use crate::scheduler::series::Peers;
 use crate::scheduler::{Scheduler, StateQuery};
 
@@ -75,9 +73,6 @@ fn ask(scheduler: &mut Scheduler, cluster: &Cluster) -> Turn {
     }
     if !has_lease || !cluster.view().map().has_formed() {
         return Turn::Blocked(cluster.status().fault.unwrap_or("a quorum is unreachable").to_owned());
-    }
-    if cluster.support(rpc::FEATURE_LEVEL) != Support::Active {
-        return Turn::Blocked("backups are available once every node is upgraded".to_owned());
     }
     if let Some(missing) = survey.missing.iter().find(|it| matches!(it.reason, Absence::Other(_))) {
         return Turn::Blocked(format!(

@@ -203,13 +203,12 @@ impl Create {
 
     /// Adds the archive of `hypercache backup`, which covers the node's whole cluster. Returns whether that is possible.
     fn add_backup(&self, url: &str, copy: &NodeCopy, is_clustered: bool) -> Result<bool> {
-        // A user with restrictions, or an older node.
-        let status @ (403 | 404 | 409) = self.request("GET", url, "/api/admin/inventory")?.0 else {
+        if self.request("GET", url, "/api/admin/inventory")?.0 != 403 {
             return self.back_up(url, &copy.directory.0.join(format::BACKUP)).map(|()| true);
-        };
-        let reason = format!("hypercache backup cannot be used on {url} (HTTP {status})");
+        }
+        let reason = format!("hypercache backup cannot be used on {url} (HTTP 403)");
         let stores = copy.memory_only.join(", ");
-        let advice = "enable persistence, upgrade the node or use an unrestricted user";
+        let advice = "enable persistence or use an unrestricted user";
         ensure!(stores.is_empty(), "store {stores} has keys but no persistence, and {reason}; {advice}");
         eprintln!("warning: {reason}, so the archive has only the data files");
         if self.single && is_clustered {

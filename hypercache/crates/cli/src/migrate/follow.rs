@@ -21,9 +21,6 @@ const SOURCE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A failing link is stopped after this many full syncs, because each full sync costs the source a fork.
 const FULL_SYNCS_MAX: u64 = 5;
-/// An older target has no `master_link_psync_error`. Such a target reports the `PSYNC` error in `master_link_error`,
-/// after this text.
-const REFUSAL: &str = "the primary refuses PSYNC: ";
 
 impl Migration<'_> {
     /// Makes the target follow the source, or restarts its link if the link is down.
@@ -35,9 +32,8 @@ impl Migration<'_> {
             if let Some("connected" | "sync") = link.text("master_link_state")
                 && let Some(followed) = followed_address(&link)
             {
-                // Add the guard, in case a plain `REPLICAOF` created the link. An older build refuses `GUARD`, which is
-                // ignored.
-                self.target.try_call(["REPLICAOF", &followed.host, &followed.port.to_string(), "GUARD"])?;
+                // Add the guard, in case a plain `REPLICAOF` created the link.
+                self.target.call(["REPLICAOF", &followed.host, &followed.port.to_string(), "GUARD"])?;
                 return Ok(());
             }
             self.check_no_loss()?;
@@ -83,14 +79,6 @@ impl Migration<'_> {
         let port = address.port.to_string();
         let guarded = OwnedArgs::new(["REPLICAOF", &address.host, &port, "GUARD"]);
         match &self.target.try_pipeline(&[guarded])?[..] {
-            [Frame::Error(text)]
-                if text.starts_with(b"ERR syntax") || text.starts_with(b"ERR wrong number") =>
-            {
-                eprintln!(
-                    "warning: the target runs an older build: if the source restarts empty, it empties the target"
-                );
-                self.target.call(["REPLICAOF", &address.host, &port])?;
-            }
             [Frame::Error(text)] => {
                 return refuse(format!("the target refuses REPLICAOF: {}", String::from_utf8_lossy(text)));
             }
@@ -268,7 +256,7 @@ impl Migration<'_> {
             && !self.progress.has_synced
             && link.text("master_link_error").is_some()
             && link.text("master_link_down_since_seconds").is_some_and(|seconds| seconds == "-1");
-        let psync_error = link.text("master_link_psync_error").or_else(|| error.strip_prefix(REFUSAL));
+        let psync_error = link.text("master_link_psync_error");
         let refusal = psync_error.filter(|it| it.starts_with("NOPERM") || it.starts_with("ERR unknown"));
         let limit = match (is_new, refusal) {
             (true, Some(_)) => Duration::ZERO,

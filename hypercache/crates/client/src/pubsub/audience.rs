@@ -20,7 +20,6 @@ const UNHEARD_SECONDS: u64 = 25;
 
 /// The recent deliveries of the messages on one channel.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Channel {
     pub name: Box<[u8]>,
     /// The seconds in which a message reached a subscriber.

@@ -78,8 +78,9 @@ impl Label {
             _ => take(&mut bytes).map(|number| Some(u64::from_le_bytes(number))),
         };
         let (promise, id, lineage) = (number()?.map(ClusterId), number()?.map(ClusterId), number()?);
-        // A node of 0.5.0 names no cluster below feature level 11, and must not be taken for a founder.
-        let affiliation = if is_affiliated == 0 { None } else { Some(Affiliation { id: id?, lineage }) };
+        // Below `features::LOWEST`, a node of 0.5.0 names its cluster only in its promise.
+        let affiliation =
+            if is_affiliated == 0 { None } else { Some(Affiliation { id: id.or(promise)?, lineage }) };
         Some(Self { node, promise, affiliation, hops, is_to_seed: is_to_seed != 0 })
     }
 }
@@ -215,6 +216,8 @@ mod tests {
         }
         let without_cluster_id = [7, 0, 0, 0, 0, 0, 1, 0, 0, 0];
         assert_eq!(Label::read(&without_cluster_id), None);
+        let only_promised = [7, 0, 0, 0, 0, 0, 1, 1, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        assert_eq!(Label::read(&only_promised).unwrap().affiliation, cluster(5, None));
     }
 
     #[tokio::test(start_paused = true)]

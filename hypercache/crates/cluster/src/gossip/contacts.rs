@@ -25,6 +25,8 @@ use crate::identity::{ClusterId, Identity};
 const LOG_AFTER: Duration = Duration::from_secs(3);
 /// The interval between two log lines about one sender. A silent sender is also forgotten after this long.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// A node of an older release counts as running for this long after its last datagram.
+const OLDER_RELEASE_MEMORY: Duration = Duration::from_secs(10);
 
 /// What to do with a datagram.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +55,8 @@ struct State {
     referrals: Referrals,
     /// For each refused sender, when a log line is due and when it was last refused.
     refused: BTreeMap<SocketAddr, (Instant, Instant)>,
+    /// A sender that runs a release before 0.5.0, and when it was heard.
+    older_release: Option<(SocketAddr, Instant)>,
 }
 
 impl Contacts {
@@ -87,6 +91,25 @@ impl Contacts {
     /// Whether this process may start an exchange with an address. It still answers an address that it may not dial.
     pub fn may_dial(&self, address: SocketAddr) -> bool {
         !self.state.lock().avoided.contains(&address)
+    }
+
+    pub fn note_older_release(&self, from: SocketAddr) {
+        let from = canonical(from);
+        let mut state = self.state.lock();
+        // The first sender stays while it is heard, so that the next step does not alternate between senders.
+        if state.older_release.is_none_or(|(known, at)| known == from || at.elapsed() >= OLDER_RELEASE_MEMORY)
+        {
+            state.older_release = Some((from, Instant::now()));
+        }
+    }
+
+    /// The address of a running node whose release is too old to take part.
+    pub fn older_release(&self) -> Option<SocketAddr> {
+        self.state
+            .lock()
+            .older_release
+            .filter(|(_, at)| at.elapsed() < OLDER_RELEASE_MEMORY)
+            .map(|(from, _)| from)
     }
 
     /// Whether a seed belongs to a cluster that has formed. Gossip does not show that cluster if other seeds disagree.

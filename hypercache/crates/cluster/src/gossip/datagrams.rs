@@ -36,6 +36,7 @@ use crate::gossip::pacing::Pacing;
 use crate::gossip::seeds::Seeds;
 use crate::network::DatagramSocket;
 use crate::secret::Key;
+use crate::wire::hello::UPGRADE_STEP;
 
 const MAGIC: [u8; 4] = *b"HCG2";
 const SALT_BYTES: usize = 16;
@@ -46,9 +47,6 @@ const PURPOSE: &[u8] = b"gossip";
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// How long a peer's choice of key is remembered. The peer may restart with another key.
 const KEY_MEMORY: Duration = Duration::from_secs(2);
-/// Why a datagram without a valid label is dropped.
-const OLDER_RELEASE: &str = "the sender runs a release before 0.5.0, or its cluster is below feature level 11; stop all \
-    nodes, and start them with this release";
 
 /// Datagram counters.
 #[derive(Debug, Default)]
@@ -105,6 +103,13 @@ struct Sealed {
     incoming: Vec<u8>,
 }
 
+impl Sealed {
+    fn drop_datagram(&self, address: SocketAddr, message: &str) {
+        self.state.counts.dropped.fetch_add(1, Relaxed);
+        ForeignDatagramDropped { address, message }.emit();
+    }
+}
+
 #[async_trait::async_trait]
 impl Socket for Sealed {
     /// Send errors are ignored like any other packet loss: the next round repeats the state.
@@ -134,7 +139,11 @@ impl Socket for Sealed {
             // An error here means that an earlier datagram was not delivered.
             let Ok((length, from)) = self.socket.receive(&mut self.incoming).await else { continue };
             match decode(&self.keys, self.incoming.get(..length).unwrap_or_default()) {
-                Ok((index, message, label)) => {
+                Ok((_, _, None)) => {
+                    self.state.contacts.note_older_release(from);
+                    self.drop_datagram(from, &format!("the sender runs an older release; {UPGRADE_STEP}"));
+                }
+                Ok((index, message, Some(label))) => {
                     self.used.insert(from, (index, Instant::now()));
                     self.state.seeds.received(from);
                     self.state.counts.received.fetch_add(1, Relaxed);
@@ -151,10 +160,7 @@ impl Socket for Sealed {
                     self.state.received.notify_one();
                     return Ok((from, message));
                 }
-                Err(reason) => {
-                    self.state.counts.dropped.fetch_add(1, Relaxed);
-                    ForeignDatagramDropped { address: from, message: reason }.emit();
-                }
+                Err(reason) => self.drop_datagram(from, reason),
             }
         }
     }
@@ -196,8 +202,9 @@ fn nonce(count: [u8; COUNT_BYTES]) -> Nonce {
     Nonce::assume_unique_for_key(nonce)
 }
 
-/// Returns the index of the key that a datagram was encrypted with, its message and its label.
-fn decode(keys: &[Key], datagram: &[u8]) -> Result<(usize, ChitchatMessage, Label), &'static str> {
+/// Returns the index of the key that a datagram was encrypted with, its message and its label. Releases before
+/// 0.5.0 send no label.
+fn decode(keys: &[Key], datagram: &[u8]) -> Result<(usize, ChitchatMessage, Option<Label>), &'static str> {
     let mut failure = "";
     for (index, key) in keys.iter().enumerate() {
         // A failed attempt overwrites the datagram.
@@ -205,7 +212,7 @@ fn decode(keys: &[Key], datagram: &[u8]) -> Result<(usize, ChitchatMessage, Labe
             Ok(mut bytes) => {
                 let message =
                     ChitchatMessage::deserialize(&mut bytes).map_err(|_| "malformed gossip message")?;
-                return Ok((index, message, Label::read(bytes).ok_or(OLDER_RELEASE)?));
+                return Ok((index, message, Label::read(bytes)));
             }
             Err(reason) => failure = reason,
         }
@@ -229,6 +236,12 @@ fn open<'a>(key: &Key, datagram: &'a mut [u8]) -> Result<&'a [u8], &'static str>
         .map_err(|_| "the sender belongs to another cluster or has a different cluster secret")
 }
 
+/// A datagram as the releases before 0.5.0 send it.
+#[cfg(test)]
+pub(crate) fn without_label(key: &Key) -> Vec<u8> {
+    Seal::new(key, [7; 16]).unwrap().close(&ChitchatMessage::BadCluster.serialize_to_vec()).unwrap()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,14 +258,6 @@ mod tests {
             assert!(open(&key, &mut datagram[..at].to_vec()).is_err(), "cut at {at}");
         }
         assert!(open(&Key::new("pages", None), &mut datagram.clone()).is_err());
-    }
-
-    #[test]
-    fn a_datagram_without_a_label_is_dropped_with_the_upgrade_step() {
-        let key = Key::new("shop", None);
-        let message = ChitchatMessage::BadCluster.serialize_to_vec();
-        let datagram = Seal::new(&key, [7; 16]).unwrap().close(&message).unwrap();
-        assert_eq!(decode(&[key], &datagram).err(), Some(OLDER_RELEASE));
     }
 
     #[test]

@@ -5,28 +5,23 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use hypercache_telemetry::Event;
-use hypercache_telemetry::events::cluster::DataLost;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::lease::{Grant, LeaseRequest, Terms};
-use crate::map::Partition;
 use crate::metadata::{Change, ClusterMetadata, Refused};
 use crate::peers::{CallError, Kind, Request};
 use crate::raft::{ProposeError, RaftGroup};
-use crate::{NodeId, Peers, View, features};
+use crate::{NodeId, Peers, View};
 
 /// The timeout for one attempt to report the restart.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a restarted node waits for a cluster that has a Raft leader to reach `features::RECOVERY`.
-const UPGRADE_TIME: Duration = Duration::from_millis(1500);
 /// How long a stopping Raft leader waits for the other nodes to note its stop.
 const NOTICE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The retry delay after a refusal, in nanoseconds.
 const RETRY_NANOS: u64 = 50_000_000;
-/// The shortest time between two requests to one leader, and the time between two checks for a leader at startup.
+/// The shortest time between two requests to one leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Copies each new map into the view, where it is cheap to read.
@@ -94,16 +89,15 @@ impl Holder {
         self.is_paused.store(is_paused, Relaxed);
     }
 
-    /// Starts once the node has loaded its data. `ready` then holds whether all of that data survived the restart.
-    /// `was_member` is whether the node belonged to a cluster before this process started.
-    pub async fn run(self: Arc<Self>, was_member: bool, mut ready: watch::Receiver<Option<bool>>) {
-        let kept = match ready.wait_for(Option::is_some).await {
-            Ok(ready) => ready.unwrap_or(false),
-            Err(_) => return,
-        };
-        self.view.clock().passed(self.raft_group.metadata_updates()).await;
+    /// Starts once the node has loaded its data. `was_member` is whether the node belonged to a cluster before this
+    /// process started.
+    pub async fn run(self: Arc<Self>, was_member: bool, mut ready: watch::Receiver<bool>) {
+        if ready.wait_for(|is_ready| *is_ready).await.is_err() {
+            return;
+        }
+        self.view.clock().passed().await;
         if was_member {
-            self.report_restart(kept).await;
+            self.report_restart().await;
         }
         tokio::spawn(follow(self.raft_group.metadata_updates(), Arc::clone(&self.view)));
         let mut asked: Option<(NodeId, Instant)> = None;
@@ -137,10 +131,9 @@ impl Holder {
     }
 
     /// Reports the restart, which voids the previous process's acknowledgements, and waits for the resulting metadata.
-    async fn report_restart(&self, kept: bool) {
-        self.await_recovery_level().await;
+    async fn report_restart(&self) {
         let version = loop {
-            let change = Change::Returned { node: self.me, kept };
+            let change = Change::Returned { node: self.me, kept: false };
             match self.raft_group.propose(change, REPORT_TIMEOUT).await {
                 Ok(version) => break version,
                 // The node has no partitions yet, so any that it gets are for this process.
@@ -149,26 +142,7 @@ impl Holder {
             }
         };
         let mut metadata_updates = self.raft_group.metadata_updates();
-        let Ok(metadata) = metadata_updates.wait_for(|metadata| metadata.version >= version).await else {
-            return;
-        };
-        let leads = |partition: &&Partition| partition.leader == Some(self.me);
-        let partitions = metadata.map.placements.values().flatten().filter(leads).count();
-        if !kept && partitions > 0 && metadata.feature_level < features::RECOVERY {
-            let name = metadata.map.members.get(&self.me).map_or("", |member| member.name.as_str());
-            DataLost { node: name, partitions }.emit();
-        }
-    }
-
-    /// After an upgrade with a full stop, gives the cluster time to switch to the recovery rules that cannot lose data.
-    async fn await_recovery_level(&self) {
-        let mut metadata_updates = self.raft_group.metadata_updates();
-        let has_level = |metadata: &Arc<ClusterMetadata>| metadata.feature_level >= features::RECOVERY;
-        while !has_level(&metadata_updates.borrow()) && self.raft_group.view().leader.is_none() {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        // This wait times out while an older build is a member.
-        drop(timeout(UPGRADE_TIME, metadata_updates.wait_for(has_level)).await);
+        drop(metadata_updates.wait_for(|metadata| metadata.version >= version).await);
     }
 
     async fn renew(self: Arc<Self>, leader: NodeId) {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use hypercache_config::{NO_EVICT_PREFIXES_KEY, PlacementGroup, STORES_MAX, VALUE_COMPRESSION_KEY, index};
+use hypercache_config::{PlacementGroup, STORES_MAX, index};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::NodeId;
-use crate::features::{self, Level};
+use crate::features::Level;
 use crate::map::{Member, MemberStatus, PartitionId};
 use crate::metadata::resharding::Progress;
 use crate::metadata::rewind::Vote;
@@ -27,14 +27,14 @@ pub struct Proposal {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Forms the cluster.
+    /// How the first release formed a cluster, at feature level 0.
     Form {
         members: Vec<Member>,
         /// The replicas of each partition, by placement group, the preferred leader first.
         placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
         common: FoundingConfig,
     },
-    /// Like `Form`, for founders that all support feature level 2.
+    /// Forms the cluster.
     Found {
         members: Vec<Member>,
         /// The replicas of each partition, by placement group, the leader first.
@@ -43,7 +43,7 @@ pub enum Change {
         common: FoundingConfig,
         /// The stores that founders created at run time, by index.
         stores: BTreeMap<usize, Rules>,
-        /// The founders' search indexes. Any of them needs `features::SEARCH`.
+        /// The founders' search indexes.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         search_indexes: SearchIndexes,
         /// The feature level to start at.
@@ -52,9 +52,9 @@ pub enum Change {
     /// Admits a node, or updates a member's addresses.
     Admit(Member),
     /// Like `Admit`, for a node that lacks the data of the member with its name. Refused if that member may have the
-    /// only copy of persistent data. Needs `features::NAMESAKES`.
+    /// only copy of persistent data.
     AdmitEmpty(Member),
-    /// Starts a new lineage with the next `Admit`. Needs `features::SAFEGUARDS`.
+    /// Starts a new lineage with the next `Admit`.
     Fork { id: u64 },
     /// Marks a node up or draining. Only `Down` marks it down.
     Stand { node: NodeId, standing: MemberStatus },
@@ -73,10 +73,10 @@ pub enum Change {
     /// anything.
     Returned {
         node: NodeId,
-        /// Whether all its stores have a WAL. Ignored from `features::RECOVERY` on.
+        /// Whether all its stores have a WAL. Only `old_entries` reads it.
         kept: bool,
     },
-    /// A node has compared its data with what was recorded, and numbered its start. Needs `features::STARTS`.
+    /// A node has compared its data with what was recorded, and numbered its start.
     Started {
         node: NodeId,
         number: u64,
@@ -85,26 +85,26 @@ pub enum Change {
         /// The node's data ends before `previous`.
         is_rolled_back: bool,
     },
-    /// A node reports what it holds of partitions that have no leader. Needs `features::RECOVERY`.
+    /// A node reports what it holds of partitions that have no leader.
     Report {
         node: NodeId,
         /// Each partition with its generation.
         reports: Vec<(PartitionId, u32, Report)>,
     },
-    /// Lets partitions without a leader continue with the best remaining data. Needs `features::RECOVERY`.
+    /// Lets partitions without a leader continue with the best remaining data.
     AcceptLoss {
         /// Each partition with its generation.
         partitions: Vec<(PartitionId, u32)>,
     },
-    /// A node reports whether its clock disagrees with the cluster time. Needs `features::SAFEGUARDS`.
+    /// A node reports whether its clock disagrees with the cluster time.
     Clock { node: NodeId, is_skewed: bool },
-    /// A node begins a planned stop. Needs `features::PLANNED_STOPS`.
+    /// A node begins a planned stop.
     Stopping {
         node: NodeId,
         /// The Raft voters, which the metadata does not have otherwise.
         voters: BTreeSet<NodeId>,
     },
-    /// A node votes to take the stores back to a recovery target. Needs `features::SAFEGUARDS`.
+    /// A node votes to take the stores back to a recovery target.
     Rewind { node: NodeId, vote: Vote },
     /// Removes a member.
     Remove {
@@ -112,7 +112,7 @@ pub enum Change {
         /// Removes it even if it has the only replica of some data.
         force: bool,
     },
-    /// Creates the partitions of a placement group. An unsharded group needs `features::PLACEMENT_GROUPS`.
+    /// Creates the partitions of a placement group.
     Lay {
         #[serde(rename = "factor")]
         group: PlacementGroup,
@@ -157,7 +157,7 @@ pub enum Change {
         rules: BTreeMap<String, String>,
     },
     /// Starts to move a store, or all numbered databases, to another placement group. Requesting the current placement
-    /// cancels a resharding. This change and the next three need `features::PLACEMENT_GROUPS`.
+    /// cancels a resharding.
     #[serde(rename = "Migrate")]
     Reshard {
         name: String,
@@ -193,7 +193,7 @@ pub enum Change {
     },
     /// Drops a store and its keys.
     DropStore { name: String },
-    /// Edits the ACL users or the function libraries. Needs `features::SHARED_STATE`.
+    /// Edits the ACL users or the function libraries.
     EditShared {
         /// Whether the edit is to the ACL users or the function libraries.
         kind: shared::Kind,
@@ -202,7 +202,7 @@ pub enum Change {
         /// The edit, or a part of it.
         step: shared::Step,
     },
-    /// Changes settings on all nodes. Needs `shared::settings::LEVEL`.
+    /// Changes settings on all nodes.
     Configure(shared::settings::Edit),
     /// Every member supports the features of this level.
     RaiseFeatureLevel {
@@ -210,11 +210,11 @@ pub enum Change {
         /// The members that were checked; refused if the cluster has other members by now.
         members: BTreeSet<NodeId>,
     },
-    /// Creates a numbered database, unless its index has a store. Needs `features::DATABASES`.
+    /// Creates a numbered database, unless its index has a store.
     CreateDatabase { index: usize },
-    /// Exchanges the keys of two numbered databases. Needs `features::DATABASES`.
+    /// Exchanges the keys of two numbered databases.
     SwapDatabases { left: usize, right: usize },
-    /// Changes the search indexes of a store. Needs `features::SEARCH`.
+    /// Changes the search indexes of a store.
     EditIndexes { store: String, edit: index::Edit },
 }
 
@@ -257,32 +257,6 @@ impl fmt::Display for Proposal {
     }
 }
 
-impl Change {
-    /// The refusal, if the change contains a store setting that the builds of feature level `level` cannot parse.
-    pub fn unknown_setting(&self, level: Level) -> Option<Refused> {
-        let settings = [
-            (VALUE_COMPRESSION_KEY, features::VALUE_COMPRESSION, Refused::CompressionOutdated),
-            (NO_EVICT_PREFIXES_KEY, features::NO_EVICT_PREFIXES, Refused::ProtectionOutdated),
-        ];
-        let unknown = settings.into_iter().find(|(key, since, _)| level < *since && self.sets(key));
-        unknown.map(|(.., refused)| refused)
-    }
-
-    fn sets(&self, key: &str) -> bool {
-        let sets = |rules: &BTreeMap<String, String>| rules.contains_key(key);
-        match self {
-            Change::Form { common, .. } => common.stores.iter().any(|store| sets(&store.rules)),
-            Change::Found { common, stores, .. } => {
-                common.stores.iter().chain(stores.values()).any(|store| sets(&store.rules))
-            }
-            Change::MakeStore(store) => sets(&store.rules),
-            Change::AlterStore { rules, .. } | Change::Reshard { rules, .. } => sets(rules),
-            Change::Configure(edit) => edit.databases.contains_key(key),
-            _ => false,
-        }
-    }
-}
-
 /// Why a change was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 pub enum Refused {
@@ -316,15 +290,9 @@ pub enum Refused {
     Laid(PlacementGroup),
     #[error("partition {} does not exist; try again", .0.partition_name(0))]
     NotLaid(PlacementGroup),
-    /// A member runs a build without placement groups. It is returned before the change is proposed.
+    /// The outcome of a resharding under the rules of `old_entries`.
     #[error("unsharded stores need every node of the cluster to be upgraded")]
     Outdated,
-    /// The cluster is below `features::VALUE_COMPRESSION`. It is returned before the change is proposed.
-    #[error("value compression can be set once every node of the cluster is upgraded")]
-    CompressionOutdated,
-    /// The cluster is below `features::NO_EVICT_PREFIXES`. This refusal is returned before the change is proposed.
-    #[error("no-evict-prefixes can be set once every node of the cluster is upgraded")]
-    ProtectionOutdated,
     #[error("replication factor {factor} exceeds the number of nodes in the cluster ({nodes})")]
     TooFewNodes { factor: u8, nodes: usize },
     #[error("node {} still leads partitions or holds the only replica of some data; drain it first", .0.name())]

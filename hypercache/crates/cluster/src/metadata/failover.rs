@@ -1,38 +1,23 @@
-//! How leaders change when nodes fail, restart or are replaced, from `features::RECOVERY` on.
+//! How leaders change when nodes fail, restart or are replaced.
 //!
 //! A node that is marked up may be dead, so none of these events removes a node from the in-sync set. Only a leader
 //! does, when it is about to acknowledge writes without that node (`Change::InSync`).
 
 use std::collections::BTreeMap;
 
+use crate::NodeId;
 use crate::map::{ClusterMap, Partition, PartitionId};
 use crate::metadata::{ClusterMetadata, Refused};
 use crate::recovery::{ELECTIONS_MAX, Election, Integrity, Outcome, Report, Verdict};
-use crate::{NodeId, features};
-
-#[cfg(test)]
-thread_local! {
-    /// Lets the simulation show that it finds the faults of the earlier rules.
-    pub static USES_OLD_RULES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
-}
 
 impl ClusterMetadata {
-    /// Whether these rules apply. Below `features::RECOVERY`, every build must decide as older releases do.
-    pub(super) fn recovers_from_reports(&self) -> bool {
-        #[cfg(test)]
-        if USES_OLD_RULES.get() {
-            return false;
-        }
-        self.feature_level >= features::RECOVERY
-    }
-
     /// Applies `change` to each partition, then appoints a leader for each partition that needs one, where possible.
     pub(super) fn fail_over(&mut self, change: impl Fn(PartitionId, &mut Partition)) {
         let mut placements = std::mem::take(&mut self.map.placements);
         for (group, partitions) in &mut placements {
             for (number, partition) in (0..).zip(partitions) {
                 change(PartitionId { group: *group, number }, partition);
-                partition.fail_over(&self.map, self.feature_level);
+                partition.fail_over(&self.map, self.records_undone_rewinds());
             }
         }
         self.map.placements = placements;
@@ -96,7 +81,7 @@ impl ClusterMetadata {
 
 impl Partition {
     /// Replaces a leader that is down or has restarted. Only the members of `map` are used.
-    fn fail_over(&mut self, map: &ClusterMap, level: features::Level) {
+    fn fail_over(&mut self, map: &ClusterMap, records_undone_rewinds: bool) {
         let can_lead = |node: &NodeId| map.is_live(*node) && self.is_current(*node);
         if self.leader.as_ref().is_some_and(can_lead) {
             return;
@@ -116,7 +101,7 @@ impl Partition {
         // show that to the other replicas.
         let has_later_data = |report: &&Report| !report.rewound && report.integrity > Integrity::Missing;
         let outcome = match reports.get(&node).filter(has_later_data).map(|report| report.integrity) {
-            _ if outcome != Outcome::Rewound || level < features::SAFEGUARDS => outcome,
+            _ if outcome != Outcome::Rewound || !records_undone_rewinds => outcome,
             None => outcome,
             Some(Integrity::Unsynced) => Outcome::Unsynced,
             Some(_) => Outcome::Restored,

@@ -1,7 +1,5 @@
 //! Membership changes: admitting, restarting and removing nodes.
 
-use std::collections::BTreeSet;
-
 use hypercache_config::PersistenceMode;
 
 use crate::NodeId;
@@ -30,7 +28,7 @@ impl ClusterMetadata {
             if self.recovers_from_reports() {
                 self.fail_over(|_, partition| partition.substitute(gone, member.id));
             } else {
-                self.each_partition(|partition, _| partition.replace(gone, member.id));
+                self.replace_by_old_rules(gone, member.id);
             }
         }
         self.lineage.finish_fork();
@@ -81,7 +79,7 @@ impl ClusterMetadata {
         if self.recovers_from_reports() {
             self.fail_over(|_, partition| partition.note_restart(node));
         } else {
-            self.each_partition(|partition, is_live| partition.take_back(node, kept, is_live));
+            self.restart_by_old_rules(node, kept);
         }
     }
 
@@ -102,35 +100,10 @@ impl ClusterMetadata {
     pub(super) fn remove(&mut self, node: NodeId, force: bool) -> Result<(), Refused> {
         self.member(node)?;
         if self.recovers_from_reports() {
-            return self.remove_member(node, force);
+            self.remove_member(node, force)
+        } else {
+            self.remove_by_old_rules(node, force)
         }
-        let is_live = self.map.is_live(node);
-        let is_last = |partition: &Partition| partition.in_sync == [node];
-        let leads = |partition: &Partition| partition.leader == Some(node);
-        let is_needed = |partition: &Partition| leads(partition) || is_last(partition) && !force;
-        if self.map.placements.values().flatten().any(is_needed) || is_live && self.map.members.len() == 1 {
-            return Err(Refused::Needed(node));
-        }
-        self.map.members.remove(&node);
-        let others: BTreeSet<NodeId> = self.map.live().collect();
-        let mut at = 0;
-        for partition in self.map.placements.values_mut().flatten() {
-            partition.replicas.retain(|replica| *replica != node);
-            partition.in_sync.retain(|replica| *replica != node);
-            if !partition.in_sync.is_empty() {
-                continue;
-            }
-            let with_some = partition.replicas.iter().copied().find(|replica| others.contains(replica));
-            let next = with_some.or_else(|| others.iter().copied().nth(at % others.len().max(1)));
-            let next = next.ok_or(Refused::Needed(node))?;
-            at += 1;
-            if !partition.replicas.contains(&next) {
-                partition.replicas.push(next);
-            }
-            partition.in_sync = vec![next];
-            partition.appoint(Some(next));
-        }
-        Ok(())
     }
 }
 
@@ -178,7 +151,7 @@ mod tests {
         (store.replication_factor, store.persistence.mode) = (factor, mode);
         let rules = Rules::of(&store);
         let at = PartitionId { group: rules.group(0), number: 0 };
-        let mut metadata = ClusterMetadata { feature_level: features::NAMESAKES, ..Default::default() };
+        let mut metadata = ClusterMetadata { feature_level: features::LOWEST, ..Default::default() };
         let form = Change::Form {
             members: (1..=4).map(|id| member(id, 1)).collect(),
             placements: [(at.group, vec![(1..=factor.into()).map(NodeId).collect()])].into(),

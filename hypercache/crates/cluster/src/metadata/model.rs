@@ -1,7 +1,7 @@
 //! A model checker for one partition. It explores every order of crashes with and without data loss, lease expiries,
 //! late map updates and late proposals, and applies changes with the real `ClusterMetadata`.
 //!
-//! It runs below `features::RECOVERY`, where a restart removes a node from the in-sync set; `restarts` covers the later
+//! It runs the rules of `old_entries`, where a restart removes a node from the in-sync set; `restarts` covers the later
 //! rules. `reads` adds read leases.
 //!
 //! The breadth-first search is hand-written, because it is short and each state contains a real `ClusterMetadata`.
@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use self::reads::{ReadStep, Reads};
 use super::*;
-use crate::map::{Endpoint, Endpoints, PartitionId};
+use crate::map::{Endpoint, Endpoints, Partition, PartitionId};
 
 /// A set of nodes, or of writes, as bits.
 type Bits = u8;

@@ -1,5 +1,5 @@
 //! Property test: after any sequence of changes, every node that may lead has all acknowledged writes. It covers the
-//! rules below and from `features::RECOVERY`.
+//! present rules, and those of `old_entries`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::features;
 use crate::fixture::member;
-use crate::map::PartitionId;
+use crate::map::{Partition, PartitionId};
 use crate::recovery::{Integrity, Outcome, Rank, Report};
 
 const NODES: u32 = 4;
@@ -261,7 +261,7 @@ proptest! {
     #[test]
     fn every_possible_leader_has_all_acknowledged_writes(
         replica_count in 1..4_u8,
-        level in features::DATABASES..=features::RECOVERY,
+        level in super::old_entries::RECOVERY - 1..=super::old_entries::RECOVERY,
         steps in prop::collection::vec((0..23_u8, any::<u8>(), any::<u8>()), 1..60),
     ) {
         let mut world = World::new(replica_count, level);

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypercache_config::{PlacementGroup, STORES_MAX, database, shadow};
 
-use crate::features;
 use crate::metadata::resharding::{Cancelled, Progress, Resharded, Resharding, Stage};
 use crate::metadata::{ClusterMetadata, Refused};
 use crate::stores::Rules;
@@ -49,7 +48,7 @@ impl ClusterMetadata {
         (factor, is_sharded): (u8, bool),
         rate: u64,
     ) -> Result<(), Refused> {
-        if self.feature_level < features::PLACEMENT_GROUPS {
+        if !self.has_placement_groups() {
             return Err(Refused::Outdated);
         }
         let (index, store) = self.store_mut(name).ok_or(Refused::NoStore)?;

@@ -8,7 +8,8 @@ use hypercache_config::PlacementGroup;
 
 use super::*;
 use crate::features;
-use crate::map::{Endpoint, Endpoints, PartitionId};
+use crate::map::{Endpoint, Endpoints, Partition, PartitionId};
+use crate::metadata::old_entries::{RECOVERY, SAFEGUARDS};
 use crate::progress::{Loaded, Progress};
 use crate::recovery::{Integrity, Outcome, Rank, Report};
 
@@ -186,7 +187,7 @@ impl State {
             Change::Returned { node: node.id, kept: true }
         };
         self.apply(change);
-        if self.metadata.feature_level >= features::STARTS {
+        if self.metadata.feature_level >= features::LOWEST {
             let start = START - u64::from(disk_state == DiskState::EarlierRun);
             self.compare_start(
                 at,
@@ -234,7 +235,7 @@ impl Model {
             placements: [(at.group, vec![ids.clone()])].into(),
             common: FoundingConfig::default(),
         });
-        for node in ids.iter().filter(|_| self.level >= features::STARTS) {
+        for node in ids.iter().filter(|_| self.level >= features::LOWEST) {
             state.apply(Change::Started {
                 node: *node,
                 number: START,
@@ -249,7 +250,7 @@ impl Model {
 
     fn steps(&self, state: &State) -> Vec<Step> {
         let (map, partition, mut steps) = (&state.metadata.map, state.partition(), Vec::new());
-        let takes_reports = partition.leader.is_none() && self.level >= features::RECOVERY;
+        let takes_reports = partition.leader.is_none() && self.level >= RECOVERY;
         for (at, node) in state.nodes.iter().enumerate() {
             steps.extend(self.has_clocks.then_some(Step::Clock(at)));
             if node.disk_state.is_none() {
@@ -360,7 +361,7 @@ impl Model {
 fn assert_safe(factor: u8, lagging: std::ops::Range<usize>, disk_states: &'static [DiskState]) {
     for lagging in lagging {
         let (states, faults) =
-            Model { factor, level: features::STARTS, lagging, disk_states, has_clocks: false }.search();
+            Model { factor, level: features::LOWEST, lagging, disk_states, has_clocks: false }.search();
         println!("factor {factor}, {lagging} lagging: {states} states");
         assert!(states > 50 && faults.is_empty(), "factor {factor}, {lagging} lagging: {faults:#?}");
     }
@@ -376,15 +377,14 @@ fn no_restart_order_loses_a_write_that_a_running_node_has() {
 fn the_rule_before_feature_level_11_misses_a_rollback_in_place() {
     for disk_states in [&[DiskState::Intact, DiskState::EarlierRun], &[DiskState::Intact, DiskState::SameRun]]
     {
-        let model =
-            Model { factor: 2, level: features::SAFEGUARDS, lagging: 0, disk_states, has_clocks: false };
+        let model = Model { factor: 2, level: SAFEGUARDS, lagging: 0, disk_states, has_clocks: false };
         assert!(model.search().1.contains_key("a write is lost silently"), "{disk_states:?}");
     }
 }
 
 #[test]
 fn the_right_files_still_count_after_a_start_with_the_wrong_ones() {
-    let model = Model { factor: 2, level: features::STARTS, lagging: 1, disk_states: &[], has_clocks: false };
+    let model = Model { factor: 2, level: features::LOWEST, lagging: 1, disk_states: &[], has_clocks: false };
     let (mut state, node) = (model.crashed(), NodeId(0));
     state.start(0, DiskState::SameRun);
     let unaffected = |state: &State, record| {
@@ -407,7 +407,7 @@ fn the_right_files_still_count_after_a_start_with_the_wrong_ones() {
 #[test]
 fn a_skewed_node_leads_only_if_no_other_can() {
     for factor in [2, 3] {
-        let (level, disk_states) = (features::SAFEGUARDS, &[DiskState::Intact, DiskState::Unsynced]);
+        let (level, disk_states) = (SAFEGUARDS, &[DiskState::Intact, DiskState::Unsynced]);
         let (states, faults) = Model { factor, level, lagging: 0, disk_states, has_clocks: true }.search();
         println!("factor {factor}: {states} states");
         assert!(states > 50 && faults.is_empty(), "factor {factor}: {faults:#?}");
@@ -430,7 +430,7 @@ fn the_rule_before_feature_level_2_loses_data() {
     for factor in [2, 3, 5] {
         let (_, faults) = Model {
             factor,
-            level: features::DATABASES,
+            level: RECOVERY - 1,
             lagging: 0,
             disk_states: &DISK_STATES[..4],
             has_clocks: false,

@@ -43,7 +43,7 @@ pub struct Vote {
     pub earlier: Option<(u64, Catalog)>,
 }
 
-/// The state of point-in-time recoveries, and what they and forced quorums have discarded. It stays empty below `features::SAFEGUARDS`.
+/// The state of point-in-time recoveries, and what they and forced quorums have discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rewinds {
     /// The votes that are not decided yet.

@@ -1,5 +1,4 @@
-//! The number of each member's last start, by which a data directory from an earlier run is recognized. Needs
-//! `features::STARTS`.
+//! The number of each member's last start, by which a data directory from an earlier run is recognized.
 
 use serde::{Deserialize, Serialize};
 

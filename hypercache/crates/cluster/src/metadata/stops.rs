@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::metadata::{ClusterMetadata, Refused};
 use crate::{ClusterMap, NodeId};
 
-/// The planned stops that are in progress. It stays empty below `features::PLANNED_STOPS`.
+/// The planned stops that are in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Stops {
     /// The nodes that have announced a stop, and have neither been marked down nor restarted since.

@@ -142,6 +142,8 @@ impl Shared {
             expect: advisor.expect,
             silent_seeds: silent.into_iter().map(str::to_owned).collect(),
             conflict: self.founder.conflict(),
+            older_release: self.gossip.get().and_then(|gossip| gossip.contacts().older_release()),
+            old_level: self.raft_group.old_level(),
             unchanged_for: advisor.unchanged_for(situation),
             patience: advisor.patience,
             metadata,

@@ -64,6 +64,8 @@ impl Knowledge {
             expect: 3,
             silent_seeds: Vec::new(),
             conflict: None,
+            older_release: None,
+            old_level: None,
             unchanged_for: SETTLED_AFTER,
             patience: PATIENCE,
         }
@@ -354,4 +356,24 @@ fn a_namesake_is_named_beside_a_more_urgent_step_unless_it_is_about_to_join() {
     assert_eq!(kinds(Knowledge::of(3, 1).failing(3)), [Kind::StopNamesake]);
     assert_eq!(kinds(Knowledge::of(3, 1).stopped(&[3]).leaderless(&[])), [Kind::StartNodes]);
     assert_eq!(kinds(Knowledge::of(3, 3).stopped(&[3])), []);
+}
+
+#[test]
+fn an_older_release_or_level_gives_the_upgrade_step() {
+    let older = |known: &mut Knowledge| known.older_release = "127.0.0.1:9".parse().ok();
+    let waiting = || Knowledge::of(3, 2).with(|known| known.has_lease = false);
+    let at_old_level = || waiting().with(|known| known.old_level = Some(10));
+    for (known, expected) in [
+        (waiting().stopped(&[2, 3]).with(older), Some("The node at 127.0.0.1:9 runs an older release")),
+        (at_old_level(), Some("The cluster has feature level 10.")),
+        (at_old_level().after(Duration::ZERO), None),
+        (Knowledge::of(3, 2).with(older), None),
+        (Knowledge::of(3, 2).full_disk(2).with(older), None),
+    ] {
+        let step = decide(&known).filter(|step| step.kind == Kind::UpgradeNodes);
+        assert_eq!(step.is_some(), expected.is_some(), "{step:?}");
+        for (step, cause) in step.iter().zip(expected) {
+            assert!(step.problem.starts_with(cause) && step.action.contains("stop all nodes"), "{step:?}");
+        }
+    }
 }

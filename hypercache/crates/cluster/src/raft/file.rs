@@ -4,7 +4,7 @@
 //! with the frame's offset, and records as JSON. An incomplete frame was therefore never acknowledged, unless another
 //! frame follows it.
 //!
-//! A log without a `Record::Format` has format 1. That record is appended once feature level 2 is active.
+//! A log without a `Record::Format` has format 1. That record is appended once the node has metadata.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -64,7 +64,7 @@ pub struct State {
     pub members: (Option<LogPosition>, Members),
     #[serde(rename = "agreement")]
     pub metadata: ClusterMetadata,
-    /// The outline of the applied entries. Releases before 0.5.0 ignore it.
+    /// The outline of the applied entries.
     #[serde(default)]
     pub outline: Outline,
 }
@@ -78,7 +78,6 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Epoch::is_first")]
     pub epoch: Epoch,
     /// The vote guard period: after replying to a leader, the receiver must not help elect another one for this long.
-    #[serde(default)]
     pub silence_millis: Option<u64>,
     pub message: Message,
 }
@@ -128,8 +127,7 @@ pub struct Candidacy {
     pub last: Option<LogPosition>,
     /// Whether the election results from a leadership transfer.
     pub is_transfer: bool,
-    /// The outline of the candidate's log. Releases before 0.5.0 send none.
-    #[serde(default)]
+    /// The outline of the candidate's log.
     pub outline: Outline,
 }
 

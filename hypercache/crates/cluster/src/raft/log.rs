@@ -64,7 +64,7 @@ impl RaftLog {
         Ok(Self { contents: Arc::new(Mutex::new(contents)), jobs })
     }
 
-    /// Declares the format of feature level 2. Every earlier write is on disk when this returns.
+    /// Declares the current format. Every earlier write is on disk when this returns.
     pub async fn upgrade(&self) -> io::Result<()> {
         self.wait_for(self.apply(Record::Format(FORMAT))).await
     }

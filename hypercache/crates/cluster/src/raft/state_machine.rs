@@ -15,11 +15,11 @@ use thiserror::Error;
 use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::identity;
 use crate::metadata::ClusterMetadata;
 use crate::raft::forks::Outline;
 use crate::raft::format::{LogPosition, Members, State, log_id, place};
-use crate::raft::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, Types, run_blocking};
-use crate::{founding, identity};
+use crate::raft::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, Types, old_level, run_blocking};
 
 pub(super) const FILE: &str = "agreement.json";
 /// The size limit for reading the file.
@@ -112,8 +112,14 @@ impl StateMachine {
         now.is_current && !now.state.metadata.map.has_formed()
     }
 
+    /// The metadata, if it is current and is not published because of its feature level.
+    pub(super) fn withheld(&self) -> Option<ClusterMetadata> {
+        let now = self.inner.now.lock();
+        (now.is_current && old_level::is_old(&now.state.metadata)).then(|| now.state.metadata.clone())
+    }
+
     fn notify(&self, now: &Now) {
-        if now.is_current {
+        if now.is_current && !old_level::is_old(&now.state.metadata) {
             self.inner.published.send_if_modified(|published| {
                 let is_new = published.version < now.state.metadata.version;
                 if is_new {
@@ -147,9 +153,8 @@ impl StateMachine {
 
 /// Atomically replaces a directory's snapshot.
 pub(super) fn write(disk: &dyn Disk, directory: &Path, state: &State) -> io::Result<()> {
-    let is_upgraded = state.metadata.feature_level >= founding::LEVEL;
-    let format = if is_upgraded { identity::FORMAT } else { identity::FIRST_FORMAT };
-    let mut text = serde_json::to_vec(&Versioned { format, state }).map_err(io::Error::other)?;
+    let mut text =
+        serde_json::to_vec(&Versioned { format: identity::FORMAT, state }).map_err(io::Error::other)?;
     let checksum = xxh3_64(&text);
     text.extend(format!("\n{checksum:016x}\n").into_bytes());
     manifest::replace(disk, directory, FILE, &text)

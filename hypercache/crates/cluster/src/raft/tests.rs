@@ -62,7 +62,7 @@ async fn the_log_refuses_writes_after_a_failure_until_reopened() {
 }
 
 #[tokio::test]
-async fn metadata_is_published_once_current_and_survives_in_a_snapshot() {
+async fn metadata_is_published_once_current_and_raised_and_survives_in_a_snapshot() {
     use openraft::RaftSnapshotBuilder;
     use openraft::storage::RaftStateMachine;
     let disk = disk();
@@ -80,9 +80,14 @@ async fn metadata_is_published_once_current_and_survives_in_a_snapshot() {
     assert_eq!(published.borrow().version, 0);
     assert!(!open().lacks_map(), "a node that has not applied its log must not found the cluster again");
     machine.publish();
-    assert_eq!((published.borrow().version, published.borrow().map.members.len()), (1, 1));
+    assert_eq!((published.borrow().version, machine.withheld().map(|it| it.feature_level)), (0, Some(0)));
+    let change = Change::RaiseFeatureLevel { level: crate::features::LOWEST, members: [NodeId(1)].into() };
+    let entries = [Ok((entry(1, Payload::Change(Proposal { token: 2, change })), None))];
+    machine.apply(futures_util::stream::iter(entries)).await.unwrap();
+    assert_eq!((published.borrow().version, published.borrow().map.members.len()), (2, 1));
+    assert_eq!(machine.withheld(), None);
     let snapshot = machine.build_snapshot().await.unwrap();
-    assert_eq!(snapshot.meta.last_log_id.map(|last| last.index()), Some(0));
+    assert_eq!(snapshot.meta.last_log_id.map(|last| last.index()), Some(1));
     assert_eq!(open().metadata(), machine.metadata());
     disk.edit(std::path::Path::new("/data/cluster/agreement.json"), |bytes| bytes[9] ^= 1);
     let error =

@@ -37,7 +37,7 @@ pub(super) enum InjectedBug {
     DoesTwice,
     /// Nodes lose their Raft log.
     Forgets,
-    /// Nodes use the recovery rules below `features::RECOVERY`.
+    /// Nodes use the recovery rules of `old_entries`.
     OldRecovery,
 }
 
@@ -124,7 +124,7 @@ impl NodeSetup {
         let shared = Shared::start(self.setup(), links::network(&self.traffic).await?).await?;
         let times = if self.flaw == Some(InjectedBug::DoesTwice) { 2 } else { 1 };
         shared.wire.answer(Kind::Forward, Arc::new(Handler { ledger: Arc::clone(&self.ledger), times }));
-        shared.ready(true);
+        shared.ready();
         let node = Arc::new(Node { config: self, shared, handing_over: Mutex::default() });
         if node.config.is_busy {
             tokio::spawn(Arc::clone(&node).ask_others());

@@ -47,7 +47,6 @@ impl Context<'_> {
         let now = self.stamp.now;
         let (hashed, at) = self.locate(self.store.index(), key);
         if !self.is_live(hashed, at) {
-            self.require_level(C::FEATURE_LEVEL)?;
             let deadline = self.default_deadline(key);
             let empty: Value = C::default().into();
             self.locks[at].data.set(hashed, empty.into(), deadline, now);

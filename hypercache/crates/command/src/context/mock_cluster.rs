@@ -1,4 +1,4 @@
-//! Runs data commands on a node whose cluster has an older member, and whose leadership ends on request.
+//! Runs data commands on a node whose leadership ends on request.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_config::Config;
 use hypercache_data::keyspace::key::HashSeed;
-use hypercache_data::value::data_type::REDIS_8_LEVEL;
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::streams::{Awaited, Partition, Section, Streams};
 use hypercache_store::{Registry, Store, streams};
@@ -17,22 +16,18 @@ use crate::spec::Run;
 use crate::table::table;
 
 #[derive(Debug)]
-pub(super) struct MixedCluster {
+pub(crate) struct Leadership {
     /// How many more calls of `leads` return true.
     questions_left: AtomicUsize,
 }
 
-impl MixedCluster {
-    pub(super) fn leading_for(questions: usize) -> Self {
+impl Leadership {
+    pub(crate) fn leading_for(questions: usize) -> Self {
         Self { questions_left: questions.into() }
     }
 }
 
-impl Streams for MixedCluster {
-    fn accepts_level(&self, level: u32) -> bool {
-        level < REDIS_8_LEVEL
-    }
-
+impl Streams for Leadership {
     fn leads(&self, _: Partition) -> bool {
         self.questions_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
@@ -65,8 +60,8 @@ impl Streams for MixedCluster {
 }
 
 /// Runs a command on a few keys. `report` gets whether the command succeeded, and its context.
-pub(super) fn run_in<T>(
-    cluster: MixedCluster,
+pub(crate) fn run_in<T>(
+    cluster: Leadership,
     line: &str,
     replays: bool,
     report: impl Fn(bool, &mut Context<'_>) -> T,

@@ -15,9 +15,8 @@ const BY_SESSION: ReplyError =
 const PERSISTENCE_DIFFERS: ReplyError =
     ReplyError::err("stores can be swapped only if they have the same persistence mode");
 
-const REPLICATED: ReplyError = ReplyError::err(
-    "replicated stores can be swapped only if both are numbered databases and every node is upgraded",
-);
+const REPLICATED: ReplyError =
+    ReplyError::err("replicated stores can be swapped only if both are numbered databases");
 
 const PERSISTENT_IN_TRANSACTION: ReplyError =
     ReplyError::err("persistent stores cannot be swapped in a transaction or a script");
@@ -231,13 +230,13 @@ impl Context<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::context::mock_cluster::{MixedCluster, run_in};
+    use crate::context::mock_cluster::{Leadership, run_in};
 
     #[test]
     fn a_flush_is_recorded_exactly_if_it_has_run_whenever_a_handover_begins() {
         for line in ["FLUSHALL", "FLUSHDB"] {
             let outcome = |questions| {
-                run_in(MixedCluster::leading_for(questions), line, false, |_, cx| {
+                run_in(Leadership::leading_for(questions), line, false, |_, cx| {
                     (cx.effects().changes, cx.has_replacement())
                 })
             };

@@ -1,4 +1,4 @@
-//! Classifies, for reports only, the errors that arrive as text: from older nodes, scripts and the operating system.
+//! Classifies, for reports only, the errors that arrive as text: from other nodes, scripts and the operating system.
 
 use hypercache_telemetry::meters::ERROR_TYPES;
 

@@ -180,9 +180,6 @@ fn bitpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let keys = args.from(3);
     let operator = Operator::parse(&args[1], keys.len())?;
-    if operator.is_from_redis_8() {
-        cx.require_redis_8()?;
-    }
     let (destination, memory) = (&args[2], cx.memory());
     let sources = cx.read_strings(keys)?;
     let longest = sources.iter().map(|source| source.len()).max().unwrap_or(0);

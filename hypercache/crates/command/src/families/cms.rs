@@ -98,7 +98,6 @@ fn initbyprob(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
 }
 
 fn create(cx: &mut Context<'_>, key: &[u8], shape: Shape, event: &'static str) -> Outcome {
-    cx.require_redis_8()?;
     if cx.peek(key).is_some() {
         return Err(EXISTS);
     }
@@ -112,7 +111,6 @@ fn incrby(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     if !args.len().is_multiple_of(2) {
         return Err(ReplyError::arity("cms.incrby"));
     }
-    cx.require_redis_8()?;
     let key = &args[1];
     cx.peek_collection::<CountMin>(key)?.ok_or(NOT_FOUND)?;
     let parse = |text| u64::try_from(number::decimal(text).ok_or(BAD_INCREMENT)?).or(Err(NEGATIVE_INCREMENT));
@@ -161,7 +159,6 @@ fn source_weights(args: Args<'_>) -> Result<BTreeMap<&[u8], i64>, ReplyError> {
 }
 
 fn merge(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let destination = &args[1];
     let shape = cx.peek_collection::<CountMin>(destination)?.ok_or(NOT_FOUND)?.shape();
     let weights = source_weights(args)?;

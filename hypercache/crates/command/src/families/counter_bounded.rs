@@ -80,7 +80,6 @@ impl<'a> Options<'a> {
 }
 
 fn increx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let options = Options::parse(args)?;
     match &options.increment {
         None => add(cx, &args[1], &1_i64, &options, reply),

@@ -100,11 +100,6 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     // The engine has reserved as much as the request itself takes.
     let _reserved = cx.memory().data(key, footprint::of_payload(&args[3]).saturating_sub(args[3].len()))?;
     let value = payload::value_of(&args[3], &limits).map_err(refusal)?;
-    cx.require_level(value.view().feature_level())?;
-    let recodes = payload::needs_recoding(&args[3]) || payload::has_empty_blocks(&args[3], value.view());
-    if recodes {
-        cx.reserve_record(cx.store().index(), key, value.view().unpacked_bytes())?;
-    }
     let base = if options.absolute { 0 } else { cx.now() };
     let deadline = (ttl > 0).then(|| base.saturating_add(ttl).min(i64::MAX.unsigned_abs()));
     if deadline.is_some_and(|deadline| deadline <= cx.now()) {
@@ -118,9 +113,6 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
             cx.set_idle(key, seconds);
         }
         cx.notify(EventClass::Generic, "restore", key);
-    }
-    if recodes && cx.effects().changes > 0 {
-        cx.record_value(cx.store().index(), key);
     }
     reply.ok();
     Ok(())

@@ -396,9 +396,6 @@ fn search(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, form: F
     }
     let event = if form.searches() { "geosearchstore" } else { "georadiusstore" };
     drop(reserved);
-    if query.polygon.is_some() {
-        cx.require_redis_8()?;
-    }
     store(cx, destination, stored, reply, event)
 }
 

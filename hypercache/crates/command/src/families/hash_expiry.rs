@@ -124,7 +124,7 @@ fn set_deadlines(
 ) -> Outcome {
     cx.peek_collection::<Hash>(&args[1])?;
     let deadline = field_deadline(cx, &args[2], unit, command)?;
-    let (condition, fields) = Condition::parse_hexpire(cx, args)?;
+    let (condition, fields) = Condition::parse_hexpire(args)?;
     let now = cx.now();
     let event = if deadline <= now { "hdel" } else { "hexpire" };
     if deadline <= now {

@@ -125,7 +125,7 @@ fn pfadd_to_damaged(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrite
         args.from(2).iter().for_each(|element| hyperloglog::add_to_damaged(bytes, element));
         hyperloglog::forget_cached(bytes);
     })?;
-    // Earlier releases could not replay the command.
+    // The value is recorded, so that no replay has to interpret the damage.
     cx.record_value(cx.store().index(), &args[1]);
     cx.notify(EventClass::String, "pfadd", &args[1]);
     reply.count(1);

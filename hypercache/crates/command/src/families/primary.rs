@@ -86,3 +86,22 @@ pub fn in_real_time<'a, 'k>(
     }
     outcome
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::context::mock_cluster::{Leadership, run_in};
+
+    #[test]
+    fn commands_that_earlier_releases_wrapped_are_replayed() {
+        for line in [
+            "REPLAPPLY 2 d s 1000 BITOP ONE d s",
+            "REPLAPPLY 2 d z 1000 ZINTERSTORE d 1 z AGGREGATE COUNT",
+            "REPLAPPLY 2 d z 1000 GEOSEARCHSTORE d z BYPOLYGON 3 0 0 9 0 0 9",
+        ] {
+            let has_changed = run_in(Leadership::leading_for(usize::MAX), line, true, |is_ok, cx| {
+                is_ok && cx.effects().changes > 0
+            });
+            assert!(has_changed, "{line}");
+        }
+    }
+}

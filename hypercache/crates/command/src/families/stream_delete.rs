@@ -89,7 +89,6 @@ fn delete(
     options: Args<'_>,
     reply: &mut ReplyWriter,
 ) -> Outcome {
-    cx.require_redis_8()?;
     let stream: Option<&Stream> =
         if group.is_some() { cx.read_collection(key)? } else { cx.peek_collection(key)? };
     let (references, ids) = read_options(options)?;

@@ -140,9 +140,6 @@ struct Reader<'a> {
 
 fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let request = Request::read(args, true)?;
-    if request.claim.is_some() {
-        cx.require_redis_8()?;
-    }
     let mut wanted = Vec::with_capacity(request.keys.len());
     for (key, id) in request.keys.iter().zip(request.ids.iter()) {
         let stream: Option<&Stream> = cx.read_collection(key)?;

@@ -220,9 +220,8 @@ fn write(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<U
 /// Deletes `key`, because the new value has expired already.
 #[cold]
 fn write_expired(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<UnixMillis>) {
-    // Two cases still write the value. In a session store, the deadline applies to the whole session. A replica of an
-    // older release would store the value, and wait for the leader to expire it.
-    if cx.store().keyspace().by_session() || cx.require_redis_8().is_err() {
+    // In a session store the value is still written, because the deadline applies to the whole session.
+    if cx.store().keyspace().by_session() {
         write(cx, key, value, deadline);
     } else {
         cx.delete(key);
@@ -273,7 +272,7 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         reply.ok();
         return Ok(());
     }
-    let options = SetOptions::parse(cx, args)?;
+    let options = SetOptions::parse(args)?;
     let deadline = options.expiry.deadline(cx, "set")?;
     if options.get {
         if matches!(options.condition, Condition::Value(..)) {

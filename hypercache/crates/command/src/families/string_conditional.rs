@@ -87,7 +87,6 @@ fn delifeq(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 }
 
 fn delete_if(cx: &mut Context<'_>, key: &[u8], holds: bool, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     reply.integer((holds && cx.delete(key)).into());
     Ok(())
 }
@@ -98,7 +97,6 @@ fn digest(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn msetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let count = number::decimal(&args[1]).filter(|count| (1..=i32::MAX.into()).contains(count));
     let end = 2 + 2 * count.ok_or(BAD_KEY_COUNT)? as usize;
     if end > args.len() {

@@ -145,7 +145,6 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         4 => return Err(BAD_KEYWORD),
         _ => return Err(ReplyError::arity("tdigest.create")),
     };
-    cx.require_redis_8()?;
     let key = &args[1];
     if cx.peek_collection::<TDigest>(key)?.is_some() {
         return Err(EXISTS);
@@ -158,7 +157,6 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn reset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let key = &args[1];
     let compression = cx.peek_collection::<TDigest>(key)?.ok_or(NOT_FOUND)?.compression();
     let _scratch = cx.memory().scratch(TDigest::bytes_for(compression))?;
@@ -170,7 +168,6 @@ fn reset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn add(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let (key, memory) = (&args[1], cx.memory());
     let digest = cx.peek_collection::<TDigest>(key)?.ok_or(NOT_FOUND)?;
     let parse = |text| match number::float(text) {
@@ -226,7 +223,6 @@ impl<'a> MergeOptions<'a> {
 }
 
 fn merge(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.require_redis_8()?;
     let destination = &args[1];
     let exists = cx.peek_collection::<TDigest>(destination)?.is_some();
     let options = MergeOptions::parse(args)?;

@@ -88,7 +88,6 @@ fn reserve(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     if !matches!(args.len(), 3 | 6) {
         return Err(ReplyError::arity("topk.reserve"));
     }
-    cx.require_redis_8()?;
     let key = &args[1];
     if cx.peek(key).is_some() {
         return Err(EXISTS);
@@ -128,7 +127,6 @@ fn add_all<'a>(
     event: &'static str,
     reply: &mut ReplyWriter,
 ) -> Outcome {
-    cx.require_redis_8()?;
     let key = &args[1];
     let sketch = cx.peek_collection::<TopK>(key)?.ok_or(NOT_FOUND)?;
     let len_max = TopK::item_len_max(sketch.k());

@@ -223,7 +223,7 @@ fn read<'c>(
     let (sources, aggregate) = (Vec::with_capacity(count), Aggregate::Sum);
     let mut inputs = Inputs { sources, aggregate, with_scores: false, limit: usize::MAX, limits };
     let mut weights = vec![1.0; count];
-    inputs.options(cx, Cursor::at(args, end), &mut weights, allowed)?;
+    inputs.options(Cursor::at(args, end), &mut weights, allowed)?;
     let cx = &*cx;
     let source =
         |key| cx.seen(key).and_then(|entry| entry.plain()).and_then(Source::of).unwrap_or(Source::Nothing);
@@ -234,7 +234,6 @@ fn read<'c>(
 impl<'c> Inputs<'c> {
     fn options(
         &mut self,
-        cx: &Context<'_>,
         mut cursor: Cursor<'_>,
         weights: &mut [f64],
         allowed: Allowed,
@@ -249,13 +248,7 @@ impl<'c> Inputs<'c> {
                     word if word.eq_ignore_ascii_case(b"SUM") => Aggregate::Sum,
                     word if word.eq_ignore_ascii_case(b"MIN") => Aggregate::Min,
                     word if word.eq_ignore_ascii_case(b"MAX") => Aggregate::Max,
-                    word if word.eq_ignore_ascii_case(b"COUNT") => {
-                        if !allowed.scores {
-                            // Only the commands that store their result lack `WITHSCORES`.
-                            cx.require_redis_8()?;
-                        }
-                        Aggregate::Count
-                    }
+                    word if word.eq_ignore_ascii_case(b"COUNT") => Aggregate::Count,
                     _ => return Err(error::SYNTAX),
                 };
             } else if allowed.scores && cursor.word("WITHSCORES") {

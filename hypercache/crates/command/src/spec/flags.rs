@@ -120,7 +120,7 @@ impl Flags {
     pub const RECORDS_TIME: Self = Self(1 << 44);
     /// Only the link to a Redis primary creates it, so it is refused in that primary's stream.
     pub const LINK_ONLY: Self = Self(1 << 45);
-    /// Earlier releases wrap it in `REPLAPPLY`, in their WALs and replication streams.
+    /// Earlier releases wrap it in `REPLAPPLY`, in their WALs.
     pub const LEGACY_APPLY: Self = Self(1 << 46);
     /// Has no subcommands in Redis, so an ACL rule may name any first argument.
     pub const ACL_ANY_ARGUMENT: Self = Self(1 << 47);

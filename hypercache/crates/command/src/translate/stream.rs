@@ -133,7 +133,6 @@ fn set_entries_read(cx: &mut Context<'_>, args: Args<'_>, _: Dialect) -> Outcome
 }
 
 fn count_duplicate(cx: &mut Context<'_>, args: Args<'_>, _: Dialect) -> Outcome {
-    cx.require_redis_8()?;
     let counted = cx.change_present_collection(&args[1], |stream: &mut Stream| {
         stream.idempotency_mut().count_duplicate()
     })?;

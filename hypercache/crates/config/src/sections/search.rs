@@ -14,7 +14,7 @@ settings! {
             env("HYPERCACHE_SEARCH_TIMEOUT"), redis(&["search-timeout"]), redis_unit(MILLISECOND),
             changeable(), cluster_wide();
         /// The most search indexes of one store. In a cluster, the node that receives `FT.CREATE` applies its
-        /// own value, or 128 until every node is upgraded.
+        /// own value.
         max_indexes: usize = 1024, range(count(1, 16_384)), env("HYPERCACHE_SEARCH_MAX_INDEXES");
     }
 }

@@ -25,9 +25,6 @@ pub use training::{Method, Sample, Samples, Trial};
 
 use crate::keyspace::Keyspace;
 
-/// The cluster feature level from which every node can compress.
-pub const FEATURE_LEVEL: u32 = 7;
-
 /// The most keys of damaged values that wait to be reported.
 const DAMAGED_KEYS_MAX: usize = 16;
 

@@ -42,7 +42,7 @@ mod tests {
         let own = keyspace(1, false);
         let (begin, inside) = (own.partition_begin(5), own.first_position(5 * 4 + 2));
         assert_eq!(own.position_of(own.cursor_at(inside)), inside);
-        // The last two are cursors of an older build, and of a node that passes from one leader to the next.
+        // The last two are an invented cursor, and that of a node that passes from one leader to the next.
         for cursor in
             [keyspace(2, false).cursor_at(inside), keyspace(1, true).cursor_at(inside), inside + 7, begin]
         {

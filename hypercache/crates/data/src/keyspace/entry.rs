@@ -353,6 +353,3 @@ fn since(then: Ticks, now: UnixMillis) -> Ticks {
 
 #[cfg(test)]
 mod tests;
-
-// An earlier name of `NewValue`, which a release has exported.
-pub use self::NewValue as Given;

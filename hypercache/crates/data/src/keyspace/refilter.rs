@@ -27,9 +27,4 @@ impl Keyspace {
         let rate = self.filter_rate()?;
         Some(stats::sum(rate, self.shards.iter().map(|slot| &slot.sizes.filter)))
     }
-
-    /// The released name of `filter_stats`.
-    pub fn filter_standing(&self) -> Option<FilterStats> {
-        self.filter_stats()
-    }
 }

@@ -171,11 +171,6 @@ impl<'a> Part<'a> {
         self.begin.is_some()
     }
 
-    /// Whether it has stream state that only a build with the Redis 8 commands can load.
-    pub fn needs_redis_8(&self) -> bool {
-        self.stream_states() > 0
-    }
-
     fn stream_states(&self) -> usize {
         self.items.iter().filter(|item| matches!(item, Item::StreamState(_))).count()
     }

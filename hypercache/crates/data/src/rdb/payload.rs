@@ -146,31 +146,6 @@ pub fn losses(payload: &[u8], limits: &Limits) -> Vec<Loss> {
     reader.take_losses()
 }
 
-/// Whether an earlier release may refuse a payload that `value_of` accepts. Such a payload must not reach the
-/// WAL or a replica as it is.
-pub fn needs_recoding(payload: &[u8]) -> bool {
-    let Some((content, footer)) = payload.split_last_chunk::<10>() else { return false };
-    let version = u16::from_le_bytes([footer[0], footer[1]]);
-    version::is_redis_since(version, version::REDIS_8_8)
-        || version >= version::VALKEY_9_2
-        || matches!(content.first(), Some(&(kind::KEY_METADATA | kind::VALKEY_HASH_TIMED)))
-}
-
-/// A valid payload of Redis 8.10 or Valkey 9.2, in a version that earlier releases read. `None` for any other payload.
-pub fn downgraded(payload: &[u8], limits: &Limits) -> Option<Vec<u8>> {
-    let (_, footer) = payload.split_last_chunk::<10>()?;
-    let version = u16::from_le_bytes([footer[0], footer[1]]);
-    let is_new = version::is_redis_since(version, version::REDIS_8_10) || version >= version::VALKEY_9_2;
-    Some(uncompressed(is_new.then(|| value_of(payload, limits))?.ok()?.view()))
-}
-
-/// Whether `value_of` has dropped stream blocks without live entries. Earlier releases refuse such a payload
-/// too.
-pub fn has_empty_blocks(payload: &[u8], value: ValueRef<'_>) -> bool {
-    let mut reader = Reader::new(payload.get(1..).unwrap_or_default());
-    value.as_stream().is_some_and(|stream| reader.length() != Ok(stream.log().blocks() as u64))
-}
-
 /// Adds version and checksum.
 pub fn sealed(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
     bytes.reserve_exact(VERSION_BYTES + CHECKSUM_BYTES);

@@ -164,7 +164,6 @@ impl Bloom {
 
 impl DataType for Bloom {
     const NAMES: &[&str] = &["MBbloom--"];
-    const FEATURE_LEVEL: u32 = 0;
 
     fn heap_bytes(&self) -> usize {
         self.links.capacity() * size_of::<Link>() + self.bit_bytes

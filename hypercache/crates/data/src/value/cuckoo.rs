@@ -239,7 +239,6 @@ impl Cuckoo {
 
 impl DataType for Cuckoo {
     const NAMES: &[&str] = &["MBbloomCF"];
-    const FEATURE_LEVEL: u32 = 0;
 
     /// A filter has at most `TABLES_MAX` tables, so summing them is cheap.
     fn heap_bytes(&self) -> usize {

@@ -51,27 +51,16 @@ macro_rules! select {
 pub(crate) use data_types;
 pub(crate) use select;
 
-/// The cluster feature level that adds JSON, the sketches and the stream state of Redis 8.
-pub const REDIS_8_LEVEL: u32 = 5;
-
 /// What the keyspace needs from a type. Defragmentation and `COPY` use `Clone`, so a clone must share no
 /// memory with the original.
 pub trait DataType: Clone {
     /// The names that `TYPE` returns. There are several only if the type is an enum of related types.
     const NAMES: &[&str];
 
-    /// The feature level from which every node of a cluster can load the type.
-    const FEATURE_LEVEL: u32;
-
     /// The index of this value's name in `NAMES`.
     #[inline]
     fn name_index(&self) -> usize {
         0
-    }
-
-    /// The feature level of this value, which is higher if it has state that was added to the type later.
-    fn feature_level(&self) -> u32 {
-        Self::FEATURE_LEVEL
     }
 
     /// The name that `OBJECT ENCODING` returns. Redis returns `raw` for all module types.

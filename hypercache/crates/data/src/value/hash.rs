@@ -298,7 +298,6 @@ impl Hash {
 
 impl DataType for Hash {
     const NAMES: &[&str] = &["hash"];
-    const FEATURE_LEVEL: u32 = 0;
 
     fn encoding(&self) -> &'static str {
         match (self.fields().is_listpack(), self.times()) {

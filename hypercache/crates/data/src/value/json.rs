@@ -34,7 +34,6 @@ pub use print::Layout;
 pub use text::Text;
 
 use crate::value::DataType;
-use crate::value::data_type::REDIS_8_LEVEL;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::shareable::Merge;
 
@@ -78,7 +77,6 @@ impl Json {
 
 impl DataType for Json {
     const NAMES: &[&str] = &["ReJSON-RL"];
-    const FEATURE_LEVEL: u32 = REDIS_8_LEVEL;
 
     fn heap_bytes(&self) -> usize {
         self.root.heap_bytes()

@@ -311,7 +311,6 @@ impl List {
 
 impl DataType for List {
     const NAMES: &[&str] = &["list"];
-    const FEATURE_LEVEL: u32 = 0;
 
     fn encoding(&self) -> &'static str {
         match &self.0 {

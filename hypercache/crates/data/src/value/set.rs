@@ -198,7 +198,6 @@ fn first(mut bytes: &[u8]) -> Element<'_> {
 
 impl DataType for Set {
     const NAMES: &[&str] = &["set"];
-    const FEATURE_LEVEL: u32 = 0;
 
     fn encoding(&self) -> &'static str {
         match &self.0 {

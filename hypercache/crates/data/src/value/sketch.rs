@@ -9,7 +9,6 @@ pub mod grid;
 pub mod t_digest;
 pub mod top_k;
 
-use crate::value::data_type::REDIS_8_LEVEL;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::shareable::Merge;
 use crate::value::sketch::count_min::CountMin;
@@ -35,7 +34,6 @@ pub struct Overflow;
 
 impl DataType for Sketch {
     const NAMES: &[&str] = &["CMSk-TYPE", "TopK-TYPE", "TDIS-TYPE"];
-    const FEATURE_LEVEL: u32 = REDIS_8_LEVEL;
 
     fn name_index(&self) -> usize {
         match self {

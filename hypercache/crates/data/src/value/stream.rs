@@ -15,7 +15,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::value::DataType;
-use crate::value::data_type::REDIS_8_LEVEL;
 use crate::value::relocation::{Progress, Relocation};
 use crate::value::shareable::Merge;
 use crate::value::stream::group::Group;
@@ -153,11 +152,6 @@ impl Stream {
 
 impl DataType for Stream {
     const NAMES: &[&str] = &["stream"];
-    const FEATURE_LEVEL: u32 = 0;
-
-    fn feature_level(&self) -> u32 {
-        if self.needs_redis_8() { REDIS_8_LEVEL } else { Self::FEATURE_LEVEL }
-    }
 
     fn encoding(&self) -> &'static str {
         "stream"

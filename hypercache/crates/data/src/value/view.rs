@@ -37,10 +37,6 @@ macro_rules! define_view {
 
         const NAMES_BY_ROW: &[&[&str]] = &[$($type::NAMES,)*];
 
-        /// Whether a build that supports this feature level can enable every type.
-        pub const fn has_all_types(level: u32) -> bool {
-            $($type::FEATURE_LEVEL <= level)&&*
-        }
 
         #[derive(Debug, Clone, Copy, PartialEq)]
         pub enum ValueRef<'a> {
@@ -82,13 +78,6 @@ macro_rules! define_view {
                 }
             }
 
-            /// See [`DataType::feature_level`].
-            pub fn feature_level(self) -> u32 {
-                match self {
-                    Self::Str(_) => 0,
-                    $(Self::$type(value) => value.feature_level(),)*
-                }
-            }
 
             pub fn to_value(self) -> Value {
                 match self {

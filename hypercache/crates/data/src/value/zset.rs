@@ -246,7 +246,6 @@ impl ZSet {
 
 impl DataType for ZSet {
     const NAMES: &[&str] = &["zset"];
-    const FEATURE_LEVEL: u32 = 0;
 
     fn encoding(&self) -> &'static str {
         match &self.0 {

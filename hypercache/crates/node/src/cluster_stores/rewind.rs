@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use hypercache_admin::NodeState;
 use hypercache_admin::shared_state::PROPOSAL_TIMEOUT;
+use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::rewind::Vote;
 use hypercache_cluster::metadata::shared::{Edit, Kind};
 use hypercache_cluster::metadata::{Change, ClusterMetadata};
 use hypercache_cluster::stores::Rules;
-use hypercache_cluster::{Cluster, features};
 use hypercache_config::{Config, PersistenceMode, RecoverTo};
 use hypercache_persistence::disk::{Disk, RealDisk};
 use hypercache_persistence::{Manifest, layout, manifest};
@@ -55,11 +55,6 @@ pub fn check(
     let refused = |reason| RecoveryError::ClusterStores { moment, reason };
     let catalogs = Catalogs::of(data_dir);
     let earlier = catalogs.at(target).map_err(|error| refused(error.to_string()))?;
-    if stored.feature_level < features::SAFEGUARDS
-        && earlier.as_ref().is_some_and(|it| has_changed(stored, it))
-    {
-        return Err(refused("they have changed since, and not every node has been upgraded".to_owned()));
-    }
     match earlier.or_else(|| catalogs.first()).and_then(|earlier| lost_replicas(stored, &earlier)) {
         Some(reason) => Err(refused(reason)),
         None => Ok(Some(rewound)),
@@ -160,9 +155,6 @@ impl Voter {
     /// Proposes what is due. Returns whether this node's part is done.
     async fn step(&self, metadata: &ClusterMetadata) -> bool {
         let (node, rewinds) = (self.cluster.me(), &metadata.rewinds);
-        if metadata.feature_level < features::SAFEGUARDS {
-            return true;
-        }
         if rewinds.decided.get(&node) == Some(&self.token) {
             return self.restore_libraries(metadata).await;
         }

@@ -244,17 +244,6 @@ async fn a_full_relay_queue_neither_hides_a_subscriber_nor_drops_its_messages_si
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_mirrored_below_the_feature_level() {
-    let cluster = Cluster::start().await;
-    let requests = cluster.network.hold_requests(Route::new(None, None, Kind::Subscribers));
-    let (mut subscriber, mut client) = (cluster.connect(1).await, cluster.connect(0).await);
-    subscriber.call("PSUBSCRIBE c").await;
-    client.check(&[(PUBLISH, ":0"), ("PUBSUB NUMPAT", ":1")]).await;
-    assert!(client.call(NUMSUB).await.contains("cannot be used in a transaction or a script"));
-    assert_eq!(requests.count(), 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_counted_subscriber_has_the_message_before_the_publisher_has_the_reply() {
     let group = Group::unsharded().await;
     for (node, commands) in [(0, PUBLISH), (1, PUBLISH), (0, "MULTI; PUBLISH c m; EXEC")] {

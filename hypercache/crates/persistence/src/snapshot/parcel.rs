@@ -110,6 +110,3 @@ pub fn unpack(bytes: &[u8], limits: &Limits) -> Result<Vec<Captured<Entry>>, Mal
     }
     Ok(entries)
 }
-
-// Released names.
-pub use self::{CaptureChunk as Parcel, ShardCapture as Packing};

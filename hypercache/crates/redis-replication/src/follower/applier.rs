@@ -1,6 +1,5 @@
 //! Applies the primary's keys and commands through a local client.
 
-use hypercache_cluster::features::{PRIMARY_DIALECTS, Support};
 use hypercache_command::Command;
 use hypercache_command::families::primary;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Run, ScriptCommand, SessionCommand};
@@ -40,8 +39,6 @@ pub(super) struct Applier<'a> {
     client: &'a mut LocalClient,
     clock: Clock,
     dialect: Dialect,
-    /// Whether every node is known to support `PRIMARY_DIALECTS`.
-    is_upgraded: bool,
     /// The selected database.
     pub database: usize,
     /// The commands since `MULTI`. They run at `EXEC`, so a dropped link leaves no transaction half applied.
@@ -60,7 +57,6 @@ impl<'a> Applier<'a> {
             client,
             clock: Clock::at(unix_millis()),
             dialect: link.source.lock().dialect,
-            is_upgraded: link.follower.node.cluster.is_none(),
             database: 0,
             transaction: None,
             wants_ack: false,
@@ -80,9 +76,6 @@ impl<'a> Applier<'a> {
 
     pub(super) fn begin_batch(&mut self) {
         self.clock = Clock::at(unix_millis());
-        if let Some(cluster) = self.link.follower.node.cluster.as_ref().filter(|_| !self.is_upgraded) {
-            self.is_upgraded = cluster.support(PRIMARY_DIALECTS) == Support::Active;
-        }
     }
 
     /// Waits until everything so far is committed.
@@ -239,14 +232,7 @@ impl<'a> Applier<'a> {
             Run::Node(NodeCommand::Publish | NodeCommand::SPublish) => return Ok(self.client.send(args)?),
             _ => {}
         }
-        // A node with an earlier release can run stream commands only in the dialect of Redis 8. Emulating another
-        // dialect would copy the stream for each command, which is too slow.
-        let dialect = if self.is_upgraded || command.spec.group != Group::Stream {
-            self.dialect
-        } else {
-            Dialect::Redis8
-        };
-        for action in translate(args, self.clock, dialect).map_err(|error| stop(&error.text))? {
+        for action in translate(args, self.clock, self.dialect).map_err(|error| stop(&error.text))? {
             match action {
                 Action::Original
                     if !matches!(command.spec.run, Run::Data(_) | Run::Script(_))
@@ -264,12 +250,7 @@ impl<'a> Applier<'a> {
                 }
                 Action::Command(args) => self.write(args.view())?,
                 Action::Emulated(_, keys) => {
-                    let wrapped = primary::wrap(args, keys, self.clock.now, dialect);
-                    if self.is_upgraded || command.spec.group == Group::Stream {
-                        self.write(wrapped.view())?;
-                    } else {
-                        self.write_by_copy(wrapped.view())?;
-                    }
+                    self.write(primary::wrap(args, keys, self.clock.now, self.dialect).view())?;
                 }
                 Action::Unsupported { key, type_name, .. } => {
                     let problem = stop(&format!("the type {type_name} is not supported"));

@@ -88,7 +88,7 @@ impl Follower {
             return Ok(true);
         }
         let is_ready = self.node.cluster.as_ref().is_none_or(|it| it.view().may_serve_at(Instant::now()));
-        if !is_ready || self.check_support().is_err() {
+        if !is_ready || self.check_ready().is_err() {
             return Ok(false);
         }
         let (has_data, mut objection) = (!is_unguarded && self.count_items()? > 0, None);

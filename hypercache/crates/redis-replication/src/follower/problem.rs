@@ -21,7 +21,7 @@ pub(super) enum Remedy {
     Hold,
 }
 
-/// The primary's error reply to `PSYNC`. Older releases of `hypercache migrate` parse the message.
+/// The primary's error reply to `PSYNC`.
 #[derive(Debug, thiserror::Error)]
 #[error("the primary refuses PSYNC: {0}")]
 pub(super) struct PsyncRefused(pub String);

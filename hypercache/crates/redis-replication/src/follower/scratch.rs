@@ -1,5 +1,4 @@
-//! Applies a command whose keys belong to different nodes, such as `RENAME` in a sharded store, or a command that a
-//! node with an earlier release could not run.
+//! Applies a command whose keys belong to different nodes, such as `RENAME` in a sharded store.
 //!
 //! The keys are copied to a private store, the command runs there, and the keys that it has changed are copied back. The
 //! link is the only writer, so nothing can change them in between. The cost grows with the size of the values.

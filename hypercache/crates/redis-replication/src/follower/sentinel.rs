@@ -71,7 +71,7 @@ impl Follower {
     }
 
     fn follow_for_sentinel(&self, primary: &ServerAddress) -> Result<(), ReplyError> {
-        self.check_support()?;
+        self.check_ready()?;
         let is_unguarded = self.is_unguarded();
         // The link checks again before it replaces anything.
         let has_data = !is_unguarded && self.primary().is_none() && self.count_items()? > 0;

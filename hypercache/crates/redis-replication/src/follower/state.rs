@@ -21,8 +21,7 @@ const SETTING: &str = "replicaof";
 const FILE: &str = hypercache_persistence::layout::REPLICAOF;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The state. It is stored as JSON, so a new field needs a default. A node of an older build drops the fields that it does
-/// not know.
+/// The state. It is stored as JSON, so a new field needs a default.
 #[expect(clippy::struct_excessive_bools, reason = "the stored format has one flag for each fact")]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -38,7 +38,6 @@ impl Phase {
 
 /// The progress of a link. Times are milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Status {
     /// The epoch of the link that this status describes.
     pub(super) epoch: u32,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use hypercache_cluster::NodeId;
 use hypercache_cluster::peers::Kind;
-use hypercache_cluster::{NodeId, features};
 
 use super::{GRANTED, Message};
 use crate::Replication;
@@ -16,7 +16,7 @@ const DEADLINE: Duration = Duration::from_millis(500);
 impl Replication {
     /// Asks a late replica in the background. If it is applying this node's entries, that counts as progress.
     pub(crate) fn ask_if_applying(self: &Arc<Self>, node: NodeId) {
-        if !self.supports(features::MEMORY_LIMITS) || !self.memory.asked.lock().insert(node) {
+        if !self.memory.asked.lock().insert(node) {
             return;
         }
         let (call, replication) =

@@ -10,8 +10,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hypercache_cluster::capacity::{Limits, Report, Reports};
 use hypercache_cluster::life_cycle::Phase;
-use hypercache_cluster::metadata::ClusterMetadata;
-use hypercache_cluster::{ClusterMap, NodeId, features};
+use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_protocol::memory_policy::{BACKLOGS_AT_HIGH, CACHE_VARIATION, Fill};
 use hypercache_store::Registry;
 use hypercache_store::capacity::{Holder, Layout, Placed, Role};
@@ -20,7 +19,6 @@ use hypercache_store::pressure::Level;
 use hypercache_store::streams::Partition;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::replication::DiskUnhealthy;
-use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use super::compression_wait::CompressionWaits;
@@ -67,21 +65,20 @@ struct Reporter {
 }
 
 impl Replication {
-    /// Starts the reporter. It sends nothing below `features::MEMORY_LIMITS`.
-    pub fn start_reporting(self: &Arc<Self>, metadata: watch::Receiver<Arc<ClusterMetadata>>) {
-        self.handle.spawn(Reporter::default().run(Arc::downgrade(self), metadata));
+    /// Starts the reporter.
+    pub fn start_reporting(self: &Arc<Self>) {
+        self.handle.spawn(Reporter::default().run(Arc::downgrade(self)));
     }
 }
 
 impl Reporter {
-    async fn run(mut self, replication: Weak<Replication>, metadata: watch::Receiver<Arc<ClusterMetadata>>) {
+    async fn run(mut self, replication: Weak<Replication>) {
         let mut interval = tokio::time::interval(INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut is_periodic = true;
         while let Some(replication) = replication.upgrade() {
             let (view, memory) = (Arc::clone(replication.view()), Arc::clone(&replication.memory));
-            let is_supported = metadata.borrow().feature_level >= features::MEMORY_LIMITS;
-            self.update(&replication, is_periodic, is_supported);
+            self.update(&replication, is_periodic);
             drop(replication);
             if !std::mem::take(&mut is_periodic) {
                 tokio::time::sleep(PAUSE).await;
@@ -96,7 +93,7 @@ impl Reporter {
         }
     }
 
-    fn update(&mut self, replication: &Replication, is_periodic: bool, is_supported: bool) {
+    fn update(&mut self, replication: &Replication, is_periodic: bool) {
         let (view, registry) = (replication.view(), replication.registry());
         let map = Arc::clone(&view.map());
         // A node that restarts has lost the reports, and its return changes the map.
@@ -118,7 +115,7 @@ impl Reporter {
             || self.needs_samples(registry, is_periodic);
         if is_new_map || is_urgent || is_periodic && report != *self.report {
             let samples = led().map(|id| (id, registry.sample_of(id, unix_millis())));
-            report.samples = Some(samples.filter(|(_, sample)| sample.keys > 0).collect());
+            report.samples = samples.filter(|(_, sample)| sample.keys > 0).collect();
             (self.sampled_at, self.evicted_keys) = (Some(Instant::now()), Arc::default());
             (self.report, self.revision) = (Arc::new(report), self.revision + 1);
             view.reports().insert(me, Arc::clone(&self.report));
@@ -128,12 +125,8 @@ impl Reporter {
             replication.memory.reservations.expire();
         }
         limit_backlogs(replication, &map, me);
-        if is_supported {
-            self.send(replication, &map, me);
-            self.apply(replication, &map, me);
-        } else {
-            registry.set_layout(Layout { limit_changes: changes, ..Layout::default() });
-        }
+        self.send(replication, &map, me);
+        self.apply(replication, &map, me);
     }
 
     /// Whether the samples are outdated even if no size has changed. That happens when reads make keys hot, or when a
@@ -143,7 +136,7 @@ impl Reporter {
             bytes > capacity - if is_periodic { CACHE_VARIATION.of(capacity) } else { 0 }
         };
         let is_old = self.sampled_at.is_some_and(|at| at.elapsed() >= SAMPLE_AGE_MAX);
-        let has_samples = self.report.samples.as_ref().is_some_and(|samples| !samples.is_empty());
+        let has_samples = !self.report.samples.is_empty();
         registry.capacity().is_sample_spent() || is_old && has_samples && registry.holder_loads().any(is_full)
     }
 
@@ -223,7 +216,7 @@ impl Reporter {
                     process_capacity: limits.process_capacity(),
                     ceiling,
                     partitions: admitted.partitions.iter().filter_map(index).collect(),
-                    cold_keys: None,
+                    cold_keys: 0,
                     awaits_compression,
                 });
             }

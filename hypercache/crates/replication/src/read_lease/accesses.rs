@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use futures_util::future::join_all;
+use hypercache_cluster::NodeId;
 use hypercache_cluster::peers::{Kind, Request};
-use hypercache_cluster::{NodeId, features};
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::keyspace::table::ahead::TOGETHER;
@@ -103,9 +103,6 @@ impl Replication {
             {
                 bodies.entry(leader).or_default().append(&mut report);
             }
-        }
-        if !self.supports(features::REPLICA_READS) {
-            return;
         }
         let send = |(leader, body): (NodeId, Vec<u8>)| {
             let request =

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use hypercache_cluster::map::MemberStatus;
-use hypercache_cluster::{ClusterMap, NodeId, features};
+use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::streams::{CLOCK_STEP_MAX, Partition};
@@ -58,7 +58,6 @@ impl Replication {
         let is_refused = granting.pauses > 0
             || granting.suspended_until.is_some_and(|until| now < until)
             || !self.view().may_serve_at(now)
-            || !self.supports(features::REPLICA_READS)
             || registry.has_frozen_store()
             || registry.following().is_active()
             || registry.script_gate().overdue().is_some()
@@ -170,7 +169,7 @@ impl Replication {
 
     /// Ends the leases of earlier leaders. Any member may hold one: the map does not show who was in sync a moment ago.
     pub(crate) async fn end_inherited_leases(&self, partition: Partition, map: &ClusterMap) {
-        if partition.group.factor() == 1 || !self.supports(features::REPLICA_READS) {
+        if partition.group.factor() == 1 {
             return;
         }
         let lease = ReadLease { until: Instant::now() + HONOURED, version: 0, is_revoking: true };

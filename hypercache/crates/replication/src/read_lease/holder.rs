@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use hypercache_cluster::{NodeId, features};
+use hypercache_cluster::NodeId;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::streams::{ForwardReason, Partition};
@@ -122,7 +122,7 @@ impl Replication {
         // the read leases have ended.
         let (sent, length) = (Instant::now(), LENGTH.min(self.view().lease_left()));
         let (map, me) = (self.view().map(), self.view().me());
-        if length.is_zero() || !self.supports(features::REPLICA_READS) {
+        if length.is_zero() {
             return length;
         }
         let mut wanted = BTreeMap::<NodeId, Vec<Wanted>>::new();

@@ -28,8 +28,6 @@ pub struct BatchAnswer {
     in_transaction: bool,
     /// Why the first command of a transaction was not queued.
     refusal: Option<ReplyError>,
-    /// Whether the sender wants the measurements.
-    reports: bool,
     /// The measurements that precede the next outcome.
     pub command: CommandReport,
     /// The measurements that end the answer.
@@ -37,17 +35,15 @@ pub struct BatchAnswer {
 }
 
 impl BatchAnswer {
-    /// An empty answer, with or without measurements.
-    pub fn new(reports: bool) -> Self {
-        Self { reports, outcomes: Vec::with_capacity(BYTES_RESERVED), ..Self::default() }
+    /// An empty answer.
+    pub fn new() -> Self {
+        Self { outcomes: Vec::with_capacity(BYTES_RESERVED), ..Self::default() }
     }
 
     /// Adds an outcome.
     #[inline]
     pub fn push(&mut self, outcome: &Outcome<&[u8]>) {
-        if self.reports {
-            std::mem::take(&mut self.command).write(&mut self.outcomes);
-        }
+        std::mem::take(&mut self.command).write(&mut self.outcomes);
         outcome.write(&mut self.outcomes);
     }
 
@@ -98,9 +94,7 @@ impl BatchAnswer {
 
     /// Waits for the relayed messages, and returns the answer.
     pub async fn finish(mut self) -> Bytes {
-        if self.reports {
-            self.batch.write(&mut self.outcomes);
-        }
+        self.batch.write(&mut self.outcomes);
         if self.relayed.is_empty() {
             return self.outcomes.into();
         }

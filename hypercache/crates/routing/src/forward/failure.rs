@@ -87,19 +87,14 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_is_still_starting_has_run_nothing() {
         let request = Request { kind: Kind::Forward, body: "".into(), deadline: Duration::ZERO, trace: None };
-        let current = Responders::default().respond(NodeId(1), request).await.unwrap_err();
-        let older =
-            Refusal::from_older_peer("this node does not take requests of the kind forward yet".into());
-        for refusal in [Refusal::from_older_peer(current.text.clone()), current, older] {
-            assert_eq!(Failure::from(&CallError::Refused(refusal)), Failure::NotRun(NotRun::Unreachable));
-        }
+        let refusal = Responders::default().respond(NodeId(1), request).await.unwrap_err();
+        assert_eq!(Failure::from(&CallError::Refused(refusal)), Failure::NotRun(NotRun::Unreachable));
     }
 
     #[test]
-    fn an_older_peer_and_this_build_report_an_unacknowledged_write_alike() {
+    fn a_forwarded_and_a_local_unacknowledged_write_have_the_same_error() {
         for uncertain in [Uncertain::Replicas, Uncertain::Log(LogFailure("full".to_owned()))] {
             let (refusal, local) = (unacknowledged(&uncertain), uncertain.error());
-            assert_eq!(Refusal::from_older_peer(refusal.text.clone()), refusal);
             let Failure::Unknown(error) = Failure::from(&CallError::Refused(refusal)) else {
                 panic!("{local}")
             };

@@ -15,12 +15,12 @@ pub const COPIES: usize = 3;
 /// The most memory that a reply takes on its way to JSON, as a multiple of its size.
 pub const JSON_COPIES_MAX: usize = 32;
 
-/// The largest answer that a node can hold, as a power of two. Older builds send 0, which means no limit.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+/// The largest answer that a node can hold, as a power of two.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AnswerLimit(u8);
 
 impl AnswerLimit {
-    /// Its bit offset in the flags of a batch header. Older builds ignore these bits.
+    /// Its bit offset in the flags of a batch header.
     const SHIFT: u32 = 7;
     const MAX: u8 = 31;
 
@@ -45,7 +45,7 @@ impl AnswerLimit {
 #[inline]
 pub fn begin_reply(reply: &mut ReplyWriter, head: &BatchHeader, command: &Command, answered: usize) {
     let AnswerLimit(power) = head.answer_limit;
-    let mut bytes = if power == 0 { usize::MAX } else { 1 << power };
+    let mut bytes = 1_usize << power;
     if head.frontend == Frontend::Http && command.spec.flags.has(Flags::WRITE) {
         bytes /= JSON_COPIES_MAX / (1 + COPIES);
     }

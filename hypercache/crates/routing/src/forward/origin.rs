@@ -20,7 +20,7 @@ pub struct Forwarder {
     pub node: NodeId,
     /// This node's view of the cluster.
     pub view: Arc<View>,
-    /// None if the node does not report its lease, as older builds do not.
+    /// None if the node is this node.
     pub lease: Option<Arc<Lease>>,
     /// Cancelled when the node withdraws the request or its connection closes.
     pub withdrawn: CancellationToken,

@@ -33,13 +33,13 @@ const NO_TOUCH: i64 = 1 << 2;
 const UNRESTRICTED: i64 = 1 << 3;
 const TOGETHER: i64 = 1 << 4;
 const BEGINS: i64 = 1 << 5;
-/// The flag for `BatchHeader::tracks`. Older builds ignore this bit.
+/// The flag for `BatchHeader::tracks`.
 const TRACKS: i64 = 1 << 6;
-/// The flag for `BatchHeader::reports`. Older builds ignore this bit.
+/// Always set, because a leader of 0.5.0 sends no `report` without it.
 const REPORTS: i64 = 1 << 12;
-/// The bit offset of `BatchHeader::leadership` in the flags. Older builds ignore these bits.
+/// The bit offset of `BatchHeader::leadership` in the flags.
 const LEADERSHIP_SHIFT: u32 = 16;
-/// The bit offset of `BatchHeader::lease`, in milliseconds, in the flags. Older builds ignore these bits.
+/// The bit offset of `BatchHeader::lease`, in milliseconds, in the flags.
 const LEASE_SHIFT: u32 = 48;
 /// A longer lease is reported as this many milliseconds.
 const LEASE_MILLIS_MAX: u64 = (1 << 14) - 1;
@@ -67,8 +67,6 @@ pub struct BatchHeader {
     pub no_touch: bool,
     /// The keys that the client reads are tracked for client-side caching.
     pub tracks: bool,
-    /// The sender understands measurements in the answer.
-    pub reports: bool,
     /// The batch has transactions, so a node begins it only if the node leads all its keys. Once a request has not run,
     /// the node skips all later requests.
     pub together: bool,
@@ -80,7 +78,7 @@ pub struct BatchHeader {
     pub leadership: u32,
     /// How long the sender's lease still lasts, if a remote session begins.
     pub lease: Duration,
-    /// See `Session::link`. It is written only if it is not 0, which needs `features::REDIS_REPLICATION`.
+    /// See `Session::link`. It is written only if it is not 0.
     pub link: u32,
 }
 
@@ -99,7 +97,7 @@ pub enum ForwardRequest {
     Scripts(Vec<Digest>),
     /// Asks a replica to fsync these writes. The answer lists those that it has fsynced. Both lists are JSON.
     Fsync(Vec<Writes>),
-    /// The sender's lease. It is written as `STAY 0 process milliseconds`, which has no effect on older builds.
+    /// The sender's lease. It is written as `STAY 0 process milliseconds`.
     Lease {
         /// The sender's process; see `remote_session::process_of`.
         process: u64,
@@ -123,7 +121,6 @@ impl BatchHeader {
             answer_limit: AnswerLimit::current(),
             no_touch: client.no_touch(),
             tracks: client.tracking.remembers(),
-            reports: true,
             together: false,
             session_id: 0,
             begins: false,
@@ -148,7 +145,7 @@ impl BatchHeader {
             | when(self.together, TOGETHER)
             | when(self.begins, BEGINS)
             | when(self.tracks, TRACKS)
-            | when(self.reports, REPORTS)
+            | REPORTS
             | i64::from(self.leadership) << LEADERSHIP_SHIFT
             | (lease_millis(self.lease) << LEASE_SHIFT) as i64
     }
@@ -190,7 +187,6 @@ impl BatchHeader {
             answer_limit: AnswerLimit::from_flags(flags),
             no_touch: flags & NO_TOUCH != 0,
             tracks: flags & TRACKS != 0,
-            reports: flags & REPORTS != 0,
             together: flags & TOGETHER != 0,
             begins: flags & BEGINS != 0,
             leadership: (flags >> LEADERSHIP_SHIFT) as u32,
@@ -385,7 +381,6 @@ mod tests {
                     together: flags[4],
                     begins: flags[5],
                     tracks: flags[6],
-                    reports: flags[7],
                     leadership,
                     lease: Duration::from_millis(client % (LEASE_MILLIS_MAX + 1)),
                 },

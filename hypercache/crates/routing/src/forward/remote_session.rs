@@ -22,9 +22,9 @@ pub const STAY_INTERVAL: Duration = Duration::from_secs(3);
 /// The number of low bits in a remote session's ID that are a counter. The higher bits identify the process.
 const COUNTER_BITS: u32 = 36;
 
-/// The process that opened a remote session. None for older builds, which count from 1.
-pub fn process_of(session_id: u64) -> Option<u64> {
-    Some(session_id >> COUNTER_BITS).filter(|process| *process != 0)
+/// The process that opened a remote session.
+pub fn process_of(session_id: u64) -> u64 {
+    session_id >> COUNTER_BITS
 }
 
 /// The remote sessions of this node's clients, by ID.

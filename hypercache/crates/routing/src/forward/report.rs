@@ -1,7 +1,6 @@
 //! The reports that a leader returns beside the replies to a forwarded batch: why a command failed or did not run, and
 //! the measurements that let the client's node emit the commands' telemetry by itself.
 //!
-//! A leader adds reports only if the batch has `BatchHeader::reports`, so older builds neither send nor receive any.
 //! Reports are framed like outcomes. A body is a list of LEB128 numbers; missing numbers are 0 and extra numbers are
 //! ignored.
 
@@ -222,14 +221,6 @@ mod tests {
 
     use super::*;
     use crate::forward::protocol::Outcome;
-
-    #[test]
-    fn the_report_of_an_older_leader_confirms_nothing() {
-        let mut answer = Vec::new();
-        write(&mut answer, BATCH, &[1, 2, 3], &[]);
-        let expected = BatchReport { log_ns: 1, replication_ns: 2, blocked_ns: 3, confirmed: None };
-        assert_eq!(BatchReport::take(&mut answer.into()), Some(expected));
-    }
 
     proptest! {
         #[test]

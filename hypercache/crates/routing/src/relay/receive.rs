@@ -1,7 +1,7 @@
 //! Applies the messages that another node has relayed.
 //!
 //! A request is a list of RESP arrays. Client ids in them have 8 bytes, little-endian. The answer has each message's number
-//! of receivers in 4 bytes, little-endian. Older builds know only `PUBLISH` and `SPUBLISH`, and their answer is empty.
+//! of receivers in 4 bytes, little-endian.
 
 use bytes::Bytes;
 use hypercache_client::pubsub::Broker;

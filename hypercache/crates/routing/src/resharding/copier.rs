@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use hypercache_cluster::metadata::resharding::{Progress, Resharding, Stage, partition_of};
 use hypercache_cluster::metadata::{Change, ClusterMetadata};
 use hypercache_cluster::peers::{Request, Respond};
-use hypercache_cluster::{Cluster, ClusterMap, NodeId, features};
+use hypercache_cluster::{Cluster, ClusterMap, NodeId};
 use hypercache_command::context::Locks;
 use hypercache_protocol::backoff::Backoff;
 use hypercache_store::Registry;
@@ -226,7 +226,6 @@ impl Job {
                 .shared(key.1)
                 .is_some_and(|store| registry.leads(store, shards_of(registry, key.0).start))
             {
-                copy.large.is_enabled = metadata.feature_level >= features::MEMORY_LIMITS;
                 let step = copy.step(registry, allowance, resharding.is_frozen);
                 batches += usize::from(step.request.is_some());
                 bytes += step.request.as_ref().map_or(0, |request| request.body.len());

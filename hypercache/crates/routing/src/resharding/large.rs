@@ -17,8 +17,6 @@ const BATCH_BYTES: usize = 2 << 20;
 /// The values that wait to be sent.
 #[derive(Debug, Default)]
 pub struct LargeValues {
-    /// Whether every node accepts parts.
-    pub is_enabled: bool,
     found: Vec<Captured<Entry>>,
     frozen: VecDeque<RestoreCommands>,
 }
@@ -26,7 +24,7 @@ pub struct LargeValues {
 impl LargeValues {
     /// Takes an entry if it is large. `freeze` must follow under the same lock.
     pub fn take(&mut self, shard: &Shard, entry: &Entry) -> bool {
-        let is_taken = self.is_enabled && entry.footprint() >= LARGE_BYTES;
+        let is_taken = entry.footprint() >= LARGE_BYTES;
         if is_taken {
             let lifetime = shard
                 .sessions()

@@ -12,9 +12,9 @@ use hypercache_cluster::peers::{Answer, CallError, Kind, Request};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::subscribers::{HOLD, LEASE, Message, SubscriberCounts, Update, are_mirrored};
+use crate::subscribers::{HOLD, LEASE, Message, SubscriberCounts, Update};
 
-/// The pause after a failed request, and between two checks of a feature level that is too low.
+/// The pause after a failed request.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A partial table is read again after this long, because the missing names may fit in memory by then.
 const PARTIAL_RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -26,14 +26,13 @@ impl SubscriberCounts {
     pub(super) async fn follow_members(self: Arc<Self>) {
         let mut tasks: BTreeMap<NodeId, JoinHandle<()>> = BTreeMap::new();
         loop {
-            let (map, is_active) = (Arc::clone(&self.view.map()), are_mirrored(&self.registry));
+            let map = Arc::clone(&self.view.map());
             tasks.retain(|_, task| !task.is_finished());
-            for &node in map.members.keys().filter(|node| is_active && Some(**node) != self.view.me()) {
+            for &node in map.members.keys().filter(|node| Some(**node) != self.view.me()) {
                 tasks.entry(node).or_insert_with(|| tokio::spawn(Arc::clone(&self).follow(node)));
             }
             self.trim_journal();
-            let pause = if is_active { HOLD } else { RETRY_INTERVAL };
-            drop(timeout(pause, self.view.newer_than(map.version)).await);
+            drop(timeout(HOLD, self.view.newer_than(map.version)).await);
             if self.left.is_cancelled() {
                 return;
             }
@@ -87,9 +86,6 @@ impl SubscriberCounts {
     /// Gives up this node's leases, so that no confirmation waits for them to end.
     pub async fn leave(self: &Arc<Self>) {
         self.left.cancel();
-        if !are_mirrored(&self.registry) {
-            return;
-        }
         let (map, me) = (Arc::clone(&self.view.map()), self.view.me());
         // A reader may be applying its last page, so the tables are removed on its thread.
         let (this, members) = (Arc::clone(self), Vec::from_iter(map.members.keys().copied()));

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::Router;
 use crate::forward::outbox::{FAILOVER_WAIT, PAUSE};
-use crate::subscribers::{HOLD, LEASE, Message, SubscriberCounts, Update, are_mirrored};
+use crate::subscribers::{HOLD, LEASE, Message, SubscriberCounts, Update};
 
 /// A lease has ended on its holder after this long, even if the clock rates differ.
 const GRANT: Duration = LEASE.saturating_add(Duration::from_millis(200));
@@ -109,7 +109,7 @@ impl Router {
         }
         // Other nodes may still consider this node down, or hold a lease from its previous process.
         let is_established = Instant::now().checked_sub(GRANT).is_some_and(|at| self.view.may_serve_at(at));
-        let has_returned = !is_established && self.expects_lease() && are_mirrored(&self.registry);
+        let has_returned = !is_established && self.expects_lease();
         let lacks_change =
             |node| readers.get(&node).is_none_or(|reader| reader.cursor.is_some_and(is_behind));
         has_returned && self.view.map().live().filter(|node| Some(*node) != self.view.me()).any(lacks_change)

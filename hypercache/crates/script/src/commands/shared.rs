@@ -7,7 +7,6 @@ use std::sync::Arc;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::ScriptCommand;
 use hypercache_command::{Outcome, ReplyError};
-use hypercache_data::value::data_type::REDIS_8_LEVEL;
 use hypercache_protocol::resp::Args;
 
 use crate::commands::Scripting;
@@ -105,9 +104,6 @@ impl Scripting {
             let running = Arc::new(Running::new(Arc::clone(&self.registry), self.running.version));
             let mut functions = Functions::new(running).map_err(sandbox::to_reply)?;
             current.values().try_for_each(|source| functions.load(source, false).map(drop))?;
-            if self.registry.streams().is_some_and(|streams| !streams.accepts_level(REDIS_8_LEVEL)) {
-                functions.hide_server_alias()?;
-            }
             work(&mut functions)
         })
     }

@@ -1,7 +1,7 @@
 //! The figures of an index, and the form in which nodes exchange them.
 //!
 //! That form is a list of 8-byte little-endian words: six figures, the failures of each field, the other figures, and a padded
-//! key for each field. Older builds send only the first two parts, and ignore the rest.
+//! key for each field.
 
 /// The figures of an index, or of its part in some shards.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -59,12 +59,10 @@ impl Stats {
 
     /// The inverse of `encode`, for an index with this many fields.
     pub fn decode(bytes: &[u8], fields: usize) -> Option<Self> {
-        const FIRST_FIGURES: usize = 6;
         let (mut words, []) = bytes.as_chunks::<8>() else { return None };
-        words.get(..FIRST_FIGURES + fields)?;
         let mut stats = Self { field_failures: vec![0; fields], ..Self::default() };
         for number in stats.numbers() {
-            *number = words.split_off_first().map_or(0, |word| u64::from_le_bytes(*word));
+            *number = u64::from_le_bytes(*words.split_off_first()?);
         }
         while let Some(length) = words.split_off_first() {
             let length = usize::try_from(u64::from_le_bytes(*length)).ok()?;

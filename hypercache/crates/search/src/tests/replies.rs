@@ -115,7 +115,6 @@ fn info_describes_the_schema() {
     assert_eq!(Stats::decode(&sum.encode(), 3).as_ref(), Some(&stats));
     sum.add(stats.clone());
     assert_eq!((sum.documents, sum.field_failures), (2, vec![0, 0, 2]));
-    let of_older_build = Stats::decode(&stats.encode()[..8 * (6 + 3)], 3).unwrap();
-    assert_eq!((of_older_build.documents, of_older_build.field_failures), (1, vec![0, 0, 1]));
+    assert_eq!(Stats::decode(&stats.encode()[..8 * (6 + 3)], 3), None);
     assert_eq!((Stats::decode(&[0; 64], 3), Stats::decode(&[0; 73], 3)), (None, None));
 }

@@ -54,11 +54,11 @@ impl Registry {
 }
 
 impl Layout {
-    /// See `Holder::cold_keys`. `None` if a leader with evictable keys on `holder` sends no samples.
-    pub(super) fn cold_keys(&self, holder: &Holder, sizes: &[Size], now: UnixMillis) -> Option<u64> {
+    /// See `Holder::cold_keys`.
+    pub(super) fn cold_keys(&self, holder: &Holder, sizes: &[Size], now: UnixMillis) -> u64 {
         let (mut accesses, mut deadlines) = (Vec::new(), Vec::new());
         for &at in holder.partitions.iter().filter(|at| sizes[**at].evictable > 0) {
-            let (placed, sample) = (&self.partitions[at], self.partitions[at].sample.as_ref()?);
+            let (placed, sample) = (&self.partitions[at], &self.partitions[at].sample);
             let count = (sample.accesses.len() + sample.deadlines.len()) as f64;
             let bytes = sizes[at].evictable as f64 / count;
             let own_keys = if placed.role == Role::Leader { sample.keys as f64 / count } else { 0.0 };
@@ -71,7 +71,7 @@ impl Layout {
         // Access times and deadlines cannot be compared, so each group loses the same fraction, as two stores do.
         let keys = own_cold_keys(accesses, excess, now) + own_cold_keys(deadlines, excess, now);
         // The estimate may be too high, so only half of the keys are evicted before the next sample.
-        Some((keys / 2.0).ceil() as u64)
+        (keys / 2.0).ceil() as u64
     }
 }
 

@@ -14,20 +14,20 @@ fn holder(partitions: usize) -> Holder {
         process_capacity: CAPACITY,
         ceiling: u64::MAX,
         partitions: (0..partitions).collect(),
-        cold_keys: None,
+        cold_keys: 0,
         awaits_compression: false,
     }
 }
 
 /// Keys whose idle times are spread evenly over this range.
-fn idle(from: u64, to: u64) -> Option<Sample> {
+fn idle(from: u64, to: u64) -> Sample {
     let accesses = (0..32).map(|at| NOW - from - (to - from) * at / 31).collect();
-    Some(Sample { keys: KEYS, accesses, deadlines: Vec::new() })
+    Sample { keys: KEYS, accesses, deadlines: Vec::new() }
 }
 
 /// One holder with one partition of each leader, as the leader `own` sees it.
-fn layout(leaders: &[(u64, Option<Sample>)], own: usize) -> (Layout, Vec<Size>) {
-    let placed = |(at, (bytes, sample)): (usize, &(u64, Option<Sample>))| Placed {
+fn layout(leaders: &[(u64, Sample)], own: usize) -> (Layout, Vec<Size>) {
+    let placed = |(at, (bytes, sample)): (usize, &(u64, Sample))| Placed {
         partition: Partition { group: PlacementGroup::sharded(2), number: at as u16 },
         role: if at == own { Role::Leader } else { Role::Remote },
         reported: Size { bytes: *bytes, evictable: *bytes },
@@ -42,7 +42,7 @@ fn layout(leaders: &[(u64, Option<Sample>)], own: usize) -> (Layout, Vec<Size>) 
 }
 
 /// Whether each leader evicts for a small write.
-fn evicting(leaders: &[(u64, Option<Sample>)]) -> Vec<bool> {
+fn evicting(leaders: &[(u64, Sample)]) -> Vec<bool> {
     let evicts = |own| {
         let (layout, sizes) = layout(leaders, own);
         layout.holders[0].own_excess(&layout.load(&layout.holders[0], &sizes), 100) > 0
@@ -56,9 +56,8 @@ fn the_leaders_with_the_coldest_keys_evict_whatever_their_shares_are() {
     assert_eq!(evicting(&[(most, idle(0, 900)), (few, idle(5000, 6000))]), [false, true]);
     assert_eq!(evicting(&[(half, idle(8000, 8500)), (half, idle(9000, 9900))]), [false, true]);
     assert_eq!(evicting(&[(most, idle(0, 900)), (few, idle(0, 1000))]), [true, true], "similar keys");
-    assert_eq!(evicting(&[(most, idle(0, 900)), (few, None)]), [true, false], "an older release");
-    assert_eq!(evicting(&[(few, idle(0, 9)), (most, Some(Sample::default()))]), [true, false], "it is down");
-    let ttl = |ttl| Some(Sample { keys: KEYS, accesses: Vec::new(), deadlines: vec![NOW + ttl; 32] });
+    assert_eq!(evicting(&[(few, idle(0, 9)), (most, Sample::default())]), [true, false], "it is down");
+    let ttl = |ttl| Sample { keys: KEYS, accesses: Vec::new(), deadlines: vec![NOW + ttl; 32] };
     let mixed = [(half, ttl(9000)), (half / 2, ttl(1000)), (half / 2, idle(0, 9))];
     assert_eq!(evicting(&mixed), [false, true, true]);
 }

@@ -98,11 +98,11 @@ impl Registry {
         let is_active = store.keyspace().compression().goal().compresses();
         let share = || node_share.max(store.plain_bytes() as f64 / or_unlimited(store.limit_bytes()) as f64);
         let threshold = if is_active { COMPRESSION_STOP } else { COMPRESSION_START };
-        match self.compression_mode(store) {
+        match store.rules.load().value_compression {
             _ if store.is_rescuing() => Goal::Compress,
-            Some(ValueCompression::Yes) => Goal::Compress,
-            Some(ValueCompression::Auto) if share() > threshold.ratio() => Goal::Compress,
-            Some(ValueCompression::No) if store.keyspace().compression_figures().keys > 0 => Goal::Expand,
+            ValueCompression::Yes => Goal::Compress,
+            ValueCompression::Auto if share() > threshold.ratio() => Goal::Compress,
+            ValueCompression::No if store.keyspace().compression_figures().keys > 0 => Goal::Expand,
             _ => Goal::Keep,
         }
     }

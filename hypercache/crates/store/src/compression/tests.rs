@@ -1,5 +1,3 @@
-use std::sync::atomic::AtomicBool;
-
 use hypercache_config::{Config, Eviction};
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::compression::Method;
@@ -12,8 +10,6 @@ use super::*;
 use crate::admission::Arrival;
 use crate::events::{Listener, Notices};
 use crate::eviction::Evictor;
-use crate::streams;
-use crate::streams::{Awaited, Partition, Section, Streams};
 
 const LIMIT: u64 = 1 << 20;
 /// The number of values that fill `LIMIT` without compression, roughly.
@@ -24,48 +20,6 @@ struct Deaf;
 
 impl Listener for Deaf {
     fn on_changes(&self, _: Notices) {}
-}
-
-/// The leader of all partitions, in a cluster that is being upgraded.
-#[derive(Debug, Default)]
-struct Upgrading {
-    is_complete: AtomicBool,
-}
-
-impl Streams for Upgrading {
-    fn leads(&self, _: Partition) -> bool {
-        true
-    }
-
-    fn has_local_replica(&self, _: Partition) -> bool {
-        false
-    }
-
-    fn has_replicas(&self, _: Partition) -> bool {
-        false
-    }
-
-    fn is_short(&self, _: Partition) -> bool {
-        false
-    }
-
-    fn accepts_level(&self, level: u32) -> bool {
-        level < FEATURE_LEVEL || self.is_complete.load(Relaxed)
-    }
-
-    fn commit(&self, _: &mut [streams::Entry], _: Option<streams::WalRecord<'_>>) -> Option<u64> {
-        None
-    }
-
-    fn commit_departure(&self, _: Section, _: &Store, _: &[u8], _: u64) {}
-
-    fn unconfirmed(&self, _: Section) -> Option<Awaited> {
-        None
-    }
-
-    fn all_unconfirmed(&self) -> Vec<Awaited> {
-        Vec::new()
-    }
 }
 
 /// One store with a limit of `LIMIT`.
@@ -319,16 +273,4 @@ fn a_small_excess_of_loaded_data_is_evicted_only_after_a_write() {
     assert_eq!(fixture.write(0..1), 0);
     evict();
     assert!((fixture.store().census().keys as u64) < 2 * FULL);
-}
-
-#[test]
-fn nothing_is_compressed_until_every_node_supports_it() {
-    let (mut fixture, cluster) =
-        (Fixture::new(ValueCompression::Yes, Eviction::None), Arc::new(Upgrading::default()));
-    fixture.registry.set_streams(Arc::<Upgrading>::clone(&cluster));
-    assert!(fixture.write(0..2 * FULL) > 0);
-    assert_eq!(fixture.wait(5).keys, 0);
-    cluster.is_complete.store(true, Relaxed);
-    assert!(fixture.wait(5).keys > FULL / 2);
-    assert_eq!(fixture.write(0..2 * FULL), 0);
 }

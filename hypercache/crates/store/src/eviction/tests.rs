@@ -210,7 +210,13 @@ fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition
     registry.set_streams(Arc::new(Leader(1)));
     let placed = |number, role, bytes| {
         let partition = Partition { group: registry.get(0).unwrap().group(), number };
-        Placed { partition, role, reported: Size { bytes, evictable: bytes }, sample: None, weight: 1 }
+        Placed {
+            partition,
+            role,
+            reported: Size { bytes, evictable: bytes },
+            sample: Default::default(),
+            weight: 1,
+        }
     };
     let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
     let own = [partitions[0].partition];
@@ -220,7 +226,7 @@ fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition
         process_capacity: CAPACITY,
         ceiling: CAPACITY,
         partitions: vec![0, 1],
-        cold_keys: None,
+        cold_keys: 0,
         awaits_compression,
     };
     let limit_changes = registry.capacity().limit_changes();

@@ -16,10 +16,10 @@ use tokio::sync::SetOnce;
 use crate::NodeId;
 use crate::peers::{Answer, Kind, Lane, Request, RespondShared};
 use crate::refusal::{self, Reason, Refusal};
+use crate::wire::frame;
 use crate::wire::frame::RequestFrame;
 use crate::wire::line::WAITING_MAX;
 use crate::wire::stream::FramedStream;
-use crate::wire::{frame, hello};
 
 /// Reading pauses while more than this many bytes of responses are unsent.
 const OUTGOING_BYTES_MAX: usize = 64 << 20;
@@ -80,8 +80,6 @@ impl Future for Running {
 pub struct InboundConnection {
     stream: FramedStream,
     from: NodeId,
-    /// The negotiated version of the node protocol.
-    protocol: u32,
     responders: Arc<Responders>,
     running: FuturesUnordered<Abortable<Running>>,
     handles: HashMap<u64, AbortHandle>,
@@ -90,18 +88,13 @@ pub struct InboundConnection {
 }
 
 impl InboundConnection {
-    pub fn new(stream: FramedStream, from: NodeId, protocol: u32, responders: Arc<Responders>) -> Self {
+    pub fn new(stream: FramedStream, from: NodeId, responders: Arc<Responders>) -> Self {
         let (running, handles) = (FuturesUnordered::new(), HashMap::new());
-        Self { stream, from, protocol, responders, running, handles, taken: 0 }
+        Self { stream, from, responders, running, handles, taken: 0 }
     }
 
     fn answer(&mut self, number: u64, answer: &Result<Bytes, Refusal>) {
-        match answer {
-            Err(refusal) if self.protocol < hello::NUMBERED_REFUSALS => {
-                frame::put_refusal_as_text(&mut self.stream.outgoing, number, refusal);
-            }
-            _ => frame::put_answer(&mut self.stream.outgoing, number, answer),
-        }
+        frame::put_answer(&mut self.stream.outgoing, number, answer);
     }
 
     /// Registers the connection with another runtime's I/O driver.

@@ -33,7 +33,6 @@ pub const GIVE_UP: u8 = 255;
 pub const NO_REQUEST: u64 = u64::MAX;
 
 const ANSWERED: u8 = 0;
-const REFUSED_AS_TEXT: u8 = 1;
 const LEAVES: u8 = 2;
 const REFUSED: u8 = 3;
 
@@ -155,11 +154,6 @@ pub fn put_answer(out: &mut BytesMut, number: u64, answer: &Result<Bytes, Refusa
     }
 }
 
-/// Appends a refusal for a peer that speaks protocol 4.
-pub fn put_refusal_as_text(out: &mut BytesMut, number: u64, refusal: &Refusal) {
-    put_response(out, number, [REFUSED_AS_TEXT], refusal.text.as_bytes());
-}
-
 #[inline]
 fn put_response<const N: usize>(out: &mut BytesMut, number: u64, head: [u8; N], body: &[u8]) {
     out.put_u32_le(length(8 + N + body.len()));
@@ -182,7 +176,6 @@ pub fn read_answer(mut frame: Bytes) -> Result<ResponseFrame, FrameError> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match status {
         ANSWERED => Ok(ResponseFrame::Answer(number, Ok(frame))),
-        REFUSED_AS_TEXT => Ok(ResponseFrame::Answer(number, Err(Refusal::from_older_peer(text(&frame))))),
         REFUSED => {
             let reason = Reason::from_number(frame.try_get_u8().map_err(|_| FrameError::Malformed)?);
             Ok(ResponseFrame::Answer(number, Err(Refusal::new(reason, text(&frame)))))
@@ -196,9 +189,6 @@ pub fn read_answer(mut frame: Bytes) -> Result<ResponseFrame, FrameError> {
 fn length(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }
-
-// The names of these types in earlier releases.
-pub use self::{RequestFrame as Asked, ResponseFrame as Said};
 
 #[cfg(test)]
 mod tests {
@@ -247,15 +237,10 @@ mod tests {
     }
 
     #[test]
-    fn a_text_gives_the_reason_only_if_the_peer_cannot_send_a_number() {
-        let misleading = Refusal::from(crate::refusal::NOT_SERVING);
-        let (mut current, mut older) = (BytesMut::new(), BytesMut::new());
-        put_answer(&mut current, 1, &Err(misleading.clone()));
-        put_refusal_as_text(&mut older, 1, &misleading);
-        assert_eq!(&older[12..], b"\x01the node stops");
-        for (frame, reason) in [(current, Reason::Other), (older, Reason::NotServing)] {
-            let expected = ResponseFrame::Answer(1, Err(Refusal { reason, ..misleading.clone() }));
-            assert_eq!(read_answer(only(frame)), Ok(expected));
+    fn every_reason_keeps_its_number() {
+        for number in 0..=u8::MAX {
+            let expected = if number <= Reason::NotPersisted as u8 { number } else { Reason::Other as u8 };
+            assert_eq!(Reason::from_number(number) as u8, expected);
         }
     }
 

@@ -21,9 +21,9 @@ use crate::wire::stream::FramedStream;
 /// The versions of the node protocol that this build speaks. A connection uses the highest one that both ends offer.
 ///
 /// A new version is for changes to the framing. New request kinds and Raft entries need a feature level instead.
-pub const PROTOCOLS: RangeInclusive<u32> = 4..=5;
-/// From this version on, a refusal has a numbered reason.
-pub const NUMBERED_REFUSALS: u32 = 5;
+pub const PROTOCOLS: RangeInclusive<u32> = 5..=5;
+/// What the operator has to do if a node is too old for a rolling upgrade.
+pub const UPGRADE_STEP: &str = "stop all nodes, and start them with the newest release";
 
 /// The handshake timeout.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -42,13 +42,12 @@ pub const SELF: &str = "the node has reached itself";
 const CALLER: &[u8] = b"caller";
 const LISTENER: &[u8] = b"door";
 
-/// The first handshake message of each node.
+/// The first handshake message of each node. That of every release must parse, so that its refusal can say why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Introduction {
-    /// The lowest protocol version offered. Builds that do not negotiate require it to equal theirs.
+    /// The lowest protocol version offered.
     pub protocol: u32,
-    /// The highest protocol version offered. Builds that do not negotiate omit it.
-    #[serde(default)]
+    /// The highest protocol version offered. The oldest releases omit it.
     pub protocol_max: Option<u32>,
     /// The HyperCache version, for error messages.
     pub version: String,
@@ -64,10 +63,9 @@ pub struct Introduction {
     pub to: Option<NodeId>,
     /// The lane that the caller opens the connection for.
     pub lane: Option<Lane>,
-    /// The node's claim. Builds below `features::SAFEGUARDS` send none.
-    #[serde(default)]
+    /// The node's claim.
     pub claim: Option<Claim>,
-    /// Whether the node accepts a proof for each of two secrets, one after the other.
+    /// Always true. Without it, a node of 0.5.0 proves only its oldest secret.
     #[serde(default)]
     pub takes_two_proofs: bool,
 }
@@ -104,7 +102,7 @@ impl Introduction {
     }
 
     /// The highest protocol version that both nodes offer.
-    pub fn negotiate(&self, other: &Self) -> Option<u32> {
+    fn negotiate(&self, other: &Self) -> Option<u32> {
         let (mine, theirs) = (self.protocols(), other.protocols());
         let highest = *mine.end().min(theirs.end());
         (mine.contains(&highest) && theirs.contains(&highest)).then_some(highest)
@@ -121,11 +119,19 @@ impl Introduction {
                 (lowest, highest) if lowest == highest => format!("version {lowest}"),
                 (lowest, highest) => format!("versions {lowest} to {highest}"),
             };
+            let step = if *other.protocols().end() < self.protocol {
+                format!("; {UPGRADE_STEP}")
+            } else {
+                String::new()
+            };
+            // The peer logs this text too, so it names the nodes.
             return Err(format!(
-                "cluster protocol mismatch: the peer uses {} and this node {} (HyperCache {} and {})",
+                "cluster protocol mismatch: {} uses {} (HyperCache {}), and {} uses {} (HyperCache {}){step}",
+                other.name,
                 offer(other),
-                offer(self),
                 other.version,
+                self.name,
+                offer(self),
                 self.version
             ));
         }
@@ -168,7 +174,7 @@ pub async fn call(
     if !verify(key, LISTENER, &[&mine, &theirs], &proof) {
         return refuse(stream, format!("{} has a different cluster secret", other.name)).await;
     }
-    send(stream, &HandshakeMessage::Proof(prove(key, CALLER, &[&mine, &theirs], &other))).await?;
+    send(stream, &HandshakeMessage::Proof(prove(key, CALLER, &[&mine, &theirs]))).await?;
     match receive(stream).await?.1 {
         HandshakeMessage::Welcome => Ok(*other),
         message => Err(unexpected(message)),
@@ -199,7 +205,7 @@ pub async fn answer(
         return refuse(stream, reason).await;
     }
     let mine = send(stream, &HandshakeMessage::Hello(Box::new(me.clone()))).await?;
-    send(stream, &HandshakeMessage::Proof(prove(key, LISTENER, &[&theirs, &mine], &other))).await?;
+    send(stream, &HandshakeMessage::Proof(prove(key, LISTENER, &[&theirs, &mine]))).await?;
     let message = receive(stream).await?.1;
     let HandshakeMessage::Proof(proof) = message else { return Err(unexpected(message)) };
     if !verify(key, CALLER, &[&theirs, &mine], &proof) {
@@ -212,11 +218,9 @@ pub async fn answer(
     Ok(*other)
 }
 
-/// Proves each of this node's secrets. A build that accepts only one proof cannot have begun a rotation, so it gets the
-/// proof of the oldest secret.
-fn prove(key: &Key, purpose: &[u8], parts: &[&[u8]], to: &Introduction) -> Vec<u8> {
-    let mut proofs: Vec<u8> = key.each().flat_map(|key| key.prove(purpose, parts)).collect();
-    if to.takes_two_proofs { proofs } else { proofs.split_off(proofs.len() - PROOF_BYTES) }
+/// Proves each of this node's secrets.
+fn prove(key: &Key, purpose: &[u8], parts: &[&[u8]]) -> Vec<u8> {
+    key.each().flat_map(|key| key.prove(purpose, parts)).collect()
 }
 
 /// Whether the nodes have a secret in common.
@@ -314,15 +318,14 @@ mod tests {
     #[tokio::test]
     async fn one_common_secret_is_enough() {
         let two = |new: &str, old: &str| key(new).with_previous("shop", Some(&Secret(old.to_owned())));
-        for (other, takes_two_proofs, is_common) in [
-            (key("old"), true, true),
-            (key("old"), false, true),
-            (key("new"), true, true),
-            (two("newer", "new"), true, true),
-            (two("other", "older"), true, false),
+        for (other, is_common) in [
+            (key("old"), true),
+            (key("new"), true),
+            (two("newer", "new"), true),
+            (two("other", "older"), false),
         ] {
             let one = (introduction(1), two("new", "old"));
-            let other = (Introduction { takes_two_proofs, ..introduction(2) }, other);
+            let other = (introduction(2), other);
             for (caller, listener) in [(one.clone(), other.clone()), (other, one)] {
                 let (met, answered) = handshake(caller, listener).await;
                 assert_eq!([met.is_ok(), answered.is_ok()], [is_common; 2]);
@@ -349,13 +352,36 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_build_that_does_not_negotiate_sees_version_4() {
-        let mut json = serde_json::to_value(introduction(1)).unwrap();
-        assert_eq!(json["protocol"], 4);
-        json.as_object_mut().unwrap().remove("protocol_max").unwrap();
-        let released: Introduction = serde_json::from_value(json).unwrap();
-        assert_eq!(introduction(2).negotiate(&released), Some(4));
+    #[tokio::test]
+    async fn the_previous_release_is_accepted() {
+        let previous = Introduction { protocol: 4, protocol_max: Some(5), ..introduction(2) };
+        let (met, answered) = handshake((previous, key("s")), (introduction(1), key("s"))).await;
+        assert!(met.is_ok() && answered.is_ok());
+    }
+
+    #[tokio::test]
+    async fn both_ends_get_the_upgrade_step_when_an_older_release_calls() {
+        let first_release = serde_json::json!({
+            "protocol": 4, "version": "0.1.0", "cluster": "shop", "belongs_to": null, "node": 2,
+            "name": "node-2", "nonce": [1, 2], "to": null, "lane": null,
+        });
+        let first_release = serde_json::from_value(first_release).unwrap();
+        let fourth = Introduction {
+            protocol: 4,
+            protocol_max: Some(4),
+            version: "0.4.0".to_owned(),
+            ..introduction(2)
+        };
+        for older in [first_release, fourth] {
+            let expected = format!(
+                "cluster protocol mismatch: node-2 uses version 4 (HyperCache {}), and node-1 uses version 5 (HyperCache 1); \
+                 {UPGRADE_STEP}",
+                older.version
+            );
+            let (met, answered) = handshake((older, key("s")), (introduction(1), key("s"))).await;
+            assert_eq!(met.unwrap_err().to_string(), format!("the peer rejected this node: {expected}"));
+            assert_eq!(answered.unwrap_err().to_string(), expected);
+        }
     }
 
     #[tokio::test]
@@ -371,7 +397,7 @@ mod tests {
             (
                 Introduction { protocol: 9, protocol_max: None, ..introduction(2) },
                 "s",
-                "the peer uses version 9",
+                "node-2 uses version 9",
             ),
             (
                 Introduction { belongs_to: Some(ClusterId(2)), ..introduction(2) },

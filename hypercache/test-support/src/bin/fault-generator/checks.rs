@@ -213,8 +213,7 @@ pub fn timeline_answers(run: &Run<'_>) {
         let (code, comparison) = run.get(node, "/api/diagnose/compare?since=10s")?;
         let is_complete =
             code == 200 && comparison["shifts"].is_array() && list(&comparison["missing_nodes"]).is_empty();
-        let is_old = !run.nodes.lock().is_upgraded();
-        ensure(is_complete || is_old, || format!("{} returns {code} {comparison}", Cluster::name(node)))
+        ensure(is_complete, || format!("{} returns {code} {comparison}", Cluster::name(node)))
     };
     run.wait("timeline", || run.members().into_iter().try_for_each(check));
 }
@@ -265,19 +264,6 @@ pub fn monitor(run: &Run<'_>) {
 pub fn info_field(connection: &mut Connection, section: &str, field: &str) -> Result<u64, String> {
     let page = connection.text(&format!("INFO {section}"))?;
     Ok(page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap_or(0))
-}
-
-/// Checks that no value is compressed. This must hold until the last node of an upgrade has started.
-pub fn nothing_is_compressed(run: &Run<'_>) {
-    for node in run.members() {
-        let mut connection = Connection::new(run.nodes.lock().resp(node), Duration::from_secs(1));
-        if let Ok(keys @ 1..) = info_field(&mut connection, "memory", "value_compression_keys") {
-            run.fail(
-                "memory",
-                &format!("{} has compressed {keys} keys during an upgrade", Cluster::name(node)),
-            );
-        }
-    }
 }
 
 /// Each node's data is within the limit and its documented tolerance, if it is compressible.

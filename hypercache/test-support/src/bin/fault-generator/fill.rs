@@ -36,7 +36,7 @@ impl Fill {
     pub fn write(run: &Run<'_>) -> Result<Self, String> {
         let (scenario, shape, start) = (run.scenario, &run.scenario.shape, run.now());
         let mut connection = run.connect(run.leader().unwrap_or(0));
-        store(run, &mut connection, &protected::writes(scenario), false)?;
+        store(run, &mut connection, &protected::writes(), false)?;
         let mut samples = Vec::new();
         for sample in
             data_types::samples().filter(|sample| sample.is_core || !scenario.has(Trait::NeedsCoreTypes))
@@ -49,7 +49,7 @@ impl Fill {
             run.wait("fill", || connection.run(&format!("SELECT {database}; SELECT 0")));
         }
         let strings = Strings::new(scenario.seed, shape);
-        let is_compressed = !scenario.has(Trait::Upgrades) && !scenario.has(Trait::Expands);
+        let is_compressed = !scenario.has(Trait::Expands);
         // Any node can hold this much, wherever the partitions move.
         let room =
             (shape.memory_mb * MB).saturating_sub((shape.databases - 1) * DATABASE_BYTES) * shape.fill / 100;
@@ -107,7 +107,7 @@ impl Fill {
             Expected::Absent => found == 0,
             Expected::Either => true,
         };
-        let (found, all) = (protected::remaining(scenario, connection)?, protected::count(scenario));
+        let (found, all) = (protected::remaining(connection)?, protected::KEYS);
         ensure(allows(found, all, false), || {
             format!("{found} of {all} protected keys exist, not {expected:?}")
         })?;

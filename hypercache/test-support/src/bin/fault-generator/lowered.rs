@@ -36,7 +36,7 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         run.connect(NODE).all_succeed(&reads)
     };
     let (bytes_before, before) = (data_bytes()?, digests()?);
-    let protected_before = protected::remaining(run.scenario, &mut run.connect(NODE))?;
+    let protected_before = protected::remaining(&mut run.connect(NODE))?;
     // A document's TTL can expire or be removed. If the node has evicted the document before it reads that change, the
     // node must exit.
     let _node = if shape.needs_ttls() && run.scenario.has(Trait::Searches) {
@@ -51,7 +51,7 @@ fn evicts(run: &Run<'_>) -> Result<(), String> {
         ensure(after == before || after == missing, || format!("{key} remains, but with another value"))?;
     }
     let mut connection = run.connect(NODE);
-    let protected = protected::remaining(run.scenario, &mut connection)?;
+    let protected = protected::remaining(&mut connection)?;
     ensure(protected == protected_before, || {
         format!("{protected} of {protected_before} protected keys remain")
     })?;

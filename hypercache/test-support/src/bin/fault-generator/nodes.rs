@@ -39,13 +39,8 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
         (true, false) => "{name: orders}",
         (false, false) => "",
     };
-    // Earlier releases do not know the setting.
     let compression = if scenario.shape.compression == "yes" { ", value_compression: yes" } else { "" };
-    let prefixes = if protected::count(scenario) > 0 {
-        format!(", no_evict_prefixes: '{}'", protected::PREFIX)
-    } else {
-        String::new()
-    };
+    let prefixes = format!(", no_evict_prefixes: '{}'", protected::PREFIX);
     let is_large = scenario.shape.size == Size::Large;
     let node = if is_large { String::new() } else { format!("memory_limit: {limit_mb}MB") };
     let is_derived = is_large && memory_mb == scenario.shape.default_memory_mb();
@@ -115,11 +110,6 @@ impl Nodes {
     /// Makes a node's next start use the build under test.
     pub fn upgrade(&mut self, node: usize) {
         self.builds[node] = build(&program());
-    }
-
-    /// Whether every node runs the build under test, or will at its next start.
-    pub fn is_upgraded(&self) -> bool {
-        self.builds.iter().all(|(path, _)| *path == program())
     }
 
     pub fn members(&self) -> Vec<usize> {

@@ -191,10 +191,7 @@ pub const OPERATIONS: &[Operation] = &[
     Operation::new("upgrade", "A rolling restart from the last release", Restart, processes::upgrade)
         // The release runs out of memory in a full sync and at the large size, and its replicas take no snapshots.
         .when(|it| {
-            it.shape.size != Size::Large
-                && it.shape.fill <= 60
-                && it.shape.persistence != "snapshot_only"
-                && it.shape.compression == "auto"
+            it.shape.size != Size::Large && it.shape.fill <= 60 && it.shape.persistence != "snapshot_only"
         })
         .with(&[Upgrades, WorksOnRelease])
         .weight(4),

@@ -92,7 +92,7 @@ fn assert_matches_recount(keyspace: &Keyspace, context: &str) {
         *sizes.entry((entry.type_index(), (length as u64 + 1).next_power_of_two() / 2)).or_insert(0) += 1;
     });
     let count = Count::of(keyspace, 0..keyspace.shards(), 0);
-    let details = count.details.unwrap();
+    let details = count.details;
     let bins = |kind| details.sizes.of_type(kind).map(move |(bound, keys)| ((kind, bound), keys));
     assert_eq!((0..TYPES).flat_map(bins).collect::<BTreeMap<_, _>>(), sizes, "{context}");
     assert_eq!(details.subexpiry, subexpiry, "{context}");

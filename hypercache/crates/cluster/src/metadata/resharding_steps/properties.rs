@@ -47,7 +47,7 @@ impl World {
             },
             stores: BTreeMap::new(),
             search_indexes: BTreeMap::new(),
-            level: features::PLACEMENT_GROUPS,
+            level: features::LOWEST,
         });
         world
     }
@@ -214,6 +214,6 @@ fn a_resharding_needs_the_feature_level_enough_nodes_and_free_indexes() {
     assert_eq!(reshard(&mut world, 5), Err(Refused::TooFewNodes { factor: 5, nodes: 3 }));
     (2..33).for_each(|index| assert!(world.apply(Change::CreateDatabase { index })));
     assert_eq!(reshard(&mut world, 3), Err(Refused::NoShadowSlot));
-    world.metadata.feature_level = features::RECOVERY;
+    world.metadata.feature_level = crate::metadata::old_entries::RECOVERY;
     assert_eq!(reshard(&mut world, 3), Err(Refused::Outdated));
 }

@@ -9,11 +9,7 @@ use hypercache_config::database;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
-use crate::features::Level;
 use crate::metadata::{ClusterMetadata, Refused};
-
-/// The feature level that adds `Change::Configure`.
-pub const LEVEL: Level = 3;
 
 /// Values by parameter name. None lets each node use its own configuration.
 pub type Values = BTreeMap<String, Option<String>>;

@@ -49,7 +49,7 @@ impl Model {
 
     fn start(&self) -> State {
         let mut state = State { metadata: ClusterMetadata::default(), stopping: BTreeSet::new() };
-        state.metadata.feature_level = features::PLANNED_STOPS;
+        state.metadata.feature_level = features::LOWEST;
         let in_sync: Vec<NodeId> = self.all().take(self.id.group.factor().into()).collect();
         assert!(state.apply(Change::Form {
             members: (0..self.nodes).map(|node| fixture::member(node, 1)).collect(),

@@ -47,10 +47,6 @@ impl Operator {
         }
     }
 
-    pub(super) fn is_from_redis_8(self) -> bool {
-        matches!(self, Self::Diff | Self::Diff1 | Self::AndOr | Self::One)
-    }
-
     /// `len` is the length of the longest source. Shorter ones are padded with zeros.
     pub(super) fn apply(self, sources: &[impl AsRef<[u8]>], len: usize) -> Vec<u8> {
         match self {

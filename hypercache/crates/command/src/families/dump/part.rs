@@ -20,9 +20,6 @@ pub(super) fn restore(
     options: &Options,
 ) -> Outcome {
     let part = Part::read(payload).map_err(refusal)?;
-    if part.needs_redis_8() {
-        cx.require_redis_8()?;
-    }
     let limits = cx.limits();
     let _reserved = cx.memory().data(key, part.bytes())?;
     if part.is_first() {
@@ -55,11 +52,9 @@ pub(super) fn restore(
 
 /// Replaces a string that holds a `DUMP` payload with the value in it.
 fn decode(cx: &mut Context<'_>, key: &[u8]) -> Outcome {
-    cx.require_redis_8()?;
     let encoded = cx.seen(key).ok_or(INTERRUPTED)?.value()?.as_str().ok_or(INTERRUPTED)?.bytes();
     let _reserved = cx.memory().data(key, footprint::of_payload(&encoded))?;
     let value = payload::value_of(&encoded, &cx.limits()).map_err(refusal)?;
-    cx.require_level(value.view().feature_level())?;
     cx.recreate(cx.store().index(), key, value, None);
     Ok(())
 }

@@ -63,20 +63,16 @@ pub(super) enum Condition {
 
 impl Condition {
     /// Reads the condition and the fields of `HEXPIRE` and its variants.
-    pub(super) fn parse_hexpire<'a>(
-        cx: &Context<'_>,
-        args: Args<'a>,
-    ) -> Result<(Option<Self>, Args<'a>), ReplyError> {
+    pub(super) fn parse_hexpire(args: Args<'_>) -> Result<(Option<Self>, Args<'_>), ReplyError> {
         let (mut condition, mut conflicts) = (None, false);
         let count = |cursor: &mut Cursor<'_>| match cursor.remaining() {
             0 | 1 => Err(FIELDS_EMPTY),
             _ => field_count(cursor.required()?).ok_or(BAD_NUMFIELDS),
         };
-        let fields = fields_and_options(cx, args, 3, count, |cursor| {
+        let fields = fields_and_options(args, 3, count, |cursor| {
             let word = cursor.required()?;
             let next = Self::parse(word).ok_or_else(|| unknown(word))?;
             if let Some(previous) = condition.replace(next) {
-                cx.require_redis_8()?;
                 conflicts |= previous != next;
             }
             Ok(())
@@ -144,7 +140,7 @@ impl<'a> SetOptions<'a> {
         let (mut expiry, mut key_rule, mut field_rule) =
             (Expiry::Unspecified, Overwrite::Any, Overwrite::Any);
         let count = |cursor: &mut Cursor<'_>| Ok(2 * required_count(cursor, "hsetex")?);
-        let rest = fields_and_options(cx, args, 2, count, |cursor| {
+        let rest = fields_and_options(args, 2, count, |cursor| {
             if let Some(rule) = Overwrite::parse(cursor, "FNX", "FXX") {
                 if field_rule != Overwrite::Any {
                     return Err(TWO_CONDITIONS);
@@ -156,7 +152,7 @@ impl<'a> SetOptions<'a> {
                     return Err(error::SYNTAX);
                 }
                 key_rule = rule;
-                cx.require_redis_8()
+                Ok(())
             } else {
                 expiry.option(cx, cursor, ("KEEPTTL", Expiry::Keep), "hsetex")
             }
@@ -170,7 +166,7 @@ impl Expiry {
     pub(super) fn parse_hgetex<'a>(cx: &Context<'_>, args: Args<'a>) -> Result<(Self, Args<'a>), ReplyError> {
         let mut expiry = Self::Unspecified;
         let count = |cursor: &mut Cursor<'_>| required_count(cursor, "hgetex");
-        let fields = fields_and_options(cx, args, 2, count, |cursor| {
+        let fields = fields_and_options(args, 2, count, |cursor| {
             expiry.option(cx, cursor, ("PERSIST", Self::Never), "hgetex")
         })?;
         Ok((expiry, fields))
@@ -207,7 +203,6 @@ impl Expiry {
 /// Reads the `FIELDS` list and the options on either side of it, starting at `from`. `count` reads how many
 /// arguments the list has, and `option` reads one option.
 fn fields_and_options<'a>(
-    cx: &Context<'_>,
     args: Args<'a>,
     from: usize,
     count: impl Fn(&mut Cursor<'_>) -> Result<usize, ReplyError>,
@@ -217,9 +212,6 @@ fn fields_and_options<'a>(
     while cursor.remaining() > 0 {
         if !cursor.word("FIELDS") {
             option(&mut cursor)?;
-            if fields.is_some() {
-                cx.require_redis_8()?;
-            }
             continue;
         }
         if fields.is_some() {

@@ -48,9 +48,8 @@ pub fn read<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>,
     cx.read_collection(key).map_err(reworded)
 }
 
-/// The document of a key, for a write command. Fails until all nodes support JSON.
+/// The document of a key, for a write command.
 pub fn for_write<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>, ReplyError> {
-    cx.require_redis_8()?;
     cx.peek_collection(key).map_err(reworded)
 }
 

@@ -44,9 +44,6 @@ pub(super) fn xadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
     if options.id == NewId::NewValue(Id::ZERO) {
         return Err(NOT_ABOVE_ZERO);
     }
-    if options.references.is_some() || options.idempotent.is_some() {
-        cx.require_redis_8()?;
-    }
     let computed = options.idempotent.filter(|it| it.request.is_none()).map(|_| request_of(pairs(fields)));
     let computed = computed.unwrap_or_default();
     let origin = options.idempotent.map(|it| (it.producer, it.request.unwrap_or(&computed)));

@@ -56,7 +56,7 @@ impl<'a> Idempotent<'a> {
 /// passes it to `record_retention`, because the configuration can differ in a replay.
 pub(in crate::families) fn configured_retention(cx: &Context<'_>) -> Option<Retention> {
     let retention = Retention::of(&cx.limits());
-    (retention != Retention::DEFAULT && !cx.replays() && cx.require_redis_8().is_ok()).then_some(retention)
+    (retention != Retention::DEFAULT && !cx.replays()).then_some(retention)
 }
 
 /// Adds an `XCFGSET` to the commands that are recorded instead of the running one.
@@ -100,7 +100,6 @@ pub(super) fn xcfgset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWri
     let after =
         Retention { seconds: seconds.unwrap_or(before.seconds), records: records.unwrap_or(before.records) };
     if after != before {
-        cx.require_redis_8()?;
         drop(cx.admit_growth(Purpose::Bookkeeping, key, size_of::<Idempotency>())?);
         cx.change_present_collection(key, |stream: &mut Stream| {
             stream.idempotency_mut().set_retention(after)
@@ -130,7 +129,6 @@ pub(super) fn xidmprecord(cx: &mut Context<'_>, args: Args<'_>, reply: &mut Repl
         Some(found) if found == id => {}
         Some(_) if is_checked => return Err(CONFLICT),
         _ => {
-            cx.require_redis_8()?;
             cx.change_present_collection(key, |stream| remember(stream, (producer, request), id, now))?;
             cx.changed(1);
         }

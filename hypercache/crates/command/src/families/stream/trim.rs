@@ -80,9 +80,6 @@ impl Trimming {
 
 pub(super) fn xtrim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, (trim, references)) = (&args[1], trim_options(args, &cx.limits())?);
-    if references.is_some() {
-        cx.require_redis_8()?;
-    }
     let mut trimming = Trimming::new(cx, trim, references);
     cx.change_present_collection(key, |stream| trimming.apply(stream))?;
     cx.changed(trimming.count);

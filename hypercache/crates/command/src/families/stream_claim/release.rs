@@ -60,7 +60,6 @@ impl Release {
 
 pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, name) = (&args[1], &args[2]);
-    cx.require_redis_8()?;
     let no_group = || stream_reply::no_key_or_group(key, name, "");
     let Release { mut ids, deliveries, force } = Release::read(args).or_else(|error| {
         // Redis reports a missing group first.

@@ -139,7 +139,7 @@ pub(super) struct SetOptions<'a> {
 
 impl<'a> SetOptions<'a> {
     #[inline]
-    pub(super) fn parse(cx: &Context<'_>, args: Args<'a>) -> Result<Self, ReplyError> {
+    pub(super) fn parse(args: Args<'a>) -> Result<Self, ReplyError> {
         let mut options = Self { condition: Condition::Always, get: false, expiry: Expiry::Unspecified };
         let mut cursor = Cursor::at(args, 3);
         while cursor.remaining() > 0 {
@@ -150,9 +150,6 @@ impl<'a> SetOptions<'a> {
                 && !options.expiry.other_option(&mut cursor, "KEEPTTL", Expiry::Keep)?
             {
                 let comparison = Comparison::parse(cursor.required()?).ok_or(error::SYNTAX)?;
-                if comparison != Comparison::Equal {
-                    cx.require_redis_8()?;
-                }
                 options.condition.choose(Condition::Value(comparison, cursor.required()?))?;
             }
         }

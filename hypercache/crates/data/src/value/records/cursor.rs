@@ -16,7 +16,7 @@ pub(super) static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash
 /// With the position, a tag up to this one is exact as a JavaScript number.
 const TAG_MAX: u64 = (1 << 21) - 1;
 
-/// Never 0, which the cursors of older builds have in its place.
+/// Never 0, so that no cursor looks like the start of a scan.
 fn tag() -> u64 {
     1 + xxh3_64_with_seed(b"", *SEED) % TAG_MAX
 }

@@ -5,7 +5,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_cluster::features::Level;
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Outcome, Proposal};
 use hypercache_cluster::{NodeId, View};
 use hypercache_config::PlacementGroup;
@@ -73,10 +72,6 @@ impl MetadataClient for RaftClient {
             }
             outcome
         })
-    }
-
-    fn feature_level(&self) -> Level {
-        self.0.lock().metadata.feature_level
     }
 
     fn voters(&self) -> BTreeSet<NodeId> {

@@ -90,8 +90,7 @@ impl ForwardHandler {
             session.set_trace(trace);
             session.client.tracking.set(head.tracking_mode());
         }
-        let (mut answer, mut reply, mut position) =
-            (BatchAnswer::new(head.reports), ReplyWriter::new(head.protocol), 0);
+        let (mut answer, mut reply, mut position) = (BatchAnswer::new(), ReplyWriter::new(head.protocol), 0);
         let (mut recent, relayed) = (Recent::default(), self.relay.queued());
         while parser.advance_ahead() || self.parse((parser, &mut recent), body, &limits, store.index)? {
             let args = parser.args(body);
@@ -213,8 +212,8 @@ impl ForwardHandler {
         let view = self.router.view();
         let client = client(from, view.me(), head);
         if head.begins {
-            let process = process_of(head.session_id).filter(|_| Some(from) != view.me());
-            let lease = process.map(|process| self.leases.renew((from, process), head.lease));
+            let process = (from, process_of(head.session_id));
+            let lease = (Some(from) != view.me()).then(|| self.leases.renew(process, head.lease));
             let forwarder =
                 Forwarder { node: from, view: Arc::clone(view), lease, withdrawn: withdrawn.clone() };
             client.forwarder.get_or_init(|| Box::new(forwarder));

@@ -82,7 +82,6 @@ impl Client<'_> {
         let key = kind.key(slot);
         let first = self.indexes.iter().position(|index| index.kind == kind && index.is_live());
         let action = self.random.below(20);
-        // During an upgrade from a release without search, most attempts are refused.
         let created = self.indexes.iter().filter(|index| index.created.outcome != Outcome::Refused).count();
         if created < INDEXES_MAX && (action < 2 || first.is_none() && action < 10) {
             return self.create(node, kind, number);
@@ -191,9 +190,8 @@ impl Client<'_> {
 
     /// Whether the schedule explains a refusal that only the search commands have.
     fn is_expected(&self, error: &str) -> bool {
-        let is_too_early = error.contains("unknown command") || error.contains("upgrade");
         let is_missing = error.contains("no such index") || error.contains("Unknown Index name");
-        is_too_early && self.run.scenario.has(Trait::Upgrades) || is_missing && self.may_lose_data()
+        is_missing && self.may_lose_data()
     }
 }
 

@@ -33,10 +33,7 @@ pub fn roll(run: &Run<'_>, first: usize, duration: Duration) {
 }
 
 pub fn upgrade(run: &Run<'_>, first: usize, duration: Duration) {
-    in_turn(run, first, duration, |node| {
-        checks::nothing_is_compressed(run);
-        run.nodes.lock().upgrade(node);
-    });
+    in_turn(run, first, duration, |node| run.nodes.lock().upgrade(node));
 }
 
 fn in_turn(run: &Run<'_>, first: usize, duration: Duration, while_stopped: impl Fn(usize)) {
