@@ -95,7 +95,7 @@ impl Query for Report {
             max_memory: registry.limit_bytes(),
             memory_limit: registry.pressure().limit().bytes,
             evicted_keys: registry.evicted_keys(),
-            stores: Some(stores.collect()),
+            stores: stores.collect(),
             process: measure_process(registry),
         })
     }

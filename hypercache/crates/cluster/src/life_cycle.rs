@@ -69,7 +69,7 @@ impl Phase {
     }
 }
 
-/// What a node knows about its own replicas. A release that reports none counts as healthy.
+/// What a node knows about its own replicas.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// The node has not loaded its data yet.

@@ -74,13 +74,12 @@ impl Settings {
         let reset = |(name, value): (&String, &String)| {
             Some((name.strip_prefix(RESTART_PREFIX)?.to_owned(), value.clone()))
         };
-        // A node that is started like `redis-server` names its RDB file. Before 0.5.0, only its directory shows that.
+        // A node that is started like `redis-server` names its RDB file.
         let has_rdb_file = parameters.get("dbfilename").is_some_and(|name| !name.is_empty());
         Self {
             name,
             at_restart: parameters.iter().filter_map(reset).collect(),
-            takes_directives: has_rdb_file
-                || parameters.get("dir").is_some_and(|dir| dir.ends_with("hypercache-data")),
+            takes_directives: has_rdb_file,
             parameters,
             users,
             stores,

@@ -47,7 +47,7 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
             Some("durability"),
             "`--persistence aof+snapshot`",
         ),
-        ("appendonly=yes", "dir=/data/hypercache-data", Some("durability"), "`--appendonly yes`"),
+        ("appendonly=yes", "dbfilename=dump.rdb", Some("durability"), "`--appendonly yes`"),
         ("appendonly=yes;appendfsync=always", "appendonly=yes", Some("durability"), "`--fsync always`"),
         ("appendfsync=always", "", None, ""),
         ("save=3600 1 60 10000", "", Some("durability"), "CONFIG SET save '60 1'"),

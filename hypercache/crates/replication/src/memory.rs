@@ -31,8 +31,7 @@ enum Message {
     Report(Box<Report>),
     /// Asks for this many bytes for a large write. The response is `GRANTED` or empty.
     Reserve(u64),
-    /// Asks whether the node is running one of the sender's entries. The response is `GRANTED` or empty; a release that
-    /// does not know the question refuses it.
+    /// Asks whether the node is running one of the sender's entries. The response is `GRANTED` or empty.
     IsApplying,
 }
 

@@ -141,8 +141,7 @@ impl Router {
         self.relay.get().map_or(0, |relay| relay.lost())
     }
 
-    /// The relay, if the cluster has unsharded stores. Without such stores, a node may still run a build that rejects
-    /// the relayed messages that concern them.
+    /// The relay, if the cluster has unsharded stores. Only they need the messages that are sent through this.
     fn unsharded_relay(&self) -> Option<&Arc<Relay>> {
         self.relay.get().filter(|_| self.view.map().placements.keys().any(|group| !group.is_sharded()))
     }

@@ -136,7 +136,6 @@ fn refusal(response: Response<'_>) -> Failure {
     let message = format!("{detail} (HTTP {})", status.as_u16());
     match (status.as_u16(), problem["code"].as_str()) {
         (401, _) => Failure::Permanent(http::UNAUTHORIZED.to_owned()),
-        (404, Some("NOT_FOUND")) => Failure::Permanent("the node runs an older build; upgrade it".to_owned()),
         (409, Some("RUNNING")) => Failure::Busy(detail),
         // 507 may be temporary memory pressure, because a restore has already checked that the data fits.
         (408 | 502..=504 | 507, _) => Failure::Transient(message),

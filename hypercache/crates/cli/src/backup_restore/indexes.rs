@@ -22,7 +22,7 @@ impl Plan {
             let kept = store.filter(|_| !options.replace).map_or(&[][..], |store| &store.indexes);
             for index in &source.indexes {
                 let subject = format!("search index {} of store {}", index.label(), source.name);
-                match (kept.iter().find(|other| other.name() == index.name()), obstacle(index, target)) {
+                match (kept.iter().find(|other| other.name() == index.name()), obstacle(index)) {
                     (Some(other), _) if other.args == index.args => {}
                     (Some(_), _) => {
                         self.warnings
@@ -53,9 +53,6 @@ impl Plan {
 }
 
 /// Why the target cannot have an index.
-fn obstacle(index: &StoredIndex, target: &Inventory) -> Option<String> {
-    if !target.can_search {
-        return Some("not every node of the target supports search".to_owned());
-    }
+fn obstacle(index: &StoredIndex) -> Option<String> {
     Definition::parse(&index.arg_slices()).err().map(|error| error.to_string())
 }

@@ -76,9 +76,6 @@ impl Merge {
         restore::check_file(&survey, options).map_err(unchanged)?;
         self.select_stores(&mut survey).map_err(unchanged)?;
         let target = client.inventory()?;
-        if let Some((node, _)) = target.nodes.iter().find(|(_, report)| report.stores.is_none()) {
-            return Err(unchanged(format!("{node} runs a build without --merge; upgrade it first")));
-        }
         let mut plan = Plan::new(&survey, &target).map_err(unchanged)?;
         if self.patterns.is_empty() {
             plan = plan.with_indexes(&survey, &target, options).map_err(unchanged)?;

@@ -65,9 +65,8 @@ pub fn restore(
     let uploaded = client.with_reservation(reservation, |client| {
         // Evictions of the old keys do not count.
         let before = client.inventory()?;
-        let (accepts_parts, batch_bytes) = (before.accepts_parts, room.batch_bytes());
-        let mut upload =
-            Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts, batch_bytes };
+        let batch_bytes = room.batch_bytes();
+        let mut upload = Upload { client, clock, stores: BTreeMap::new(), expired: 0, batch_bytes };
         // Writing a large value needs temporary memory, so large values go first, before the small keys use that
         // memory.
         let is_ordered = !room.is_ample && survey.large_bytes > 0;
@@ -199,7 +198,6 @@ struct Upload<'a> {
     /// By the target's index.
     stores: BTreeMap<usize, StoreUpload>,
     expired: u64,
-    accepts_parts: bool,
     /// A batch is sent at this size, even if it is not full.
     batch_bytes: usize,
 }
@@ -250,7 +248,7 @@ impl Upload<'_> {
             return Ok(());
         }
         let store = self.stores.entry(index).or_default();
-        if parts(key, self.accepts_parts).is_some() {
+        if parts(key).is_some() {
             send_parts(self.client, index, key)?;
         } else {
             store.batch.restore(key, &payload::of_value(key.value), true);
@@ -308,7 +306,7 @@ impl StoreUpload {
 /// Sends a large key. A part cannot be repeated, so another attempt starts with the first part again.
 fn send_parts(client: &mut Client, index: usize, key: &Key<'_>) -> Result<(), String> {
     client.retry(&format!("cannot write to store {index}"), |client| {
-        parts(key, true).into_iter().flatten().try_for_each(|part| {
+        parts(key).into_iter().flatten().try_for_each(|part| {
             let mut command = Pipeline::default();
             command.restore(key, &part, true);
             post(client, index, command.into_body())

@@ -50,11 +50,6 @@ pub enum Loading {
     Merge,
 }
 
-/// Whether the nodes let a restore exceed their limits, and reserve memory for it.
-fn protects_restores(target: &Inventory) -> bool {
-    target.nodes.values().all(|node| node.process.is_some())
-}
-
 impl Estimate<'_> {
     /// Checks that the whole dataset fits in place of the target's keys, compressed if necessary.
     pub fn check_replacement(&self, target: &Inventory, loading: Loading) -> Result<Room, String> {
@@ -64,7 +59,7 @@ impl Estimate<'_> {
             if loading == Loading::Restore || !is_exact {
                 // An ordinary write can take a store slightly over its limit, so a restore gets some slack too.
                 let slack = |limit: u64, held: u64| {
-                    let excess = if protects_restores(target) { held.saturating_sub(limit) } else { 0 };
+                    let excess = held.saturating_sub(limit);
                     let slack = RESTORE_EXCESS.of(limit).max(excess.min(REPLACED_EXCESS.of(limit)));
                     if loading == Loading::Restore { slack } else { 0 }
                 };
@@ -162,7 +157,7 @@ impl Estimate<'_> {
                 )
             })?;
         }
-        for source in sizes.keys().filter(|_| protects_restores(target)) {
+        for source in sizes.keys() {
             let index = self.plan.destination(*source)?;
             let of_nodes = shares.iter().filter(|share| share.1 == index).map(|share| share.2);
             room.reserved.insert(index, of_nodes.max().unwrap_or(0));

@@ -129,11 +129,10 @@ pub fn is_large(key: &Key<'_>) -> bool {
     key.bytes > SMALL_BATCH_BYTES
 }
 
-/// The `RESTORE` payloads of a large key, if the target accepts parts.
-pub fn parts<'a>(key: &Key<'a>, accepts_parts: bool) -> Option<impl Iterator<Item = Vec<u8>> + use<'a>> {
+/// The `RESTORE` payloads of a large key.
+pub fn parts<'a>(key: &Key<'a>) -> Option<impl Iterator<Item = Vec<u8>> + use<'a>> {
     let (mut splitter, value) = (Splitter::default(), key.value);
-    (accepts_parts && key.bytes > WHOLE_BYTES_MAX as u64)
-        .then(|| std::iter::from_fn(move || splitter.next_part(value)))
+    (key.bytes > WHOLE_BYTES_MAX as u64).then(|| std::iter::from_fn(move || splitter.next_part(value)))
 }
 
 /// Describes a value that is too large for the target.
@@ -148,14 +147,14 @@ fn exceeds_value_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     if key.bytes <= limit / SERIALIZED_RATIO_MAX {
         return None;
     }
-    let largest_part = parts(key, target.accepts_parts).and_then(|parts| parts.map(|part| part.len()).max());
+    let largest_part = parts(key).and_then(|parts| parts.map(|part| part.len()).max());
     let bytes = largest_part.unwrap_or_else(|| payload::of_value(key.value).len()) as u64;
     (bytes > limit).then(|| format!("has {bytes} bytes, but the target accepts at most {limit}"))
 }
 
 /// A value that is decoded in one step needs memory for its payload and for itself.
 fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
-    if key.bytes <= WHOLE_BYTES_MAX as u64 || target.accepts_parts && !Splitter::encodes(key.value) {
+    if key.bytes <= WHOLE_BYTES_MAX as u64 || !Splitter::encodes(key.value) {
         return None;
     }
     let limit = target.nodes.values().map(|node| node.memory_limit).filter(|limit| *limit != 0).min()?;
@@ -184,10 +183,10 @@ impl Survey {
                 *survey.table_bytes.entry(store).or_default() += TABLE_BYTES
                     + key.deadline.map_or(0, |_| EXPIRY_BYTES)
                     + key.value.earliest_part().map_or(0, |_| FIELD_EXPIRY_BYTES);
-                if let Some(target) = target.filter(|_| is_large(&key)) {
-                    survey.add_large(&key, target);
+                if target.is_some() && is_large(&key) {
+                    survey.add_large(&key);
                 }
-                if target.is_some_and(|target| target.can_compress) {
+                if target.is_some() {
                     candidates.entry(store).or_default().add(&key);
                 }
                 survey.oversized = survey.oversized.take().or_else(|| oversized(&key, target?));
@@ -198,10 +197,9 @@ impl Survey {
         Ok(survey)
     }
 
-    fn add_large(&mut self, key: &Key<'_>, target: &Inventory) {
+    fn add_large(&mut self, key: &Key<'_>) {
         self.large_bytes += key.bytes;
-        let largest_part =
-            parts(key, target.accepts_parts).and_then(|parts| parts.map(|part| part.len()).max());
+        let largest_part = parts(key).and_then(|parts| parts.map(|part| part.len()).max());
         self.request_bytes = self.request_bytes.max(largest_part.map_or(key.bytes, |bytes| bytes as u64));
         if largest_part.is_some() && Splitter::encodes(key.value) {
             self.encoded_bytes = self.encoded_bytes.max(key.bytes);

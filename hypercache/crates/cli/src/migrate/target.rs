@@ -54,7 +54,7 @@ pub(super) fn key_counts(target: &mut Peer) -> Result<BTreeMap<usize, u64>> {
 /// Describes the target as if it were empty, because a migration replaces its data.
 pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
     let Capacity { replicas, mut nodes } = capacity(target)?;
-    nodes.values_mut().for_each(|node| node.stores = None);
+    nodes.values_mut().for_each(|node| node.stores.clear());
     let functions = Functions::of_libraries([]);
     Ok(Inventory {
         catalog: Catalog {
@@ -71,8 +71,8 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
         max_value_bytes: u64::MAX,
         accepts_parts: true,
         is_following: false,
-        can_compress: false,
-        can_search: false,
+        can_compress: true,
+        can_search: true,
     })
 }
 
@@ -80,19 +80,12 @@ fn capacity(target: &mut Peer) -> Result<Capacity> {
     if let Some(json) = target.try_call(["CLUSTER", "CAPACITY"])? {
         return serde_json::from_slice(&peer::bytes(json)?).map_err(|_| unexpected());
     }
-    // The nodes of an older cluster are assumed to have equal limits and equal shares.
-    let members = target.try_call(["CLUSTER", "NODES"])?.map(peer::bytes).transpose()?;
-    let members = members.map_or(1, |lines| String::from_utf8_lossy(&lines).lines().count());
+    // A standalone node refuses `CLUSTER`.
     let number = |name| target.initial.number(name).unwrap_or(0);
     let report = NodeReport {
         max_memory: number("maxmemory"),
         memory_limit: number("process_memory_limit"),
         ..NodeReport::default()
     };
-    let name =
-        |at: usize| if members == 1 { "the target".to_owned() } else { format!("node {at} of {members}") };
-    Ok(Capacity {
-        replicas: BTreeMap::new(),
-        nodes: (1..=members).map(|at| (name(at), report.clone())).collect(),
-    })
+    Ok(Capacity { replicas: BTreeMap::new(), nodes: [("the target".to_owned(), report)].into() })
 }

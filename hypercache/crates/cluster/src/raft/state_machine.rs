@@ -36,7 +36,7 @@ pub enum StateError {
     Damaged { path: PathBuf, reason: String },
 }
 
-/// The contents of the file. Builds that predate the `format` field ignore that field.
+/// The contents of the file.
 #[derive(Serialize)]
 struct Versioned<'a> {
     format: u32,

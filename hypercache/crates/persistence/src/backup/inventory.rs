@@ -21,19 +21,13 @@ pub struct Inventory {
     pub nodes: BTreeMap<String, NodeReport>,
     /// `cache.databases`.
     pub databases: usize,
-    /// The largest serialized value that a restore can write, in bytes.
+    /// The largest serialized value, or part of one (`rdb::part`), that a restore can write, in bytes.
     pub max_value_bytes: u64,
-    /// Whether every node accepts a value in parts (`rdb::part`). `max_value_bytes` then applies to each part.
-    #[serde(default)]
-    pub accepts_parts: bool,
     /// Whether the cluster or node follows a Redis primary, and so refuses writes.
-    #[serde(default)]
     pub is_following: bool,
-    /// Whether every node supports value compression.
-    #[serde(default)]
+    /// Always true, like the next two. The CLI of 0.5.0 takes a missing one for false, and would refuse to restore.
+    pub accepts_parts: bool,
     pub can_compress: bool,
-    /// Whether every node supports search indexes.
-    #[serde(default)]
     pub can_search: bool,
 }
 
@@ -56,11 +50,9 @@ pub struct NodeReport {
     pub memory_limit: u64,
     /// Keys evicted since the node started.
     pub evicted_keys: u64,
-    /// By store index. None from a build that cannot merge.
-    #[serde(default)]
-    pub stores: Option<BTreeMap<usize, StoreReport>>,
-    /// Older builds do not report this field.
-    #[serde(default)]
+    /// By store index.
+    pub stores: BTreeMap<usize, StoreReport>,
+    /// None if the report is estimated from `INFO`.
     pub process: Option<ProcessReport>,
 }
 
@@ -74,19 +66,18 @@ pub struct ProcessReport {
     /// The most data that the process holds now, or has held during a backup under its current limit.
     pub held_bytes: u64,
     /// Whether `overhead_bytes` includes removed values that are still being freed, as after `FLUSHALL`.
-    #[serde(default)]
     pub is_freeing: bool,
 }
 
 impl NodeReport {
     /// The memory of all stores.
     pub fn used_bytes(&self) -> u64 {
-        self.stores.iter().flat_map(BTreeMap::values).map(|store| store.used_bytes).sum()
+        self.stores.values().map(|store| store.used_bytes).sum()
     }
 
     /// Zero for a store that the node does not report.
     pub fn store(&self, index: usize) -> StoreReport {
-        self.stores.as_ref().and_then(|stores| stores.get(&index)).copied().unwrap_or_default()
+        self.stores.get(&index).copied().unwrap_or_default()
     }
 }
 
@@ -97,8 +88,7 @@ pub struct StoreReport {
     pub used_bytes: u64,
     /// Keys evicted since the node started.
     pub evicted_keys: u64,
-    /// None from older builds, and while a search index is being built.
-    #[serde(default)]
+    /// None while a search index is being built.
     pub memory: Option<StoreMemory>,
 }
 
@@ -108,14 +98,14 @@ pub struct StoreReport {
 pub struct Preparation {
     /// Whether to delete all keys, and to replace function libraries of the same name.
     pub replace: bool,
-    /// Whether to replace function libraries of the same name, but keep the keys. Older builds refuse this field.
+    /// Whether to replace function libraries of the same name, but keep the keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub merge: bool,
     /// The stores to create, each at its index.
     pub stores: Vec<StoreInfo>,
     /// The function libraries to load.
     pub functions: Option<Functions>,
-    /// The search indexes to create, by store index. Older builds refuse this field.
+    /// The search indexes to create, by store index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub indexes: BTreeMap<usize, Vec<StoredIndex>>,
 }

@@ -88,7 +88,7 @@ impl Upload<'_> {
             return Ok(());
         }
         let batch = self.batches.entry(index).or_default();
-        if parts(key, self.before.accepts_parts).is_some() {
+        if parts(key).is_some() {
             self.add_large(index, key)?;
         } else {
             if self.overwrite {
@@ -170,7 +170,7 @@ impl Staging<'_> {
         if !self.overwrite && self.ask(client, &[b"EXISTS", key.name])? {
             return Ok(Some(true));
         }
-        let mut parts = parts(key, true).into_iter().flatten().peekable();
+        let mut parts = parts(key).into_iter().flatten().peekable();
         while let Some(part) = parts.next() {
             let (mut pipeline, is_last) = (Pipeline::default(), parts.peek().is_none());
             if is_last {
