@@ -183,10 +183,8 @@ impl Controller {
         let was_just_refused = |node: &&Announcement| {
             self.state.refusals.get(&node.id).is_some_and(|(_, tried)| tried.elapsed() < RETRY_DELAY)
         };
-        // A new node cannot know whether it may join until it has loaded its data.
-        let is_loading = |node: &&Announcement| node.join_promise.is_none() && !node.is_ready;
         let candidates: Vec<&Announcement> =
-            live_nodes.values().filter(|node| !was_just_refused(node) && !is_loading(node)).collect();
+            live_nodes.values().filter(|node| !was_just_refused(node)).collect();
         for node in candidates {
             let known = metadata.map.members.get(&node.id);
             let member = member(node, known.map_or(MemberStatus::Up, |known| known.standing));

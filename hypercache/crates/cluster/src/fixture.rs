@@ -2,6 +2,8 @@ use crate::NodeId;
 use crate::claim::Claim;
 use crate::features;
 use crate::gossip::Announcement;
+use crate::identity::ClusterId;
+use crate::label::{Affiliation, Label};
 use crate::map::{Endpoint, Endpoints, Member, MemberStatus};
 
 /// A member with all its endpoints on this loopback port.
@@ -18,7 +20,7 @@ pub(crate) fn member(id: u32, port: u16) -> Member {
 }
 
 /// The announcement of `member(id, port)`, which has loaded its data and has no metadata.
-pub fn announcement(id: u32, port: u16) -> Announcement {
+pub(crate) fn announcement(id: u32, port: u16) -> Announcement {
     let Member { id, name, zone, endpoints, .. } = member(id, port);
     Announcement {
         id,
@@ -39,4 +41,17 @@ pub fn announcement(id: u32, port: u16) -> Announcement {
         former_members: [].into(),
         endpoints,
     }
+}
+
+/// Every state of a process in two clusters and a fork of the first.
+pub(crate) fn labels() -> Vec<Label> {
+    let mut labels = Vec::new();
+    for (id, lineage) in [(1, None), (1, Some(0)), (1, Some(5)), (2, Some(0))] {
+        for affiliation in [None, Some(Affiliation { id: ClusterId(id), lineage })] {
+            for promise in [None, Some(ClusterId(id))] {
+                labels.push(Label { node: NodeId(7), promise, affiliation, hops: 2, is_to_seed: id == 1 });
+            }
+        }
+    }
+    labels
 }

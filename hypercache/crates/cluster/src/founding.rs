@@ -16,14 +16,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use crate::admission::{Data, Reason};
+use crate::identity::Identity;
 use crate::map::PartitionId;
 use crate::stores::{Rules, SearchIndexes};
-
-/// Why a node with keys of its own does not join a running cluster.
-const UNKNOWN_KEYS: &str = "this node has keys but no cluster state, and the cluster has already formed; joining would \
-    discard the keys, so they were left unchanged. To add them to the cluster, run `hypercache export FILE` on this data \
-    directory, then `hypercache import FILE --url URL --merge` with a member's HTTP URL. To join without them, move \
-    the data directory aside. If this node was a member and lost its cluster/ directory, import only keys that have no other replica";
 
 /// A summary of a node's keys in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -96,16 +92,16 @@ impl Founder {
         self.has_refused.subscribe()
     }
 
-    pub(super) fn refuse(&self) {
+    pub(super) fn refuse(&self, reason: &Reason) {
         if self.refusal.get().is_none() {
-            JoinRefused { message: UNKNOWN_KEYS }.emit();
-            self.exit_with(UNKNOWN_KEYS.to_owned());
+            JoinRefused { message: &reason.to_string() }.emit();
+            self.exit_with(reason);
         }
     }
 
     /// Makes the node stop, and exit with this error.
-    pub(super) fn exit_with(&self, reason: String) {
-        self.refusal.get_or_init(|| reason);
+    pub(super) fn exit_with(&self, reason: &Reason) {
+        self.refusal.get_or_init(|| reason.to_string());
         self.has_refused.send_replace(true);
     }
 
@@ -120,8 +116,12 @@ impl Founder {
         }
     }
 
-    pub(super) async fn has_keys(&self) -> Result<bool, String> {
-        self.with_dataset(|dataset| dataset.has_keys()).await
+    pub(super) async fn data(&self, identity: &Identity, is_loaded: bool) -> Result<Data, String> {
+        if !is_loaded {
+            return Ok(Data::Loading);
+        }
+        let has_keys = self.with_dataset(|dataset| dataset.has_keys()).await?;
+        Ok(if has_keys { Data::Keys(identity.origin()) } else { Data::Empty })
     }
 
     pub(super) async fn inventory(&self, digests_at: Option<u64>) -> Result<Inventory, String> {

@@ -1,11 +1,11 @@
 //! Node discovery and liveness by gossip (chitchat). Gossip only supplies candidates; Raft decides membership.
 
 pub mod address_book;
-pub mod affiliation;
 pub mod contacts;
 pub mod datagrams;
 pub mod pacing;
 pub mod pulse;
+mod referrals;
 pub mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,8 @@ use tokio::net::lookup_host;
 use tokio::sync::{Notify, watch};
 
 use crate::NodeId;
-use crate::claim::{Claim, OTHER_LINEAGE};
+use crate::admission::{self, Evidence, Own, Reason, Verdict};
+use crate::claim::Claim;
 use crate::features::Level;
 use crate::gossip::contacts::Contacts;
 use crate::gossip::datagrams::{Counts, Datagrams, SocketState};
@@ -82,7 +83,7 @@ pub struct Announcement {
     pub claim: Claim,
     /// The node's advertised gossip address.
     pub gossip: Endpoint,
-    /// See `Identity::former_members`.
+    /// See `Origin::members`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former_members: BTreeSet<NodeId>,
 }
@@ -104,7 +105,7 @@ pub struct Gossip {
     handle: ChitchatHandle,
     own: Mutex<Announcement>,
     socket: Arc<SocketState>,
-    /// See `Claim::accepts`.
+    /// See `Own::seeded`.
     seeded_lineages: Mutex<BTreeSet<u64>>,
     live_nodes: watch::Receiver<Arc<LiveNodes>>,
     heartbeats: Heartbeats,
@@ -181,9 +182,9 @@ impl Gossip {
         &self.socket.contacts
     }
 
-    /// The IDs of the lineages that the live seeds at their recorded addresses belong to.
-    pub fn seeded_lineages(&self) -> BTreeSet<u64> {
-        self.seeded_lineages.lock().clone()
+    /// This process, as the judge of other claims.
+    pub(crate) fn judge(&self) -> Own {
+        Own { claim: self.claim(), seeded: self.seeded_lineages.lock().clone() }
     }
 
     /// The announcements of the processes with the ID `node`, other than this process.
@@ -281,7 +282,8 @@ impl Gossip {
     /// The addresses to avoid: those, other than seeds, whose last process belongs to another lineage, or had moved to
     /// that address and ended before the cluster recorded the move.
     fn strangers(&self, chitchat: &Chitchat) -> BTreeSet<SocketAddr> {
-        let (claim, seeded, seeds) = (self.claim(), self.seeded_lineages(), self.socket.seeds.addresses());
+        let own = &self.judge();
+        let seeds = self.socket.seeds.addresses();
         let live: BTreeSet<&ChitchatId> = chitchat.live_nodes().collect();
         let mut processes: Vec<_> = chitchat.node_states().iter().collect();
         processes.sort_by_key(|(id, _)| (live.contains(id), id.generation_id));
@@ -290,8 +292,11 @@ impl Gossip {
             .map(|(id, state)| (id.gossip_advertise_addr, (state, live.contains(id))))
             .collect();
         let is_peer = |(state, is_live): (&NodeState, bool)| {
-            let other = parse(state).map(|process| process.claim);
-            other.is_some_and(|other| claim.accepts(&other, &seeded) && (is_live || !other.is_moved))
+            parse(state).is_some_and(|Announcement { claim: other, .. }| {
+                admission::decide(Evidence::Announcement { own, other: &other, chosen: None })
+                    == Verdict::Admit
+                    && (is_live || !other.is_moved)
+            })
         };
         let strangers =
             last.into_iter().filter(|(address, process)| !seeds.contains(address) && !is_peer(*process));
@@ -311,7 +316,7 @@ impl Gossip {
                 |(id, state): (&ChitchatId, &NodeState)| state.get(KEY).map(|_| id.gossip_advertise_addr);
             let addresses = states.iter().filter_map(announced).collect();
             for name in foreign.difference(&ignored) {
-                NodeNotAdmitted { node: name, message: OTHER_LINEAGE }.emit();
+                NodeNotAdmitted { node: name, message: &Reason::OtherLineage.to_string() }.emit();
             }
             ignored = foreign;
             sender.send_if_modified(|before| {
@@ -344,18 +349,19 @@ impl Gossip {
         // and gossip keeps that claim after the process ends.
         let settled = at_seeds.map(|(_, process)| &process.claim).filter(|claim| !claim.is_moved);
         let seeded: BTreeSet<u64> = settled.filter_map(|claim| Some(claim.lineage.as_ref()?.id())).collect();
+        let judge = Own { claim: own.claim.clone(), seeded };
         let (mut nodes, mut foreign) = (LiveNodes::new(), BTreeSet::new());
-        // The processes of one node are sorted by generation, so at one address the latest wins.
+        // The processes of one node are sorted by generation.
         for (_, process) in processes.into_iter().filter(|(_, process)| process.id != own.id) {
-            let (new, known) = (&process.claim, nodes.get(&process.id).map(|known| &known.claim));
-            if !own.claim.accepts(new, &seeded) {
-                foreign.insert(process.name);
-            } else if known.is_none_or(|known| known.rpc == new.rpc || own.claim.prefers(new, known)) {
-                nodes.insert(process.id, process);
+            let chosen = nodes.get(&process.id).map(|known| &known.claim);
+            match admission::decide(Evidence::Announcement { own: &judge, other: &process.claim, chosen }) {
+                Verdict::Admit => drop(nodes.insert(process.id, process)),
+                Verdict::Wait(_) => {}
+                Verdict::Refuse(_) => drop(foreign.insert(process.name)),
             }
         }
         nodes.insert(own.id, own);
-        *self.seeded_lineages.lock() = seeded;
+        *self.seeded_lineages.lock() = judge.seeded;
         (nodes, foreign)
     }
 }

@@ -4,6 +4,7 @@
 //! the `metadata`: the members, each partition's leader and replicas, and the stores. Every node reads its own
 //! `ClusterMap`.
 
+mod admission;
 mod blocking;
 pub mod capacity;
 pub mod clock;
@@ -15,13 +16,14 @@ pub mod features;
 mod fixture;
 pub mod founding;
 pub mod gossip;
+mod label;
 pub mod lease;
 mod leaving;
 pub mod life_cycle;
 pub mod map;
 pub mod map_events;
 pub mod metadata;
-mod namesakes;
+mod newcomers;
 pub mod next_step;
 pub mod placement;
 pub mod progress;

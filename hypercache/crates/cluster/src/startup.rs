@@ -9,7 +9,8 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::GossipFailed;
 use tokio::sync::watch;
 
-use crate::claim::{Admission, Claim};
+use crate::admission::Own;
+use crate::claim::Claim;
 use crate::controller::{Controller, ControllerState, JoinHandler};
 use crate::founding::Founder;
 use crate::gossip::address_book::AddressBook;
@@ -55,8 +56,8 @@ impl Shared {
         let at = setup.gossip_endpoint;
         let addresses =
             AddressBook::open(Arc::clone(&disk), directory.clone(), at.clone(), config.seeds.clone());
-        let admission = Admission { own: Some(claim.clone()), ..Admission::default() };
-        let wire = Wire::start_with(local, admission, network.connector, network.listener);
+        let judge = Own { claim: claim.clone(), seeded: [].into() };
+        let wire = Wire::start(local, Some(Box::new(judge)), network.connector, network.listener);
         let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
         let view = Arc::<View>::default();
         view.join(identity.node());
@@ -178,7 +179,7 @@ fn announcement(setup: &Setup, identity: &Identity, claim: Claim) -> Announcemen
         awaits_seeds: false,
         claim,
         gossip: setup.gossip_endpoint.clone(),
-        former_members: identity.former_members(),
+        former_members: identity.origin().members,
     }
 }
 

@@ -48,6 +48,17 @@ pub struct JoinPromise {
     pub asked_by: NodeId,
 }
 
+impl JoinPromise {
+    /// Why a node with this promise refuses another cluster's invitation.
+    pub fn refusal(&self) -> String {
+        let Self { cluster, asked_by } = self;
+        format!(
+            "the node has already accepted an invitation to cluster {cluster} from node {}",
+            asked_by.name()
+        )
+    }
+}
+
 /// Identifies one history of a cluster's Raft group. Each `force-quorum` starts a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Epoch {
@@ -69,8 +80,15 @@ impl Epoch {
 pub struct Origin {
     /// The cluster's ID, if the identity file survived.
     pub cluster: Option<ClusterId>,
-    /// The cluster's members, as far as the surviving files name them.
+    /// The cluster's members, as far as the surviving files name them, including the node's own former ID.
     pub members: BTreeSet<NodeId>,
+}
+
+impl Origin {
+    /// Whether the keys came from `cluster`, which `member` belongs to.
+    pub fn is_of(&self, cluster: ClusterId, member: NodeId) -> bool {
+        self.cluster == Some(cluster) || self.members.contains(&member)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -185,31 +203,19 @@ impl Identity {
         })
     }
 
-    /// Whether this node's keys came from `cluster`, which `member` belongs to.
-    pub fn came_from(&self, cluster: ClusterId, member: NodeId) -> bool {
-        let matches = |origin: &Origin| origin.cluster == Some(cluster) || origin.members.contains(&member);
-        self.content.read().origin.as_ref().is_some_and(matches)
-    }
-
-    /// The members that this node knew before it lost part of its Raft state, including its own former ID.
-    pub fn former_members(&self) -> BTreeSet<NodeId> {
-        self.content.read().origin.as_ref().map(|origin| origin.members.clone()).unwrap_or_default()
+    /// Empty unless the node has lost part of its Raft state.
+    pub fn origin(&self) -> Origin {
+        self.content.read().origin.clone().unwrap_or_default()
     }
 
     /// Persists a promise to join a cluster. Fails if the node has promised to join another one.
     pub fn promise(&self, join_promise: JoinPromise) -> Result<(), String> {
         let content = self.content.upgradable_read();
         match content.join_promise {
-            Some(known) if known.cluster == join_promise.cluster => return Ok(()),
-            Some(JoinPromise { cluster, asked_by }) => {
-                return Err(format!(
-                    "the node has already accepted an invitation to cluster {cluster} from node {}",
-                    asked_by.name()
-                ));
-            }
-            None => {}
+            Some(known) if known.cluster == join_promise.cluster => Ok(()),
+            Some(known) => Err(known.refusal()),
+            None => self.change(content, |content| content.join_promise = Some(join_promise)),
         }
-        self.change(content, |content| content.join_promise = Some(join_promise))
     }
 
     /// The persisted vote guard period (`raft::vote_guard`), if there is one.

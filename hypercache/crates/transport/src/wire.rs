@@ -117,7 +117,7 @@ struct Inner {
     connector: Arc<dyn Connector>,
     /// The address of each node.
     known: Mutex<BTreeMap<NodeId, Endpoint>>,
-    admission: Mutex<Admission>,
+    admission: Mutex<Option<Box<dyn Admission>>>,
     lines: ArcSwap<Lines>,
     responders: Arc<Responders>,
     tally: Arc<Tally>,
@@ -143,16 +143,11 @@ impl fmt::Debug for Wire {
 }
 
 impl Wire {
-    /// Starts to listen, and accepts every peer. The current runtime serves every connection that has no runtime of its
-    /// own.
-    pub fn start(local: LocalNode, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
-        Self::start_with(local, Admission::default(), connector, listener)
-    }
-
-    /// As `start`, with rules for new connections.
-    pub fn start_with(
+    /// Starts to listen. Without an `admission`, every peer that has the secret is accepted. The current runtime serves
+    /// every connection that has no runtime of its own.
+    pub fn start(
         local: LocalNode,
-        admission: Admission,
+        admission: Option<Box<dyn Admission>>,
         connector: Arc<dyn Connector>,
         listener: Box<dyn Listener>,
     ) -> Self {
@@ -192,8 +187,8 @@ impl Wire {
     }
 
     /// Sets this process's claim, and the rules for new connections.
-    pub fn admit(&self, admission: Admission) {
-        *self.inner.admission.lock() = admission;
+    pub fn admit(&self, admission: Box<dyn Admission>) {
+        *self.inner.admission.lock() = Some(admission);
     }
 
     /// Finds out whether another process with this node's ID listens at an address.
@@ -217,7 +212,7 @@ impl Wire {
     }
 
     fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>) -> Introduction {
-        let claim = self.inner.admission.lock().own.clone();
+        let claim = self.inner.admission.lock().as_ref().map(|own| own.claim().clone());
         self.inner.local.introduction(to, lane, claim)
     }
 
@@ -225,8 +220,9 @@ impl Wire {
     /// address.
     fn check_claim(&self, peer: &Introduction) -> Result<(), String> {
         let mut known = self.inner.known.lock();
-        self.inner.admission.lock().check(peer.claim.as_ref(), known.get(&peer.node))?;
-        if let Some(claim) = &peer.claim {
+        if let Some(admission) = &*self.inner.admission.lock() {
+            let claim = peer.claim.as_ref().ok_or("the peer sent no claim")?;
+            admission.check(claim, known.get(&peer.node))?;
             known.insert(peer.node, claim.rpc.clone());
         }
         Ok(())

@@ -4,7 +4,6 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::ClusterForked;
 use tokio::time::Instant;
 
-use crate::claim::Admission;
 use crate::controller::{CHANGE_TIMEOUT, Controller};
 use crate::gossip::LiveNodes;
 use crate::metadata::{Change, ClusterMetadata};
@@ -19,7 +18,7 @@ impl Controller {
         metadata.update_claim(&mut claim, self.me(), self.view.may_serve_at(Instant::now().into_std()));
         self.gossip.contacts().update(&claim, self.raft_group.has_formed().await);
         self.gossip.announce(|own| own.claim.clone_from(&claim)).await;
-        self.wire.admit(Admission { own: Some(claim), seeded: self.gossip.seeded_lineages() });
+        self.wire.admit(Box::new(self.gossip.judge()));
         if self.is_forced_elsewhere() {
             return;
         }

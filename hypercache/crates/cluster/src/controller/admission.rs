@@ -6,17 +6,15 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::{NodeAdmitted, NodeNotAdmitted};
 use tokio::time::Instant;
 
+use crate::admission::{Candidate, Evidence, Reason, Verdict, decide};
 use crate::controller::join::Invitation;
 use crate::controller::{CHANGE_TIMEOUT, Controller};
 use crate::gossip::Announcement;
 use crate::identity::JoinPromise;
 use crate::map::Member;
-use crate::metadata::{Change, ClusterMetadata, Refused};
-use crate::namesakes::Namesake;
+use crate::metadata::{Change, ClusterMetadata};
+use crate::newcomers;
 use crate::wire::Occupant;
-
-/// How long a member that may still have the only copy of some keys in its memory must be down before it is replaced.
-const VOLATILE_WAIT: Duration = Duration::from_secs(10);
 
 impl Controller {
     /// Admits a new node, or updates a member's addresses.
@@ -27,18 +25,14 @@ impl Controller {
         join_promise: JoinPromise,
         metadata: &ClusterMetadata,
     ) {
+        let candidate = newcomers::candidate(node, metadata);
+        match decide(Evidence::Candidate(&candidate)) {
+            Verdict::Wait(Reason::Loading) => return,
+            // An invitation binds a node permanently, so a refused node gets none.
+            Verdict::Refuse(reason) => return self.not_admitted(node, reason.to_string()),
+            Verdict::Admit | Verdict::Wait(_) => {}
+        }
         let is_new = !metadata.map.members.contains_key(&node.id);
-        if is_new && node.feature_level < metadata.feature_level {
-            let reason = "it runs an older build than the rest of the cluster; upgrade it";
-            return self.not_admitted(node, reason.to_owned());
-        }
-        // An invitation binds a node permanently, and this node may have reached the wrong cluster through a reused
-        // address.
-        if let Some(Namesake { member, .. }) = Namesake::of(node, metadata)
-            && metadata.map.is_live(member)
-        {
-            return self.not_admitted(node, Refused::NameTaken(member).to_string());
-        }
         if is_new {
             let stores = metadata.stores.values().cloned().collect();
             let (common, epoch) = (metadata.founded_on.clone(), self.identity.epoch());
@@ -54,11 +48,11 @@ impl Controller {
                 return self.not_admitted(node, reason);
             }
         }
-        let gone = metadata.map.members.values().find(|known| known.name == node.name && known.id != node.id);
-        let is_empty = gone.is_some_and(|gone| !node.former_members.contains(&gone.id));
-        if is_empty && let Some(reason) = self.reason_to_wait(node, metadata).await {
+        if let Err(reason) = self.confirm(candidate, metadata).await {
             return self.not_admitted(node, reason);
         }
+        let gone = metadata.map.members.values().find(|known| known.name == node.name && known.id != node.id);
+        let is_empty = gone.is_some_and(|gone| !node.former_members.contains(&gone.id));
         let change = if is_empty { Change::AdmitEmpty(member) } else { Change::Admit(member) };
         match self.raft_group.propose(change, CHANGE_TIMEOUT).await {
             Ok(_) if is_new => NodeAdmitted { node: &node.name }.emit(),
@@ -67,23 +61,19 @@ impl Controller {
         }
     }
 
-    /// Why an empty node cannot replace its namesake yet. The state machine repeats the checks that protect persistent
-    /// data.
-    async fn reason_to_wait(&self, node: &Announcement, metadata: &ClusterMetadata) -> Option<String> {
-        let Namesake { member, address, has_only_copy } = Namesake::of(node, metadata)?;
-        if has_only_copy {
-            return Some(Refused::OnlyCopy(member).to_string());
-        }
-        // A process that has lost its address has ended, and its memory is gone.
-        let recorded = &metadata.map.members.get(&member)?.endpoints.rpc;
-        if *recorded == address || metadata.stores_needing(member).next().is_none() {
-            return None;
-        }
-        let may_return = self.state.down.get(&member).is_none_or(|since| since.elapsed() < VOLATILE_WAIT)
-            || self.gossip.live_nodes().borrow().contains_key(&member);
-        let reason = "the member with this name may still have the only copy of some keys in its memory; it is replaced \
-            once its process has ended or been unreachable for 10 seconds";
-        (may_return || self.wire.probe(recorded).await == Occupant::Stalled).then(|| reason.to_owned())
+    /// Judges a candidate again, with the signs of life of its namesake.
+    async fn confirm(&self, mut candidate: Candidate, metadata: &ClusterMetadata) -> Result<(), String> {
+        let if_alive = decide(Evidence::Candidate(&candidate));
+        let Some(namesake) = &mut candidate.namesake else { return if_alive.into_result() };
+        let member = namesake.member;
+        let is_heard = self.gossip.live_nodes().borrow().contains_key(&member);
+        namesake.silent_for =
+            self.state.down.get(&member).filter(|_| !is_heard).map_or(Duration::ZERO, Instant::elapsed);
+        let if_silent = decide(Evidence::Candidate(&candidate));
+        // A probe can be slow, so it is made only if it matters.
+        let is_stalled = if_silent != if_alive
+            && self.wire.probe(&metadata.map.members[&member].endpoints.rpc).await == Occupant::Stalled;
+        if is_stalled { if_alive } else { if_silent }.into_result()
     }
 
     /// Logs a refusal, unless the reason is the same as last time.

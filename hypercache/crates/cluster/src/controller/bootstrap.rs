@@ -9,6 +9,7 @@ use hypercache_telemetry::{Event, operation};
 use thiserror::Error;
 use tokio::time::Instant;
 
+use crate::admission::{Data, Evidence, Founders, Reason, Verdict, decide};
 use crate::controller::join::Invitation;
 use crate::controller::{CHANGE_TIMEOUT, Controller, RETRY_DELAY, member, voters};
 use crate::founding::plan;
@@ -18,7 +19,7 @@ use crate::identity::{ClusterId, JoinPromise};
 use crate::map::MemberStatus;
 use crate::metadata::Change;
 use crate::raft::change_identity;
-use crate::{NodeId, features};
+use crate::{NodeId, features, newcomers};
 
 /// Why an attempt to form the cluster failed.
 #[derive(Debug, Error)]
@@ -43,38 +44,49 @@ impl Controller {
         let me = self.me();
         let join_promise = self.identity.join_promise();
         self.release_others(live_nodes, join_promise).await;
-        if join_promise.is_none() && self.would_lose_keys(live_nodes).await {
-            return self.founder.refuse();
-        }
-        let awaits_seeds = self.awaits_seeds();
-        self.gossip.announce(|own| own.awaits_seeds = awaits_seeds).await;
-        if self.is_paused() {
-            return;
-        }
-        let asks_already = join_promise.is_some_and(|join_promise| join_promise.asked_by == me);
-        let waits = live_nodes.len() < self.expect
-            || live_nodes.values().any(|node| node.has_formed || !node.is_ready);
+        let founders = self.founders(live_nodes, join_promise).await;
         let first = live_nodes.values().min_by_key(|node| (&node.name, node.id)).map(|node| node.id);
-        if waits || (!asks_already && (join_promise.is_some() || first != Some(me))) {
-            if waits && self.state.waited_with != live_nodes.len() {
-                self.state.waited_with = live_nodes.len();
-                ClusterWaiting { nodes: live_nodes.len(), expected: self.expect }.emit();
-            }
-            return;
-        }
-        if !asks_already
-            && (awaits_seeds || live_nodes.values().any(|node| node.awaits_seeds && node.id != me))
-        {
-            return;
-        }
+        let invites = founders.has_invited || !founders.has_promised && first == Some(me);
+        let verdict = match decide(Evidence::Founders(&founders)) {
+            Verdict::Refuse(reason @ Reason::UnknownKeys) => return self.founder.refuse(&reason),
+            _ if self.is_paused() => return,
+            // The node that has such a seed has logged it.
+            Verdict::Wait(Reason::Seeds) => return,
+            Verdict::Wait(_) => return self.log_waiting(live_nodes.len()),
+            _ if !invites => return,
+            verdict => verdict,
+        };
         let running = operation::CLUSTER_FORM.start();
         let join_promise =
             join_promise.unwrap_or_else(|| JoinPromise { cluster: ClusterId(rand::random()), asked_by: me });
-        let formed = running.instrument(self.form(live_nodes, join_promise)).await;
+        let formed = match verdict.into_result() {
+            Ok(()) => running.instrument(self.form(live_nodes, join_promise)).await,
+            Err(reason) => Err(reason.into()),
+        };
         if let Err(failure) = &formed {
             self.pause(failure);
         }
         running.finish(&formed, |_| "not_formed");
+    }
+
+    /// Gathers the evidence, and announces whether this node awaits its seeds.
+    async fn founders(&mut self, live_nodes: &LiveNodes, join_promise: Option<JoinPromise>) -> Founders {
+        let awaits_seeds = self.awaits_seeds();
+        self.gossip.announce(|own| own.awaits_seeds = awaits_seeds).await;
+        // The node's own entry among the live nodes follows its announcement with a delay.
+        let mut live = live_nodes.clone();
+        if let Some(own) = live.get_mut(&self.me()) {
+            own.awaits_seeds = awaits_seeds;
+            own.join_promise = join_promise;
+        }
+        let data = self.founder.data(&self.identity, self.is_ready.load(Relaxed)).await;
+        Founders { data: data.unwrap_or(Data::Loading), ..newcomers::founders(self.me(), &live, self.expect) }
+    }
+
+    fn log_waiting(&mut self, nodes: usize) {
+        if std::mem::replace(&mut self.state.waited_with, nodes) != nodes {
+            ClusterWaiting { nodes, expected: self.expect }.emit();
+        }
     }
 
     /// Whether a seed belongs to a cluster already, or has not answered and so might.
@@ -92,17 +104,6 @@ impl Controller {
         !seeds.is_empty()
     }
 
-    /// Whether a cluster has formed without this node, which has keys that did not come from that cluster.
-    async fn would_lose_keys(&self, live_nodes: &LiveNodes) -> bool {
-        let formed = live_nodes.values().filter(|node| node.has_formed);
-        let members: Vec<(ClusterId, NodeId)> =
-            formed.filter_map(|node| Some((node.join_promise?.cluster, node.id))).collect();
-        self.is_ready.load(Relaxed)
-            && !members.is_empty()
-            && !members.iter().any(|(cluster, node)| self.identity.came_from(*cluster, *node))
-            && self.founder.has_keys().await == Ok(true)
-    }
-
     fn is_paused(&self) -> bool {
         self.state.pause_until.is_some_and(|until| Instant::now() < until)
     }
@@ -115,10 +116,6 @@ impl Controller {
     }
 
     async fn form(&mut self, live_nodes: &LiveNodes, join_promise: JoinPromise) -> Result<(), Failure> {
-        let names: BTreeSet<&str> = live_nodes.values().map(|node| node.name.as_str()).collect();
-        if names.len() < live_nodes.len() {
-            return Err("two nodes have the same name; give each node a unique node.id".to_owned().into());
-        }
         let mut nodes: Vec<&Announcement> = live_nodes.values().collect();
         // This node promises first, so that after a crash its own promise shows that it may have invited other nodes.
         nodes.sort_by_key(|node| node.id != self.me());

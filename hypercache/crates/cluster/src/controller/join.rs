@@ -9,6 +9,7 @@ use hypercache_config::PersistenceMode;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
+use crate::admission::{self, Evidence, Reason};
 use crate::founding::Founder;
 use crate::gossip::contacts::Contacts;
 use crate::identity::{Epoch, Identity, JoinPromise};
@@ -75,12 +76,19 @@ impl JoinHandler {
                     // This reaches a former voter that has been replaced and therefore gets no Raft messages.
                     self.raft_group.note_epoch(epoch);
                 }
-                self.check_configuration(&common, &stores)?;
-                if known.is_none() {
-                    if !stores.is_empty() && !self.contacts.leads_to(join_promise.cluster, lineage) {
-                        return Err("its seeds do not lead to this cluster".to_owned());
-                    }
-                    self.secure_keys(join_promise, from, keeps_data).await?;
+                let invitation = admission::Invitation {
+                    from,
+                    cluster: join_promise.cluster,
+                    lineage,
+                    is_founding: keeps_data,
+                    mismatch: self.check_configuration(&common, &stores).err(),
+                    promise: known,
+                    affiliation: self.contacts.label(false).affiliation,
+                    data: self.founder.data(&self.identity, self.is_ready.load(Relaxed)).await?,
+                };
+                admission::decide(Evidence::Invitation(&invitation)).into_result()?;
+                if keeps_data && known.is_none() {
+                    self.founder.prepare().await?;
                 }
                 change_identity(&self.identity, move |identity| identity.promise(join_promise)).await?;
             }
@@ -92,7 +100,9 @@ impl JoinHandler {
             }
             Invitation::Survey { common, digests_at } => {
                 self.common.fits(&common)?;
-                self.require_loaded()?;
+                if !self.is_ready.load(Relaxed) {
+                    return Err(Reason::Loading.to_string());
+                }
                 return encode(&self.founder.inventory(digests_at).await?);
             }
             Invitation::SetAside(replicas) => self.founder.set_aside(&replicas).await?,
@@ -117,28 +127,6 @@ impl JoinHandler {
             )),
             None => Ok(()),
         }
-    }
-
-    /// Fails if joining could discard keys that the cluster does not know.
-    async fn secure_keys(
-        &self,
-        join_promise: JoinPromise,
-        from: NodeId,
-        keeps_data: bool,
-    ) -> Result<(), String> {
-        self.require_loaded()?;
-        if keeps_data {
-            return self.founder.prepare().await;
-        }
-        if !self.identity.came_from(join_promise.cluster, from) && self.founder.has_keys().await? {
-            return Err("it has keys of its own, which only a new cluster of up-to-date nodes can take over"
-                .to_owned());
-        }
-        Ok(())
-    }
-
-    fn require_loaded(&self) -> Result<(), String> {
-        if self.is_ready.load(Relaxed) { Ok(()) } else { Err("it is still loading its data".to_owned()) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decides which gossip exchanges a process takes part in.
+//! Keeps a process out of the gossip exchanges of other clusters.
 //!
 //! chitchat contacts every address that it has ever heard of, answers every sender, and passes on all that it knows.
 //! One reused address, or one copied data directory with the wrong seeds, would thus introduce two clusters to each
@@ -17,9 +17,11 @@ use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::claim::{Claim, OTHER_LINEAGE};
-use crate::gossip::affiliation::{Affiliation, Label, Referrals};
+use crate::admission::{self, Evidence};
+use crate::claim::Claim;
+use crate::gossip::referrals::Referrals;
 use crate::identity::{ClusterId, Identity};
+use crate::label::{Affiliation, Label};
 
 /// A sender is logged once it has been refused for this long. Two nodes learn of their cluster at different times.
 const LOG_AFTER: Duration = Duration::from_secs(3);
@@ -30,7 +32,7 @@ const OLDER_RELEASE_MEMORY: Duration = Duration::from_secs(10);
 
 /// What to do with a datagram.
 #[derive(Debug, Clone, Copy)]
-pub struct Verdict {
+pub struct Handling {
     /// Whether chitchat gets the message.
     pub is_accepted: bool,
     /// Whether the sender gets a referral: a `BadCluster` message, which carries only this node's label.
@@ -117,12 +119,6 @@ impl Contacts {
         self.state.lock().referrals.name_a_cluster()
     }
 
-    /// Whether the node's seeds lead to this cluster.
-    pub fn leads_to(&self, cluster: ClusterId, lineage: u64) -> bool {
-        let affiliation = self.label(false).affiliation;
-        affiliation.is_some_and(|own| own.id == cluster && own.lineage.is_none_or(|own| own == lineage))
-    }
-
     /// This process's label.
     pub fn label(&self, is_to_seed: bool) -> Label {
         let (state, promise) = (self.state.lock(), self.promise());
@@ -151,31 +147,25 @@ impl Contacts {
         is_seed: bool,
         sender: &Label,
         message: &ChitchatMessage,
-    ) -> Verdict {
+    ) -> Handling {
         let (from, is_request) = (canonical(from), matches!(message, ChitchatMessage::Syn { .. }));
         if is_request && self.is_hidden() {
-            return Verdict { is_accepted: false, refers: false };
+            return Handling { is_accepted: false, refers: false };
         }
         self.note_referral(from, is_seed, sender, message);
         if matches!(message, ChitchatMessage::BadCluster) {
-            return Verdict { is_accepted: false, refers: false };
+            return Handling { is_accepted: false, refers: false };
         }
         let (own, mut state) = (self.label(false), self.state.lock());
-        // A copied cluster has the ID of its original, which may be looking for the previous owner of this address.
-        let is_other_lineage = matches!(
-            (own.affiliation, sender.affiliation),
-            (Some(Affiliation { lineage: mine, .. }), Some(Affiliation { lineage: theirs @ Some(_), .. }))
-                if mine != theirs
-        );
-        let is_misdirected =
-            is_other_lineage && own.is_member() && is_request && !is_seed && !sender.is_to_seed;
-        let checked = own.check(sender).and(if is_misdirected { Err(OTHER_LINEAGE) } else { Ok(()) });
-        match checked {
+        let is_unsolicited = is_request && !is_seed && !sender.is_to_seed;
+        let checked =
+            admission::decide(Evidence::Datagram { own, sender: *sender, is_unsolicited }).into_result();
+        match &checked {
             Ok(()) => drop(state.refused.remove(&from)),
             Err(reason) => state.log_refusal(from, reason),
         }
         let refers = is_request && sender.is_to_seed && !sender.is_member() && sender.node != own.node;
-        Verdict { is_accepted: checked.is_ok(), refers }
+        Handling { is_accepted: checked.is_ok(), refers }
     }
 
     /// Records the affiliation of a seed, or of a node of the cluster that the identity file names.
@@ -189,7 +179,7 @@ impl Contacts {
             matches!(message, ChitchatMessage::BadCluster) || is_seed && sender.node != self.identity.node();
         let is_own_cluster = sender.promise.is_some_and(|cluster| match self.promise() {
             Some(own) => own == cluster && sender.node != self.identity.node(),
-            None => sender.is_to_seed && self.identity.came_from(cluster, sender.node),
+            None => sender.is_to_seed && self.identity.origin().is_of(cluster, sender.node),
         });
         if is_from_seed || is_own_cluster {
             state.referrals.record(from, sender, is_from_seed);

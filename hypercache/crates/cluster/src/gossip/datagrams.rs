@@ -30,10 +30,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::gossip::affiliation::Label;
-use crate::gossip::contacts::{Contacts, Verdict};
+use crate::gossip::contacts::{Contacts, Handling};
 use crate::gossip::pacing::Pacing;
 use crate::gossip::seeds::Seeds;
+use crate::label::Label;
 use crate::network::DatagramSocket;
 use crate::secret::Key;
 use crate::wire::hello::UPGRADE_STEP;
@@ -148,7 +148,7 @@ impl Socket for Sealed {
                     self.state.seeds.received(from);
                     self.state.counts.received.fetch_add(1, Relaxed);
                     let SocketState { contacts, seeds, .. } = &*self.state;
-                    let Verdict { is_accepted, refers } =
+                    let Handling { is_accepted, refers } =
                         contacts.receive(from, seeds.contains(from), &label, &message);
                     if refers {
                         self.send(from, ChitchatMessage::BadCluster).await?;

@@ -1,8 +1,9 @@
 //! The next step of a node that has found no cluster.
 
-use crate::NodeId;
+use crate::admission::{self, Evidence, Reason, Verdict};
 use crate::next_step::steps::{await_loading, list, read_log, safe, seed_advice, stop_namesake, wait};
 use crate::next_step::{Kind, Knowledge, NextStep};
+use crate::{NodeId, newcomers};
 
 const NOT_FORMED: &str = "The cluster has not formed yet.";
 
@@ -24,26 +25,36 @@ pub(super) fn decide(known: &Knowledge) -> NextStep {
         }
         false => wait(format!("{NOT_FORMED} The nodes are forming it.")),
     };
-    start_missing(known)
-        .or_else(|| duplicate_name(known))
-        .or_else(|| await_loading(known, NOT_FORMED, &nodes))
-        .or_else(|| resolve_conflict(known))
-        .unwrap_or_else(unexplained)
+    let founders = newcomers::founders(known.me, &known.live, known.expect);
+    match admission::decide(Evidence::Founders(&founders)) {
+        Verdict::Wait(Reason::TooFewNodes) => {
+            let found = list(&known.names(nodes.iter().copied()));
+            let problem = format!(
+                "No cluster was found, and a new one needs {} nodes. Running: {found}.",
+                known.expect
+            );
+            start_missing(known, problem)
+        }
+        Verdict::Wait(Reason::Seeds) => {
+            let waiting = known.live.values().filter(|node| node.awaits_seeds).map(|node| node.id);
+            let waiting = list(&known.names(waiting));
+            let problem = format!(
+                "{NOT_FORMED} A seed of {waiting} does not answer, and may belong to a cluster already."
+            );
+            start_missing(known, problem)
+        }
+        Verdict::Refuse(Reason::SameName { original, namesake })
+            if let Some(step) = stop_namesake(known, namesake, original) =>
+        {
+            NextStep { is_outage: true, ..step }
+        }
+        _ => await_loading(known, NOT_FORMED, &nodes)
+            .or_else(|| resolve_conflict(known))
+            .unwrap_or_else(unexplained),
+    }
 }
 
-fn start_missing(known: &Knowledge) -> Option<NextStep> {
-    let found = list(&known.names(known.live.keys().copied()));
-    let waiting = known.names(known.live.values().filter(|node| node.awaits_seeds).map(|node| node.id));
-    let problem = if known.live.len() < known.expect {
-        format!("No cluster was found, and a new one needs {} nodes. Running: {found}.", known.expect)
-    } else if !waiting.is_empty() {
-        format!(
-            "{NOT_FORMED} A seed of {} does not answer, and may belong to a cluster already.",
-            list(&waiting)
-        )
-    } else {
-        return None;
-    };
+fn start_missing(known: &Knowledge, problem: String) -> NextStep {
     let action = format!(
         "Start the missing nodes, first those that have data. If they are already running, check that all have the \
          same secret and cluster.name. Then check the network between the nodes{}. To join a cluster that exists, \
@@ -52,18 +63,7 @@ fn start_missing(known: &Knowledge) -> Option<NextStep> {
     );
     let risk = "None. Remove a seed from cluster.seeds, or lower cluster.expect, only if no cluster exists: these nodes \
                 would form a second one.";
-    Some(NextStep { risk: risk.to_owned(), ..safe(Kind::StartNodes, problem, action, Vec::new()) })
-}
-
-/// The step for two founders with the same name. The founder that started later is the namesake.
-fn duplicate_name(known: &Knowledge) -> Option<NextStep> {
-    let mut nodes: Vec<_> = known.live.values().collect();
-    nodes.sort_by_key(|node| (&node.name, node.claim.started, node.id));
-    // If both have the same address, the earlier process has ended.
-    let pair = nodes.windows(2).find(|pair| {
-        pair[0].name == pair[1].name && (pair[0].endpoints.rpc != pair[1].endpoints.rpc || known.is_overdue())
-    })?;
-    Some(NextStep { is_outage: true, ..stop_namesake(pair[1], pair[0]) })
+    NextStep { risk: risk.to_owned(), ..safe(Kind::StartNodes, problem, action, Vec::new()) }
 }
 
 fn resolve_conflict(known: &Knowledge) -> Option<NextStep> {

@@ -1,7 +1,6 @@
 //! The steps that several states share, and the parts of their texts.
 
 use crate::NodeId;
-use crate::gossip::Announcement;
 use crate::next_step::{Kind, Knowledge, NextStep, quoted};
 
 /// Joins names as in a sentence.
@@ -123,7 +122,12 @@ pub(super) fn await_loading(known: &Knowledge, effect: &str, nodes: &[NodeId]) -
 }
 
 /// The step that stops a node which has the name of another running node.
-pub(super) fn stop_namesake(namesake: &Announcement, original: &Announcement) -> NextStep {
+pub(super) fn stop_namesake(known: &Knowledge, namesake: NodeId, original: NodeId) -> Option<NextStep> {
+    let (namesake, original) = (known.live.get(&namesake)?, known.live.get(&original)?);
+    // A node that has just restarted empty at its own address also looks like a namesake for a while.
+    if namesake.endpoints.rpc == original.endpoints.rpc && !known.is_overdue() {
+        return None;
+    }
     let (name, address) = (&namesake.name, &namesake.endpoints.rpc);
     let problem = format!(
         "The node at {address} has the node.id of {name} at {}, so it cannot join.",
@@ -131,7 +135,7 @@ pub(super) fn stop_namesake(namesake: &Announcement, original: &Announcement) ->
     );
     let action =
         format!("Stop the node at {address}. To add it to the cluster, restart it with its own node.id.");
-    NextStep { is_outage: false, ..safe(Kind::StopNamesake, problem, action, vec![name.clone()]) }
+    Some(NextStep { is_outage: false, ..safe(Kind::StopNamesake, problem, action, vec![name.clone()]) })
 }
 
 /// Refers to the log, for a state that should have ended by itself and whose cause is not announced.

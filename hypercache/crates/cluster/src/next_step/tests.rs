@@ -1,9 +1,10 @@
-use hypercache_config::PlacementGroup;
+use hypercache_config::{self as config, PlacementGroup};
 
 use super::*;
 use crate::capacity;
 use crate::map::{MemberStatus, Partition, PartitionId};
 use crate::recovery::{Integrity, Report};
+use crate::stores::Rules;
 use crate::{features, fixture};
 
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -354,7 +355,11 @@ fn a_namesake_is_named_beside_a_more_urgent_step_unless_it_is_about_to_join() {
         steps.iter().map(|step| step.kind).collect()
     };
     assert_eq!(kinds(Knowledge::of(3, 1).failing(3)), [Kind::StopNamesake]);
-    assert_eq!(kinds(Knowledge::of(3, 1).stopped(&[3]).leaderless(&[])), [Kind::StartNodes]);
+    let store =
+        config::Store { replication_factor: 1, sharded: true, ..config::Store::named("default".to_owned()) };
+    let with_data = Knowledge::of(3, 1).edit(|it| drop(it.stores.insert(0, Rules::of(&store))));
+    let failed = with_data.stopped(&[3]).leaderless(&[]).partition(|it| it.generation = 2);
+    assert_eq!(kinds(failed), [Kind::StartNodes]);
     assert_eq!(kinds(Knowledge::of(3, 3).stopped(&[3])), []);
 }
 

@@ -88,7 +88,7 @@ fn node(number: u32, secret: &str) -> Node {
     let datagrams = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let endpoint = Endpoint { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
     let network = Network::new(listener, datagrams).unwrap();
-    let wire = Wire::start(local, network.connector, network.listener);
+    let wire = Wire::start(local, None, network.connector, network.listener);
     let (calls, stuck) = (Arc::<AtomicU32>::default(), Arc::<AtomicU32>::default());
     wire.answer(Kind::Forward, Arc::new(Echo { calls: Arc::clone(&calls), stuck: Arc::clone(&stuck) }));
     Node { wire, endpoint, calls, stuck }
