@@ -9,6 +9,7 @@ mod imports;
 #[cfg(test)]
 mod portability;
 #[cfg(test)]
+mod reports;
 #[cfg(test)]
 mod sources;
 #[cfg(test)]

@@ -1,15 +1,19 @@
 //! `PREFIXES`, `QUEUES`, `CLIENT COSTS` and `DIAGNOSE`.
 
-use hypercache_cluster::survey::Missing;
+use hypercache_cluster::survey::{Missing, write_missing};
 use hypercache_command::args::Cursor;
 use hypercache_command::families::why::write_lines;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, store_options};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_diagnosis::recording::timeline;
-use hypercache_diagnosis::{Document, Report, clients, comparison, findings, prefixes, queues};
+use hypercache_diagnosis::{Report, clients, comparison, findings, missing_nodes, prefixes, queues};
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_report_text::coverage::MissingNode;
+use hypercache_report_text::findings::Diagnosis;
+use hypercache_report_text::queues::Queues;
+use hypercache_report_text::resp::{Fields, Spelling};
 use hypercache_store::clock::unix_millis;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::mutes::{is_mute, mute};
 use crate::shared_state::Editor;
@@ -77,27 +81,15 @@ fn diagnose(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let [[since, until], baseline] = times.each_ref().map(|period| period.each_ref().map(Option::as_deref));
     if compares {
         let request = comparison::Request::new([since, until], baseline).map_err(ReplyError::text)?;
-        return run(
-            cx,
-            request,
-            options,
-            |report| hypercache_report_text::comparison(report, unix_millis()),
-            reply,
-        );
+        return run(cx, request, options, |report, _| report.lines(unix_millis()), reply);
     }
     if let Some(request) = timeline::Request::new(since, until).map_err(ReplyError::text)? {
-        return run(
-            cx,
-            request,
-            options,
-            |report| hypercache_report_text::timeline(report, unix_millis()),
-            reply,
-        );
+        return run(cx, request, options, |report, _| report.lines(unix_millis()), reply);
     }
-    let render = |report: &Value| hypercache_report_text::findings(report, unix_millis());
+    let render = |report: &Diagnosis, missing: &[MissingNode]| report.lines(missing, unix_millis());
     if let Some(refusal) = cx.node.authenticator.catch_up().refusal().filter(|_| options.node.is_none()) {
-        let document = cx.node.diagnosis.cluster_findings(&cx.node.viewer(cx.session)).ok_or(refusal)?;
-        write(&document, &[], options.as_text.then_some(render), reply);
+        let report = cx.node.diagnosis.cluster_findings(&cx.node.viewer(cx.session)).ok_or(refusal)?;
+        write(&report, &[], options.as_text.then_some(render), reply);
         return Ok(Flow::Continue);
     }
     run(cx, findings::Request {}, options, render, reply)
@@ -116,7 +108,7 @@ fn prefixes(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         }
         Ok(())
     })?;
-    run(cx, request, options, move |report| hypercache_report_text::prefixes(report, by.as_deref()), reply)
+    run(cx, request, options, move |report, missing| report.lines(by.as_deref(), missing), reply)
 }
 
 fn queues(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -130,7 +122,7 @@ fn queues(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         }
         Ok(())
     })?;
-    run(cx, request, options, hypercache_report_text::queues, reply)
+    run(cx, request, options, Queues::lines, reply)
 }
 
 fn client_costs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -143,7 +135,7 @@ fn client_costs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
         }
         Ok(())
     })?;
-    run(cx, request, options, move |report| hypercache_report_text::clients(report, by.as_deref()), reply)
+    run(cx, request, options, move |report, missing| report.lines(by.as_deref(), missing), reply)
 }
 
 /// The options of every report.
@@ -193,7 +185,7 @@ pub(super) fn run<R: Report>(
     cx: &mut Context<'_>,
     request: R,
     Options { node, as_text }: Options,
-    render: impl FnOnce(&Value) -> Vec<String> + Send + 'static,
+    render: impl FnOnce(&R::Merged, &[MissingNode]) -> Vec<String> + Send + 'static,
     reply: &mut ReplyWriter,
 ) -> Outcome {
     let viewer = cx.node.viewer(cx.session);
@@ -203,21 +195,22 @@ pub(super) fn run<R: Report>(
         node.as_deref(),
         reply,
         move |survey, reply| {
-            write(&request.document(&survey, &viewer), &survey.missing, as_text.then_some(render), reply);
+            write(&request.report(&survey, &viewer), &survey.missing, as_text.then_some(render), reply);
             Ok(())
         },
     )
 }
 
-/// Writes a document as a map, or as the lines that `render` makes of its JSON.
-fn write(
-    document: &Document,
+/// Writes a report as a map, or as the lines that `render` makes of it.
+fn write<T: Serialize>(
+    report: &T,
     missing: &[Missing],
-    render: Option<impl FnOnce(&Value) -> Vec<String>>,
+    render: Option<impl FnOnce(&T, &[MissingNode]) -> Vec<String>>,
     reply: &mut ReplyWriter,
 ) {
-    let Some(render) = render else { return document.write(missing, reply) };
-    let mut report = document.json();
-    report["missing_nodes"] = json!(missing);
-    write_lines(&render(&report), reply);
+    if let Some(render) = render {
+        return write_lines(&render(report, &missing_nodes(missing)), reply);
+    }
+    Fields::of(report).write(Spelling::Hyphens, usize::from(!missing.is_empty()), reply);
+    write_missing(missing, reply);
 }

@@ -10,6 +10,7 @@ use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_report_text::client_rules::Rules;
 use hypercache_store::clock::unix_millis;
 
 use crate::shared_state::Editor;
@@ -84,7 +85,7 @@ fn delete(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
 fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     require_access(cx)?;
     let options = diagnosis::options(Cursor::at(args, 2), |_| Err(hypercache_command::error::SYNTAX))?;
-    diagnosis::run(cx, Request {}, options, hypercache_report_text::rules, reply)
+    diagnosis::run(cx, Request {}, options, Rules::lines, reply)
 }
 
 fn require_access(cx: &Context<'_>) -> Result<(), ReplyError> {

@@ -15,9 +15,10 @@ use hypercache_config as config;
 use hypercache_config::{NO_EVICT_PREFIXES_KEY, StoreChange, VALUE_COMPRESSION_KEY, Word};
 use hypercache_data::value::number;
 use hypercache_diagnosis::Viewer;
+use hypercache_diagnosis::compression::Figures;
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_report_text::resp::{Fields, Spelling};
 use hypercache_store::Store;
-use hypercache_store::compression::{Figure, Stats};
 use hypercache_store::lifecycle::{Altered, Refusal};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::{StoreAltered, StoreChangeRefused, StoreCreated, StoreDropped};
@@ -326,23 +327,10 @@ fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWr
     reply.field("sharded").bulk(if rules.sharded { "yes" } else { "no" });
     reply.field("value-compression").bulk(rules.value_compression.word());
     reply.bulk("value-compression-stats");
-    describe_compression(&store.compression_stats(), reply);
+    Fields::of(&Figures::of(&store.compression_stats())).write(Spelling::Hyphens, 0, reply);
     reply.field("no-evict-prefixes").bulk(viewer.prefixes(&rules.no_evict_prefixes.to_string()));
     reply.field("protected-keys").count(store.keyspace().protected().keys);
     reply.field("protected-bytes").number(store.protected_bytes());
-}
-
-fn describe_compression(stats: &Stats, reply: &mut ReplyWriter) {
-    let figures = stats.figures();
-    reply.map(figures.len());
-    for (name, figure) in figures {
-        reply.bulk(name.replace('_', "-"));
-        match figure {
-            Figure::Count(count) => reply.integer(count.cast_signed()),
-            Figure::Seconds(number) | Figure::Ratio(Some(number)) => reply.double(number),
-            Figure::Ratio(None) => reply.null(),
-        }
-    }
 }
 
 fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {

@@ -3,7 +3,7 @@
 //! The caller needs permission for the equivalent command. The work runs on a blocking thread, and continues if the
 //! client disconnects.
 
-mod status;
+pub mod status;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,15 +17,15 @@ use hypercache_http::problem::Problem;
 use hypercache_http::survey::NodeQuery;
 use hypercache_http::{HttpState, context, survey};
 use hypercache_openapi::errors::{Conflict, Unavailable};
-use hypercache_openapi::untyped::PersistenceStatistics;
 use hypercache_recovery::{Backup, Reason, SnapshotError, Storage};
 use hypercache_store::Store;
 use hypercache_telemetry::events::persistence::{BackupFailed, BackupMade};
 use hypercache_telemetry::operation::BACKUP_CREATE;
 use hypercache_telemetry::{Event, nanoseconds};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use utoipa::{IntoParams, ToSchema};
+
+use crate::admin::status::PersistenceStatistics;
 
 /// How to enable snapshots and the WAL.
 const ENABLE: &str = "set persistence.mode (HYPERCACHE_PERSISTENCE) to aof+snapshot";
@@ -72,18 +72,17 @@ pub async fn rewrite(context: Context, headers: HeaderMap) -> Result<Json<Snapsh
     take_snapshots(&context, storage, stores, Reason::Rewrite).await
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = BackupMade)]
 pub struct BackupReport {
     bytes: u64,
     files: u64,
     /// The backup's directory, with the layout of a data directory.
     #[serde(rename = "folder")]
-    directory: String,
-    name: String,
+    pub directory: String,
+    pub name: String,
     /// The stores that have keys but no persistence.
-    #[schema(required = false)]
-    omitted_stores: Vec<String>,
+    pub omitted_stores: Vec<String>,
     /// The last WAL record in the backup.
     record: u64,
 }
@@ -129,11 +128,10 @@ pub async fn statistics(context: Context<NodeQuery>) -> Result<Json<PersistenceS
     let NodeQuery { node } = context.query()?;
     context.permit("INFO")?;
     let state = Arc::clone(&context.state);
-    let status = match node {
+    Ok(Json(match node {
         Some(node) => survey::ask_one(&state, PersistenceStats, &node).await?,
         None => run_blocking(move || status::all(&state)).await?,
-    };
-    Ok(Json(PersistenceStatistics(status)))
+    }))
 }
 
 /// Reads the status of a node's WAL, snapshots and disk.
@@ -143,7 +141,7 @@ pub(super) struct PersistenceStats;
 impl Query for PersistenceStats {
     const NAME: &'static str = "persistence-stats";
     type Source = HttpState;
-    type Reply = Value;
+    type Reply = PersistenceStatistics;
 
     fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
         Ok(status::all(state))

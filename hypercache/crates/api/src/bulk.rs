@@ -8,10 +8,10 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hypercache_bulk::status::Lookup;
 use hypercache_bulk::{Job, status};
-use hypercache_cluster::survey::Missing;
 use hypercache_http::body::JsonBody;
 use hypercache_http::context::{Context, NoQuery, RequestContext};
 use hypercache_http::problem::Problem;
+use hypercache_http::survey::Covered;
 use hypercache_http::{item, survey};
 use hypercache_protocol::resp::OwnedArgs;
 use serde::{Deserialize, Serialize};
@@ -91,38 +91,33 @@ pub struct BulkJob {
     pattern: String,
     /// The exact pattern, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     match_base64: Option<String>,
     /// For a job of `FT.DROPINDEX`: it deletes only the documents of this search index.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     index: Option<String>,
-    #[schema(required)]
     seconds: Option<u64>,
     nx: bool,
     dry_run: bool,
     /// The most matching keys per second.
-    #[schema(required)]
     rate: Option<u64>,
     /// Null for a user who may not count the store's keys.
-    #[schema(required)]
     scanned: Option<u64>,
     /// The number of keys to scan; an estimate until the job is done. Null like `scanned`.
-    #[schema(required)]
     total: Option<u64>,
     matched: u64,
     changed: u64,
     /// The memory of the matching keys, without their replicas.
     matched_bytes: u64,
     started: u64,
-    #[schema(required)]
     ended: Option<u64>,
     user: String,
     /// The node that runs the job.
     node: String,
     /// Why a running job makes no progress.
-    #[schema(required)]
     waiting: Option<String>,
     /// Why it failed.
-    #[schema(required)]
     error: Option<String>,
 }
 
@@ -162,13 +157,6 @@ impl From<Job> for BulkJob {
 pub struct BulkJobs {
     /// The newest first.
     jobs: Vec<BulkJob>,
-    /// In a cluster, the nodes that replied.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    nodes: Option<Vec<String>>,
-    /// In a cluster, the nodes that did not reply, each with `node` and `reason`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<Object>>)]
-    missing_nodes: Option<Vec<Missing>>,
 }
 
 /// Starts a job (`BULK DELETE` or `BULK EXPIRE`).
@@ -199,15 +187,13 @@ pub async fn start(
 
 /// Lists the running and recent jobs of all nodes (`BULK LIST`).
 #[utoipa::path(get, path = "/api/bulk")]
-pub async fn list(context: Context) -> Result<Json<BulkJobs>, Problem> {
+pub async fn list(context: Context) -> Result<Json<Covered<BulkJobs>>, Problem> {
     let (NoQuery {}, state) = (context.query()?, &context.state);
     context.permit("BULK LIST")?;
     let survey =
         survey::ask(state, (Lookup::all(context.caller.user.as_ref()), &jobs(&context)), None).await?;
     let jobs = status::merge(&survey).into_iter().map(BulkJob::from).collect();
-    let nodes = survey.replies.into_iter().map(|(node, _)| node).collect();
-    let (nodes, missing_nodes) = state.cluster.is_some().then_some((nodes, survey.missing)).unzip();
-    Ok(Json(BulkJobs { jobs, nodes, missing_nodes }))
+    Ok(Json(survey::covered(BulkJobs { jobs }, state, &survey)))
 }
 
 /// Returns a job's state and progress (`BULK STATUS`).

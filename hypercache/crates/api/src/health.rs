@@ -6,16 +6,70 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderName, StatusCode, header};
 use hypercache_cluster::map::PartitionId;
+use hypercache_cluster::next_step::{NextStep, if_understood};
 use hypercache_cluster::{ClusterMap, NodeId, Status, map};
 use hypercache_engine::version::VERSION;
 use hypercache_http::HttpState;
 use hypercache_routing::forward::outbox::FAILOVER_WAIT;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::cluster;
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct Health {
+    /// `ok`, `degraded`, or why the node is not ready.
+    pub status: String,
+    node: String,
+    version: String,
+    redis_version: String,
+    uptime_seconds: u64,
+    stores: Vec<String>,
+    pub checks: Checks,
+    pub cluster: Option<ClusterHealth>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct Checks {
+    ready: bool,
+    pub stores_at_their_limit: Vec<String>,
+    fragmented_bytes: Option<u64>,
+    pub disk_error: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct ClusterHealth {
+    /// `ok` or `fail`.
+    state: String,
+    /// Why the state is `fail`.
+    pub reason: Option<String>,
+    #[serde(deserialize_with = "if_understood")]
+    next_step: Option<NextStep>,
+    quorum: bool,
+    leads_default_store: bool,
+    partitions: usize,
+    unavailable_partitions: usize,
+    unreachable_leaders: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct Probe {
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    loading: Option<Loading>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Loading {
+    started_unix: u64,
+    total_bytes: u64,
+    loaded_bytes: u64,
+    loaded_percent: f64,
+    records: u64,
+}
 
 /// Returns the node's identity and health checks.
 #[utoipa::path(
@@ -23,16 +77,14 @@ use crate::cluster;
     path = "/health",
     responses((status = 503, description = "The node is not ready.", content(("application/json"))))
 )]
-pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
-    let (ready, body) = report(&state);
-    (code(ready), Json(body)).into_response()
+pub async fn health(State(state): State<Arc<HttpState>>) -> (StatusCode, (), Json<Health>) {
+    let health = report(&state);
+    (code(health.checks.ready), (), Json(health))
 }
 
-/// Whether the node is ready, and the body of `/health`.
-pub(super) fn report(state: &HttpState) -> (bool, Value) {
+pub(super) fn report(state: &HttpState) -> Health {
     let cluster = Availability::of(state);
     let unready_reason = unready_reason(state, cluster.as_ref());
-    let ready = unready_reason.is_none();
     let fault = cluster.as_ref().and_then(|cluster| cluster.status.fault);
     let full: Vec<_> = state
         .registry
@@ -43,38 +95,40 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
     let disk_error = state.durability.disk_error();
     let is_healthy = full.is_empty() && fault.is_none() && disk_error.is_none();
     let status = unready_reason.unwrap_or(if is_healthy { "ok" } else { "degraded" });
-    let body = json!({
-        "status": status,
-        "node": state.node,
-        "version": VERSION,
-        "redis_version": state.redis_version.to_string(),
-        "uptime_seconds": state.started.elapsed().as_secs(),
-        "stores": state.registry.named().map(|store| store.name()).collect::<Vec<_>>(),
-        "checks": {
-            "ready": ready,
-            "stores_at_their_limit": full,
-            "fragmented_bytes": state.registry.fragmented_bytes(),
-            "disk_error": disk_error,
+    Health {
+        status: status.to_owned(),
+        node: state.node.clone(),
+        version: VERSION.to_owned(),
+        redis_version: state.redis_version.to_string(),
+        uptime_seconds: state.started.elapsed().as_secs(),
+        stores: state.registry.named().map(|store| store.name()).collect(),
+        checks: Checks {
+            ready: unready_reason.is_none(),
+            stores_at_their_limit: full,
+            fragmented_bytes: state.registry.fragmented_bytes(),
+            disk_error,
         },
-        "cluster": cluster.map(|it| json!({
-            "state": cluster::state_word(&it.status),
-            "reason": fault,
-            "next_step": state.cluster.as_ref().and_then(|cluster| cluster.next_step()),
-            "quorum": it.has_quorum,
-            "leads_default_store": it.leads_default_store(state),
-            "partitions": it.map().used_partitions().count(),
-            "unavailable_partitions": it.unavailable_partitions(),
-            "unreachable_leaders":
-                it.unreachable_leaders.iter().map(|node| it.map().name_of(*node)).collect::<Vec<_>>(),
-        })),
-    });
-    (ready, body)
+        cluster: cluster.map(|it| ClusterHealth {
+            state: cluster::state_word(&it.status).to_owned(),
+            reason: fault.map(str::to_owned),
+            next_step: state.cluster.as_ref().and_then(|cluster| cluster.next_step()),
+            quorum: it.has_quorum,
+            leads_default_store: it.leads_default_store(state),
+            partitions: it.map().used_partitions().count(),
+            unavailable_partitions: it.unavailable_partitions(),
+            unreachable_leaders: it
+                .unreachable_leaders
+                .iter()
+                .map(|node| it.map().name_of(*node).into_owned())
+                .collect(),
+        }),
+    }
 }
 
 /// The liveness probe, which always succeeds.
 #[utoipa::path(get, path = "/health/live")]
-pub async fn live() -> Response {
-    Json(json!({ "status": "ok" })).into_response()
+pub async fn live() -> Json<Probe> {
+    Json(Probe { status: "ok", loading: None })
 }
 
 /// The readiness probe.
@@ -86,23 +140,25 @@ pub async fn live() -> Response {
     path = "/health/ready",
     responses((status = 503, description = "The node is not ready.", content(("application/json"))))
 )]
-pub async fn ready(State(state): State<Arc<HttpState>>) -> Response {
+pub async fn ready(
+    State(state): State<Arc<HttpState>>,
+) -> (StatusCode, Option<[(HeaderName, &'static str); 1]>, Json<Probe>) {
     let stopping = *state.stopping.borrow();
     if let Some(progress) = state.durability.loading.progress().filter(|_| !stopping) {
-        let body = json!({ "status": "loading", "loading": {
-            "started_unix": progress.started_unix,
-            "total_bytes": progress.total_bytes,
-            "loaded_bytes": progress.loaded_bytes,
-            "loaded_percent": progress.percent(),
-            "records": progress.records,
-        } });
-        return (code(false), [(header::RETRY_AFTER, "1")], Json(body)).into_response();
+        let loading = Some(Loading {
+            started_unix: progress.started_unix,
+            total_bytes: progress.total_bytes,
+            loaded_bytes: progress.loaded_bytes,
+            loaded_percent: progress.percent(),
+            records: progress.records,
+        });
+        return (code(false), Some([(header::RETRY_AFTER, "1")]), Json(Probe { status: "loading", loading }));
     }
     let cluster = Availability::of(&state);
     let unready_reason = unready_reason(&state, cluster.as_ref());
     let unavailable = cluster.map_or(0, |cluster| cluster.unavailable_partitions());
     let status = unready_reason.unwrap_or(if unavailable == 0 { "ok" } else { "degraded" });
-    (code(unready_reason.is_none()), Json(json!({ "status": status }))).into_response()
+    (code(unready_reason.is_none()), None, Json(Probe { status, loading: None }))
 }
 
 /// Why the node is not ready; none if it is.

@@ -14,9 +14,8 @@ use hypercache_http::problem::Problem;
 use hypercache_openapi::errors::{Conflict, Unavailable};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::{MemberChangeRefused, MemberChanged};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use utoipa::IntoParams;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
 /// How long the Raft group may take to commit the change.
 const TIME: Duration = Duration::from_secs(5);
@@ -30,9 +29,16 @@ pub struct RemoveQuery {
     force: bool,
 }
 
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct MemberState {
+    pub node: String,
+    /// `up`, `draining` or `removed`.
+    pub standing: String,
+}
+
 /// Drains a node: moves its partitions to other nodes, so that it can be stopped.
 #[utoipa::path(post, path = "/api/cluster/nodes/{node}/drain", responses(Conflict, Unavailable))]
-pub async fn drain(context: Context, headers: HeaderMap) -> Result<Json<Value>, Problem> {
+pub async fn drain(context: Context, headers: HeaderMap) -> Result<Json<MemberState>, Problem> {
     let NoQuery {} = context.query()?;
     change(&context, &headers, "draining", |node| Change::Stand { node, standing: MemberStatus::Draining })
         .await
@@ -40,14 +46,14 @@ pub async fn drain(context: Context, headers: HeaderMap) -> Result<Json<Value>, 
 
 /// Returns a draining or drained node to service.
 #[utoipa::path(post, path = "/api/cluster/nodes/{node}/join", responses(Conflict, Unavailable))]
-pub async fn join(context: Context, headers: HeaderMap) -> Result<Json<Value>, Problem> {
+pub async fn join(context: Context, headers: HeaderMap) -> Result<Json<MemberState>, Problem> {
     let NoQuery {} = context.query()?;
     change(&context, &headers, "up", |node| Change::Stand { node, standing: MemberStatus::Up }).await
 }
 
 /// Removes a node that is down. A running node would rejoin.
 #[utoipa::path(delete, path = "/api/cluster/nodes/{node}", responses(Conflict, Unavailable))]
-pub async fn remove(context: Context<RemoveQuery>, headers: HeaderMap) -> Result<Json<Value>, Problem> {
+pub async fn remove(context: Context<RemoveQuery>, headers: HeaderMap) -> Result<Json<MemberState>, Problem> {
     let RemoveQuery { force } = context.query()?;
     change(&context, &headers, "removed", |node| Change::Remove { node, force }).await
 }
@@ -57,7 +63,7 @@ async fn change(
     headers: &HeaderMap,
     becomes: &'static str,
     change_for: impl FnOnce(hypercache_cluster::NodeId) -> Change,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<MemberState>, Problem> {
     let cluster = admit(context, headers)?;
     let (name, status) = (context.node(), cluster.status());
     let known = status.metadata.map.members.values().find(|member| member.name == name);
@@ -87,7 +93,7 @@ async fn change(
             // The next status request must show the change. It is committed even if this wait times out.
             let mut updates = cluster.metadata_updates();
             drop(tokio::time::timeout(TIME, updates.wait_for(|metadata| metadata.version >= version)).await);
-            Ok(Json(json!({ "node": name, "standing": becomes })))
+            Ok(Json(MemberState { node: name, standing: becomes.to_owned() }))
         }
         Err(problem) => {
             MemberChangeRefused { node: &name, message: &problem.detail, user, client, client_id }.emit();

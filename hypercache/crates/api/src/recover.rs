@@ -10,9 +10,8 @@ use hypercache_http::problem::Problem;
 use hypercache_openapi::errors::{Conflict, Unavailable};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::replication::DataLossAccepted;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use utoipa::IntoParams;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
 use crate::members;
 
@@ -26,9 +25,14 @@ pub struct RecoverQuery {
     partitions: Option<String>,
 }
 
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Recovered {
+    pub partitions: Vec<String>,
+}
+
 /// Brings unavailable partitions back online with the best remaining data, and returns their names.
 #[utoipa::path(post, path = "/api/cluster/recover", responses(Conflict, Unavailable))]
-pub async fn post(context: Context<RecoverQuery>, headers: HeaderMap) -> Result<Json<Value>, Problem> {
+pub async fn post(context: Context<RecoverQuery>, headers: HeaderMap) -> Result<Json<Recovered>, Problem> {
     let query = context.query()?;
     let cluster = members::admit(&context, &headers)?;
     if !query.accept_data_loss {
@@ -45,7 +49,7 @@ pub async fn post(context: Context<RecoverQuery>, headers: HeaderMap) -> Result<
         let (user, client, client_id) = context.caller.audited();
         DataLossAccepted { partitions: names.len(), user, client, client_id }.emit();
     }
-    Ok(Json(json!({ "partitions": names })))
+    Ok(Json(Recovered { partitions: names }))
 }
 
 /// The named partitions, or all that are unavailable, each with its generation.

@@ -9,7 +9,8 @@ use axum::{Json, Router};
 use hypercache_engine::version::VERSION;
 use hypercache_http::routes::{Endpoint, MethodRouter, Resource};
 use hypercache_http::{HttpState, browser, endpoints};
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::console;
 
@@ -24,17 +25,15 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| {
         bulk => list start get cancel;
         cluster => get;
         console => file;
-        diagnosis => prefixes clients diagnose compare;
+        diagnosis => prefixes clients queues diagnose compare history;
         events => recent;
         health => health live ready;
-        history => series;
         hot_keys => get;
         members => drain join remove;
         metrics => page;
         mrc => get;
         mutes => mute unmute;
         openapi => document;
-        queues => list;
         recover => post;
         routes => index entry_point;
         rules => list set delete;
@@ -92,30 +91,34 @@ async fn index(headers: HeaderMap) -> Response {
     response
 }
 
+#[derive(Serialize, ToSchema)]
+struct EntryPoint {
+    name: &'static str,
+    version: &'static str,
+    links: BTreeMap<&'static str, &'static str>,
+}
+
 /// Returns links to the main routes.
 #[utoipa::path(get, path = "/api/cache")]
-async fn entry_point() -> Json<serde_json::Value> {
-    Json(json!({
-        "name": "HyperCache",
-        "version": VERSION,
-        "links": {
-            "api": "/api/openapi.json",
-            "bulk_jobs": "/api/bulk",
-            "cache": "/api/cache/{key}",
-            "cache_statistics": "/api/cache/stats",
-            "clients": "/api/clients",
-            "cluster": "/api/cluster",
-            "command": "/api/command",
-            "diagnosis": "/api/diagnose",
-            "events": "/api/events",
-            "filter": "/api/filter/{store}",
-            "health": "/health",
-            "metrics": "/metrics",
-            "prefixes": "/api/prefixes",
-            "queues": "/api/queues",
-            "slow_commands": "/api/slowlog",
-            "statistics": "/stats",
-            "stores": "/api/stores",
-        },
-    }))
+async fn entry_point() -> Json<EntryPoint> {
+    let links = [
+        ("api", "/api/openapi.json"),
+        ("bulk_jobs", "/api/bulk"),
+        ("cache", "/api/cache/{key}"),
+        ("cache_statistics", "/api/cache/stats"),
+        ("clients", "/api/clients"),
+        ("cluster", "/api/cluster"),
+        ("command", "/api/command"),
+        ("diagnosis", "/api/diagnose"),
+        ("events", "/api/events"),
+        ("filter", "/api/filter/{store}"),
+        ("health", "/health"),
+        ("metrics", "/metrics"),
+        ("prefixes", "/api/prefixes"),
+        ("queues", "/api/queues"),
+        ("slow_commands", "/api/slowlog"),
+        ("statistics", "/stats"),
+        ("stores", "/api/stores"),
+    ];
+    Json(EntryPoint { name: "HyperCache", version: VERSION, links: links.into() })
 }

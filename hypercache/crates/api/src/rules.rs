@@ -7,9 +7,10 @@ use hypercache_http::body::JsonBody;
 use hypercache_http::context::{Context, NoQuery, RequestContext};
 use hypercache_http::item;
 use hypercache_http::problem::Problem;
+use hypercache_http::survey::Covered;
 use hypercache_openapi::errors::Unavailable;
-use hypercache_openapi::untyped::Rules;
 use hypercache_protocol::resp::frame::Frame;
+use hypercache_report_text::client_rules::Rules;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -86,13 +87,13 @@ pub struct RuleRemoval {
 
 /// Lists the client rules, with their counts on all nodes (`RULE LIST`).
 #[utoipa::path(get, path = "/api/rules")]
-pub async fn list(context: Context) -> Result<Json<Rules>, Problem> {
+pub async fn list(context: Context) -> Result<Json<Covered<Rules>>, Problem> {
     let NoQuery {} = context.query()?;
     context.permit("RULE LIST")?;
     if !context.viewer().sees_all_keys() {
         return Err(Problem::new(StatusCode::FORBIDDEN, "NOPERM", RESTRICTED));
     }
-    report(&context, Request {}, None).await.map(Rules).map(Json)
+    report(&context, Request {}, None).await.map(Json)
 }
 
 /// Sets or replaces a client rule on all nodes (`RULE SET`).

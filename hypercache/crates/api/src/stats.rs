@@ -1,14 +1,15 @@
-//! `/stats` and `/api/cache/stats`: node and store statistics as JSON.
+//! `/stats` and `/api/cache/stats`: node and store statistics.
 
-mod compression;
 mod merge;
+pub mod report;
 mod usable;
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Json;
 use hypercache_cluster::survey::Query;
-use hypercache_config::{Persistence, Word};
+use hypercache_config::Word;
+use hypercache_diagnosis::compression::Figures;
 use hypercache_engine::version::VERSION;
 use hypercache_http::context::{Context, RequestContext};
 use hypercache_http::problem::Problem;
@@ -19,10 +20,12 @@ use hypercache_telemetry::buckets::LATENCY_SECONDS;
 use hypercache_telemetry::meters::{CommandTotals, MISS_REASONS, Totals};
 use hypercache_telemetry::process;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 
-use crate::health;
+use crate::health::{self, Health};
+use crate::stats::report::{
+    Command, Commands, Connections, Lookups, Memory, Network, Persistence, Process, Replica, Stats,
+};
 
 /// The nodes that `/stats` covers; by default only this one.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -36,7 +39,7 @@ pub struct StatsQuery {
 
 /// Returns the statistics of a node or the cluster. Counters are cumulative since startup.
 #[utoipa::path(get, path = "/stats")]
-pub async fn node(context: Context<StatsQuery>) -> Result<Json<Value>, Problem> {
+pub async fn node(context: Context<StatsQuery>) -> Result<Json<Stats>, Problem> {
     context.permit("INFO")?;
     let StatsQuery { scope, node } = context.query()?;
     let (state, user) = (&context.state, context.caller.user.as_ref());
@@ -63,13 +66,11 @@ pub async fn node(context: Context<StatsQuery>) -> Result<Json<Value>, Problem> 
 }
 
 /// One node's `/stats` and `/health`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct NodeReport {
-    stats: Value,
-    health: Value,
-    /// The replication lag of each replica. Empty in the report of an older version.
-    #[serde(default)]
-    replicas: Vec<Value>,
+    stats: Stats,
+    health: Health,
+    replicas: Vec<Replica>,
 }
 
 /// Reads a node's statistics.
@@ -86,180 +87,164 @@ impl Query for NodeStats {
 
     fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
         let stats = local(state, |store| !store.is_shadow() && self.stores.contains(&store.name()));
-        Ok(NodeReport { stats, health: health::report(state).1, replicas: replicas(state) })
+        Ok(NodeReport { stats, health: health::report(state), replicas: replicas(state) })
     }
 }
 
-/// The lag of each node that replicates partitions which this node leads.
-fn replicas(state: &HttpState) -> Vec<Value> {
+fn replicas(state: &HttpState) -> Vec<Replica> {
     let (Some(cluster), Some(replication)) = (&state.cluster, state.durability.replication()) else {
         return Vec::new();
     };
     let map = cluster.view().map();
-    let replicas = replication.standing().into_iter().map(|(node, replica)| {
-        json!({
-            "node": map.name_of(node),
-            "lag_entries": replica.lacks,
-            "lag_seconds": replica.late.as_secs_f64(),
-            "in_sync": replica.is_in_sync,
-        })
+    let replicas = replication.standing().into_iter().map(|(node, replica)| Replica {
+        node: map.name_of(node).into_owned(),
+        lag_entries: replica.lacks,
+        lag_seconds: replica.late.as_secs_f64(),
+        in_sync: replica.is_in_sync,
     });
     replicas.collect()
 }
 
-fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Value {
+fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Stats {
     let totals = state.telemetry.meters().totals();
-    let (areas, reading) = state.accounting.read_recent();
-    let allocator: Map<_, _> = reading.states.all().iter().copied().map(by_name).collect();
-    let stores = state.registry.all().filter(|store| is_visible(store));
-    json!({
-        "node": state.node,
-        "version": VERSION,
-        "at": unix_millis(),
-        "uptime_seconds": state.started.elapsed().as_secs_f64(),
-        "processor_seconds": process::ProcessStats::read().cpu_seconds,
-        "commands": {
-            "total": totals.commands,
-            "failed": totals.failed,
-            "errors": totals.errors,
-            "latency_bounds_seconds": LATENCY_SECONDS,
-            "by_name": by_command(&totals),
-        },
-        "connections": { "resp": state.clients.len(), "http": state.load.open.load(Relaxed) },
-        "network": { "bytes_in": totals.bytes_in(), "bytes_out": totals.bytes_out() },
-        "memory": {
-            "allocated_bytes": areas.allocated,
-            "data_bytes": state.registry.used_bytes(),
-            "limit_bytes": state.registry.limit_bytes(),
-            "dataset_bytes": state.registry.used_bytes(),
-            "usable_bytes": state.registry.limit_bytes(),
-            "areas": areas.labelled().map(by_name).collect::<Map<_, _>>(),
-            "allocator": allocator,
-            "process": pressure(state),
-            (compression::MEMBER): compression::describe(&state.registry.compression_stats()),
-        },
-        "cache": effectiveness(totals.hits(), totals.misses_by_reason()),
-        "stores": stores.map(|store| one(state, store, &totals)).collect::<Value>(),
-    })
-}
-
-/// Statistics of each command that has been called. `latency` is a non-cumulative histogram of the time spent in the
-/// node; its last bucket counts the calls above all bounds.
-fn by_command(totals: &Totals) -> Map<String, Value> {
-    let called = totals.by_command.iter().filter(|command| command.calls > 0);
-    let describe = |command: &CommandTotals| {
-        json!({
-            "calls": command.calls,
-            "failed": command.failed,
-            "slow": command.slow,
-            "latency": command.service.buckets,
-        })
+    let command = |it: &CommandTotals| {
+        (
+            it.name.clone(),
+            Command { calls: it.calls, failed: it.failed, slow: it.slow, latency: it.service.buckets.into() },
+        )
     };
-    called.map(|command| (command.name.clone(), describe(command))).collect()
+    let stores = state.registry.all().filter(|store| is_visible(store));
+    Stats {
+        node: state.node.clone(),
+        version: VERSION.to_owned(),
+        at: unix_millis(),
+        uptime_seconds: state.started.elapsed().as_secs_f64(),
+        processor_seconds: process::ProcessStats::read().cpu_seconds,
+        commands: Commands {
+            total: totals.commands,
+            failed: totals.failed,
+            errors: totals.errors.clone().into_iter().map(by_name).collect(),
+            latency_bounds_seconds: LATENCY_SECONDS.into(),
+            by_name: totals.by_command.iter().filter(|command| command.calls > 0).map(command).collect(),
+        },
+        connections: Connections {
+            resp: state.clients.len() as u64,
+            http: state.load.open.load(Relaxed) as u64,
+        },
+        network: Network { bytes_in: totals.bytes_in(), bytes_out: totals.bytes_out() },
+        memory: memory(state),
+        cache: lookups(totals.hits(), totals.misses_by_reason()),
+        stores: stores.map(|store| one(state, store, &totals)).collect(),
+        nodes: None,
+        missing_nodes: None,
+    }
 }
 
-fn by_name((name, bytes): (&str, u64)) -> (String, Value) {
-    (name.to_owned(), bytes.into())
+fn memory(HttpState { registry, accounting, .. }: &HttpState) -> Memory {
+    let (areas, reading) = accounting.read_recent();
+    let pressure = registry.pressure();
+    Memory {
+        allocated_bytes: areas.allocated,
+        data_bytes: registry.used_bytes(),
+        limit_bytes: registry.limit_bytes(),
+        dataset_bytes: registry.used_bytes(),
+        usable_bytes: registry.limit_bytes(),
+        areas: areas.labelled().map(by_name).collect(),
+        allocator: reading.states.all().iter().copied().map(by_name).collect(),
+        process: Process {
+            resident_bytes: pressure.reading().resident_bytes,
+            limit_bytes: pressure.limit().bytes,
+            limit_source: pressure.limit().source.word().to_owned(),
+            pressure: pressure.level().word().to_owned(),
+        },
+        value_compression_stats: Figures::of(&registry.compression_stats()),
+    }
 }
 
-/// The last reading of the process's memory, and its limit.
-fn pressure(state: &HttpState) -> Value {
-    let pressure = state.registry.pressure();
-    let reading = pressure.reading();
-    json!({
-        "resident_bytes": reading.resident_bytes,
-        "limit_bytes": pressure.limit().bytes,
-        "limit_source": pressure.limit().source.word(),
-        "pressure": pressure.level().word(),
-    })
+fn by_name((name, amount): (&str, u64)) -> (String, u64) {
+    (name.to_owned(), amount)
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct CacheStats {
+    total: Lookups,
+    stores: Vec<report::Store>,
 }
 
 /// Returns hits, misses and sizes, in total and by store.
 #[utoipa::path(get, path = "/api/cache/stats")]
-pub async fn cache(context: RequestContext) -> Result<Json<Value>, Problem> {
+pub async fn cache(context: RequestContext) -> Result<Json<CacheStats>, Problem> {
     context.permit("INFO")?;
-    let state = &context.state;
-    let totals = state.telemetry.meters().totals();
-    Ok(Json(json!({
-        "total": effectiveness(totals.hits(), totals.misses_by_reason()),
-        "stores": by_store(&context, &totals),
-    })))
+    let totals = context.state.telemetry.meters().totals();
+    Ok(Json(CacheStats {
+        total: lookups(totals.hits(), totals.misses_by_reason()),
+        stores: by_store(&context, &totals),
+    }))
 }
 
 /// The stores that the caller may see, in the order of their indexes.
-pub fn by_store(context: &RequestContext, totals: &Totals) -> Value {
+pub(super) fn by_store(context: &RequestContext, totals: &Totals) -> Vec<report::Store> {
     let (state, user) = (&context.state, context.caller.user.as_ref());
     let visible = state.registry.all().filter(|store| state.authenticator.may_see(user, store));
     visible.map(|store| with_prefixes(context, store, totals)).collect()
 }
 
-pub fn store(context: &RequestContext, store: &Store) -> Value {
+pub(super) fn store(context: &RequestContext, store: &Store) -> report::Store {
     with_prefixes(context, store, &context.state.telemetry.meters().totals())
 }
 
-/// Describes a store as the function `one` does, and adds the protected prefixes that the user may see.
-fn with_prefixes(context: &RequestContext, store: &Store, totals: &Totals) -> Value {
-    let mut described = one(&context.state, store, totals);
+fn with_prefixes(context: &RequestContext, store: &Store, totals: &Totals) -> report::Store {
     let prefixes = context.viewer().prefixes(&store.rules().no_evict_prefixes.to_string());
-    described["no_evict_prefixes"] = prefixes.split_whitespace().collect();
-    described
+    let no_evict_prefixes = Some(prefixes.split_whitespace().map(str::to_owned).collect());
+    report::Store { no_evict_prefixes, ..one(&context.state, store, totals) }
 }
 
-fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
-    // Replicas use memory on this node, but their keys are counted by their leaders.
+fn one(state: &HttpState, store: &Store, totals: &Totals) -> report::Store {
     let own = state.registry.own_census(store);
     let (rules, census) = (store.rules(), store.census());
     let counts = totals.stores.get(store.index());
     let (hits, misses) =
         counts.map_or_else(Default::default, |counts| (counts.hits, counts.misses_by_reason));
-    let expired = counts.map_or(0, |counts| counts.expired_keys.iter().sum::<u64>());
-    let ttl = (!rules.default_ttl.is_zero()).then_some(rules.default_ttl.as_secs_f64());
-    json!({
-        "name": rules.name,
-        "index": store.index(),
-        "keys": own.keys,
-        "expiring_keys": own.expiring,
-        "sessions": store.keyspace().by_session().then_some(own.sessions),
-        "replica_keys": census.keys.saturating_sub(own.keys),
-        "memory_bytes": census.total_bytes(),
-        "protected_bytes": store.protected_bytes(),
-        "bytes_per_key": census.total_bytes().checked_div(census.keys),
-        "limit_bytes": rules.max_memory,
-        "leader_bytes": own.total_bytes(),
-        "dataset_bytes": census.total_bytes(),
-        "usable_bytes": rules.max_memory,
-        "eviction": rules.eviction.word(),
-        "default_ttl_seconds": ttl,
-        "filter_rate": rules.cuckoo_filter,
-        "miss_history_bytes": rules.miss_history,
-        "key_journal": rules.key_journal,
-        "replication_factor": rules.replication_factor,
-        "sharded": rules.sharded,
-        "persistence": persistence(&rules.persistence),
-        "expired": expired,
-        "evicted": store.evictions().evicted_keys(),
-        "cache": effectiveness(hits, misses),
-        "value_compression": rules.value_compression.word(),
-        (compression::MEMBER): compression::describe(&store.compression_stats()),
-    })
+    let memory_bytes = census.total_bytes() as u64;
+    report::Store {
+        name: rules.name.clone(),
+        index: store.index(),
+        keys: own.keys as u64,
+        expiring_keys: own.expiring as u64,
+        sessions: store.keyspace().by_session().then_some(own.sessions as u64),
+        replica_keys: census.keys.saturating_sub(own.keys) as u64,
+        memory_bytes,
+        protected_bytes: store.protected_bytes(),
+        bytes_per_key: memory_bytes.checked_div(census.keys as u64),
+        limit_bytes: rules.max_memory,
+        leader_bytes: own.total_bytes() as u64,
+        dataset_bytes: memory_bytes,
+        usable_bytes: rules.max_memory,
+        eviction: rules.eviction.word().to_owned(),
+        default_ttl_seconds: (!rules.default_ttl.is_zero()).then_some(rules.default_ttl.as_secs_f64()),
+        filter_rate: rules.cuckoo_filter,
+        miss_history_bytes: rules.miss_history,
+        key_journal: rules.key_journal,
+        replication_factor: rules.replication_factor,
+        sharded: rules.sharded,
+        persistence: Persistence {
+            mode: rules.persistence.mode.word().to_owned(),
+            fsync: rules.persistence.fsync.word().to_owned(),
+            fsync_interval_seconds: rules.persistence.fsync_interval.as_secs_f64(),
+            batch_size: rules.persistence.batch_size,
+            snapshot_interval_seconds: rules.persistence.snapshot_interval.as_secs_f64(),
+            compression: rules.persistence.compression.word().to_owned(),
+        },
+        expired: counts.map_or(0, |counts| counts.expired_keys.iter().sum()),
+        evicted: store.evictions().evicted_keys(),
+        cache: lookups(hits, misses),
+        value_compression: rules.value_compression.word().to_owned(),
+        value_compression_stats: Figures::of(&store.compression_stats()),
+        no_evict_prefixes: None,
+    }
 }
 
-/// A store's persistence settings. Times are in seconds.
-fn persistence(rules: &Persistence) -> Value {
-    json!({
-        "mode": rules.mode.word(),
-        "fsync": rules.fsync.word(),
-        "fsync_interval_seconds": rules.fsync_interval.as_secs_f64(),
-        "batch_size": rules.batch_size,
-        "snapshot_interval_seconds": rules.snapshot_interval.as_secs_f64(),
-        "compression": rules.compression.word(),
-    })
-}
-
-fn effectiveness(hits: u64, by_reason: [u64; MISS_REASONS.len()]) -> Value {
-    let misses: u64 = by_reason.iter().sum();
-    let lookups = hits + misses;
-    let reasons: Map<_, _> = MISS_REASONS.into_iter().zip(by_reason).map(by_name).collect();
-    let ratio = (lookups > 0).then(|| hits as f64 / lookups as f64);
-    json!({ "hits": hits, "misses": misses, "hit_ratio": ratio, "misses_by_reason": reasons })
+fn lookups(hits: u64, by_reason: [u64; MISS_REASONS.len()]) -> Lookups {
+    let misses = by_reason.iter().sum();
+    Lookups { hits, misses, hit_ratio: merge::hit_ratio(hits, misses), misses_by_reason: by_reason.into() }
 }

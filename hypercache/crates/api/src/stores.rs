@@ -1,31 +1,50 @@
 //! Lists, creates, alters and drops stores. Changes run as `STORE` commands, so the same ACL rules apply.
 
+mod settings;
+
 use axum::Json;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use hypercache_config::StoreChange;
 use hypercache_http::body::JsonBody;
 use hypercache_http::context::{Context, NoQuery, RequestContext};
 use hypercache_http::problem::Problem;
-use hypercache_openapi::untyped::{NewStore, Store, StoreRules};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use crate::stats;
+use crate::stats::report::Store;
+use crate::stores::settings::{NewStore, StoreRules};
 
 /// The size limit of a body. A store has few settings.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 
+#[derive(Serialize, ToSchema)]
+pub struct Stores {
+    stores: Vec<Store>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum CreatedStore {
+    Present(Box<Store>),
+    /// Another client has dropped it already.
+    Dropped {
+        name: String,
+    },
+}
+
 /// Lists the stores with their statistics.
 #[utoipa::path(get, path = "/api/stores")]
-pub async fn list(context: RequestContext) -> Result<Json<Value>, Problem> {
+pub async fn list(context: RequestContext) -> Result<Json<Stores>, Problem> {
     context.permit("STORE LIST")?;
-    Ok(Json(json!({ "stores": stats::by_store(&context, &context.state.telemetry.meters().totals()) })))
+    Ok(Json(Stores { stores: stats::by_store(&context, &context.state.telemetry.meters().totals()) }))
 }
 
 /// Returns a store's settings and statistics.
 #[utoipa::path(get, path = "/api/stores/{store}")]
-pub async fn get(context: Context) -> Result<Json<Value>, Problem> {
+pub async fn get(context: Context) -> Result<Json<Store>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
     context.permit(&format!("STORE INFO {}", store.name()))?;
     Ok(Json(stats::store(&context, store)))
@@ -42,18 +61,19 @@ pub async fn get(context: Context) -> Result<Json<Value>, Problem> {
 )]
 pub async fn create(
     context: Context,
-    body: JsonBody<NewStore<Box<RawValue>>>,
-) -> Result<(StatusCode, [(HeaderName, HeaderValue); 1], Json<Store>), Problem> {
+    body: JsonBody<NewStore>,
+) -> Result<(StatusCode, [(HeaderName, HeaderValue); 1], Json<CreatedStore>), Problem> {
     let NoQuery {} = context.query()?;
     let change = change(body, |NewStore(text)| text).await?;
     let name = change.name.clone().ok_or_else(|| Problem::bad_request("name: this field is required"))?;
     run(&context, "CREATE", name.as_bytes(), &change).await?;
-    let store = context.state.registry.find(name.as_bytes());
-    // Another client may have dropped it already.
-    let created = store.map_or_else(|| json!({ "name": name }), |store| stats::store(&context, store));
     let location = HeaderValue::from_str(&format!("/api/stores/{name}"))
         .map_err(|_| Problem::internal("the store name is not valid in a Location header"))?;
-    Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(Store(created))))
+    let created = match context.state.registry.find(name.as_bytes()) {
+        Some(store) => CreatedStore::Present(Box::new(stats::store(&context, store))),
+        None => CreatedStore::Dropped { name },
+    };
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(created)))
 }
 
 /// Changes a store's settings atomically (`STORE ALTER`).
@@ -62,10 +82,7 @@ pub async fn create(
     path = "/api/stores/{store}",
     responses((status = 409, description = "This change requires an empty store."))
 )]
-pub async fn alter(
-    context: Context,
-    body: JsonBody<StoreRules<Box<RawValue>>>,
-) -> Result<Json<Store>, Problem> {
+pub async fn alter(context: Context, body: JsonBody<StoreRules>) -> Result<Json<Store>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
     let change = change(body, |StoreRules(text)| text).await?;
     if change.name.is_some() {
@@ -77,7 +94,7 @@ pub async fn alter(
         ));
     }
     run(&context, "ALTER", store.name().as_bytes(), &change).await?;
-    Ok(Json(Store(stats::store(&context, store))))
+    Ok(Json(stats::store(&context, store)))
 }
 
 /// Drops a store and all its keys (`STORE DROP`).

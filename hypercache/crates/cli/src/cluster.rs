@@ -6,16 +6,16 @@ mod next_step;
 mod recover;
 mod replicas;
 
-use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use hypercache_api::cluster::{ClusterReport, ClusterStatus, Migration, Node};
+use hypercache_api::members::MemberState;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
 
 use crate::http::{AuthFlags, Client, Endpoint};
-use crate::json::{list, text};
+use crate::json::{Reply, printable};
 use crate::{http, positive_duration, process};
 
 const PATH: &str = "/api/cluster";
@@ -130,12 +130,12 @@ fn of_node(node: &str) -> String {
     format!("{PATH}/nodes/{}", utf8_percent_encode(node, NON_ALPHANUMERIC))
 }
 
-fn drain(node: &str, connection: &Connection) -> Result<Value, String> {
+fn drain(node: &str, connection: &Connection) -> Result<Reply, String> {
     connection.ask("POST", &format!("{}/drain", of_node(node)))
 }
 
-fn is_up(status: &Value, name: &str) -> bool {
-    list(&status["nodes"]).iter().any(|node| node["name"] == name && node["standing"] == "up")
+fn is_up(status: &ClusterStatus, name: &str) -> bool {
+    status.nodes.iter().any(|node| node.name == name && node.standing == "up")
 }
 
 pub fn cluster(task: &Task) -> ExitCode {
@@ -158,18 +158,36 @@ pub fn cluster(task: &Task) -> ExitCode {
     process::exit_code(done)
 }
 
-fn print_status(connection: &Connection, json: bool) -> Result<ExitCode, String> {
-    let status = connection.ask("GET", PATH)?;
-    print!("{}", if json { format!("{status:#}\n") } else { table(&status) });
-    if !json {
-        let access = next_step::Access { url: connection.url.as_deref(), flags: connection.auth.given() };
-        next_step::lines(&status, &access).iter().for_each(|line| println!("{line}"));
-    }
-    Ok(if status["state"] == "ok" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+fn status_in(ClusterReport { enabled, node, status }: ClusterReport) -> Result<ClusterStatus, String> {
+    let standalone = format!("{} is standalone (cluster.enabled is false)", printable(&node));
+    status.ok_or(if enabled { http::UNEXPECTED.to_owned() } else { standalone })
 }
 
-fn print_member(response: Result<Value, String>) -> Result<(), String> {
-    response.map(|member| println!("{}: {}", text(&member["node"]), text(&member["standing"])))
+fn print_status(connection: &Connection, json: bool) -> Result<ExitCode, String> {
+    let reply = connection.ask("GET", PATH)?;
+    let report: ClusterReport = reply.read()?;
+    let node = report.node.clone();
+    let status = status_in(report);
+    match &status {
+        _ if json => println!("{reply}"),
+        Err(reason) => println!("{reason}"),
+        Ok(status) => {
+            let access = next_step::Access { url: connection.url.as_deref(), flags: connection.auth.given() };
+            print(&[table(&node, status), next_step::lines(status, &access)].concat());
+        }
+    }
+    Ok(if status.is_ok_and(|status| status.state == "ok") { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Prints lines that contain a node's text.
+fn print(lines: &[String]) {
+    lines.iter().for_each(|line| println!("{}", printable(line)));
+}
+
+fn print_member(response: Result<Reply, String>) -> Result<(), String> {
+    let MemberState { node, standing } = response?.read()?;
+    print(&[format!("{node}: {standing}")]);
+    Ok(())
 }
 
 fn leave(node: &str, wait: Duration, connection: &Connection) -> Result<(), String> {
@@ -183,19 +201,15 @@ fn leave(node: &str, wait: Duration, connection: &Connection) -> Result<(), Stri
 }
 
 /// How many partitions still move, have a replica that is not in sync, or are led by the node that is `leaving`.
-fn unsettled_partitions(status: &Value, leaving: Option<&str>) -> Option<u64> {
-    let is_leaving = |node: &Value| leaving.is_some_and(|name| *node == name);
-    // The leaving node counts as unsettled while its state is `up`: a restart cancels a drain, and an older node
-    // confirms a drain before `misplaced` reflects it.
-    let mut unsettled = u64::from(leaving.is_some_and(|name| is_up(status, name)));
-    for partition in status["partitions"].as_array()? {
-        let (replicas, in_sync) = (partition["replicas"].as_array()?, partition["in_sync"].as_array()?);
-        let is_settled = replicas.len() as u64 <= partition["replication_factor"].as_u64()?
-            && replicas.iter().all(|node| in_sync.contains(node) || is_leaving(node))
-            && !is_leaving(&partition["leader"]);
-        unsettled += u64::from(!is_settled);
-    }
-    Some(unsettled.max(status["misplaced"].as_u64()?))
+fn unsettled_partitions(status: &ClusterStatus, leaving: Option<&str>) -> usize {
+    let is_leaving = |node: &String| leaving == Some(node);
+    let unsettled = status.partitions.iter().filter(|it| {
+        it.replicas.len() > it.placement.replication_factor
+            || it.replicas.iter().any(|node| !it.in_sync.contains(node) && !is_leaving(node))
+            || it.leader.as_ref().is_some_and(is_leaving)
+    });
+    // The leaving node counts as unsettled while its state is `up`, because a restart cancels a drain.
+    (unsettled.count() + usize::from(leaving.is_some_and(|name| is_up(status, name)))).max(status.misplaced)
 }
 
 impl Connection {
@@ -203,10 +217,7 @@ impl Connection {
     fn until_moved(&self, node: Option<&str>, timeout: Duration) -> Result<(), String> {
         let (began, mut printed, mut was_up, mut warned) = (Instant::now(), Vec::new(), false, None);
         loop {
-            let response = self.ask("GET", PATH)?;
-            if response["enabled"] != true {
-                return Err(table(&response).trim_end().to_owned());
-            }
+            let response = self.status()?;
             // A restart cancels a drain. One reply that shows the node as up may just be stale.
             let returned = node.filter(|name| is_up(&response, name));
             if let Some(name) = returned.filter(|_| was_up) {
@@ -216,7 +227,6 @@ impl Connection {
             }
             was_up = returned.is_some() && !was_up;
             let left = unsettled_partitions(&response, node);
-            let left = left.ok_or("the node did not report how many partitions remain")?;
             let mut progress = replicas::not_in_sync(&response);
             progress.insert(0, format!("{left} partitions to move"));
             let voter = node.filter(|name| left == 0 && leave::needs_vote(&response, name));
@@ -228,18 +238,17 @@ impl Connection {
                 warned = Some(warning);
             }
             if progress != printed {
-                println!("{}", progress.join("\n"));
+                print(&progress);
                 printed = progress;
             }
             // Fail only if no partition is still moving, because a move can free the missing memory.
-            if let (Some(missing @ 1..), Some(0)) =
-                (response["memory_missing_bytes"].as_u64(), response["misplaced"].as_u64())
-            {
+            let missing = response.memory_missing_bytes;
+            if missing > 0 && response.misplaced == 0 {
                 return Err(format!(
                     "some replicas do not fit: the cluster needs {missing} more bytes of memory"
                 ));
             }
-            if left == 0 && voter.is_none() && response["memory_missing_bytes"].as_u64().unwrap_or(0) == 0 {
+            if left == 0 && voter.is_none() && missing == 0 {
                 return Ok(());
             }
             if began.elapsed() >= timeout {
@@ -258,108 +267,98 @@ impl Connection {
         }
     }
 
+    /// A standalone node is an error.
+    pub fn status(&self) -> Result<ClusterStatus, String> {
+        status_in(self.ask("GET", PATH)?.read()?)
+    }
+
     /// Sends a request and returns the JSON body. Any status but 200 is an error.
-    pub fn ask(&self, method: &str, path: &str) -> Result<Value, String> {
+    pub fn ask(&self, method: &str, path: &str) -> Result<Reply, String> {
         match self.fetch(method, path)? {
             (200, value) => Ok(value),
-            (status, problem) => {
-                Err(format!("{path}: the node returned HTTP {status}: {}", text(&problem["detail"])))
+            (status, reply) => {
+                let detail = reply.problem().map_or(http::UNEXPECTED, |problem| problem.detail);
+                Err(format!("{path}: the node returned HTTP {status}: {}", printable(detail)))
             }
         }
     }
 
     /// Sends a request and returns the status and the JSON body. Status 401 is an error.
-    pub fn fetch(&self, method: &str, path: &str) -> Result<(u16, Value), String> {
+    pub fn fetch(&self, method: &str, path: &str) -> Result<(u16, Reply), String> {
         let endpoint = Endpoint::authenticated(self.url.as_deref(), path, &self.auth)?;
         let mut client = Client::new(endpoint, self.timeout)?;
         fetch_json(&mut client, method).map_err(|reason| format!("{}: {reason}", client.url()))
     }
 }
 
-fn fetch_json(client: &mut Client, method: &str) -> Result<(u16, Value), String> {
+fn fetch_json(client: &mut Client, method: &str) -> Result<(u16, Reply), String> {
     let response = client.probe(method)?.map_err(|_| http::UNEXPECTED)?;
     let status = response.status.as_u16();
     if status == 401 {
         return Err(http::UNAUTHORIZED.to_owned());
     }
-    let value = serde_json::from_slice(&response.body_prefix(RESPONSE_BYTES_MAX));
-    Ok((status, value.map_err(|_| http::UNEXPECTED)?))
+    Ok((status, Reply::parse(&response.body_prefix(RESPONSE_BYTES_MAX))?))
 }
 
-/// Formats the cluster status as a table.
-fn table(response: &Value) -> String {
-    if response["enabled"] != true {
-        return format!("{} is standalone (cluster.enabled is false)\n", text(&response["node"]));
-    }
-    let mut page = String::new();
-    let mut line =
-        |line: String| writeln!(page, "{}", line.trim_end()).expect("writing to a String cannot fail");
-    let reason = &response["reason"];
-    let reason = if reason.is_null() { String::new() } else { format!(" ({})", text(reason)) };
-    line(format!("state {}{reason}, reported by {}", text(&response["state"]), text(&response["node"])));
-    let nodes: Vec<[String; 8]> = list(&response["nodes"]).iter().map(|node| row(node, response)).collect();
-    if nodes.is_empty() {
-        let discovered: Vec<String> = list(&response["sighted"]).iter().map(text).collect();
-        line(format!("discovered nodes: {}", discovered.join(", ")));
-        return page;
+/// Formats the status that `node` reports as a table.
+fn table(node: &str, status: &ClusterStatus) -> Vec<String> {
+    let reason = status.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let mut lines = vec![format!("state {}{reason}, reported by {node}", status.state)];
+    if status.nodes.is_empty() {
+        lines.push(format!("discovered nodes: {}", status.sighted.join(", ")).trim_end().to_owned());
+        return lines;
     }
     let titles =
         ["NODE", "STATE", "PARTITIONS", "ROLE", "RESP", "HTTP", "VERSION", "COMMIT"].map(str::to_owned);
-    let widths: [usize; 8] = std::array::from_fn(|column| {
-        nodes.iter().chain([&titles]).map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
-    for row in std::iter::once(&titles).chain(&nodes) {
-        line(row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect());
+    let rows: Vec<_> =
+        [titles].into_iter().chain(status.nodes.iter().map(|node| row(node, status))).collect();
+    let widths: [usize; 8] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    for row in &rows {
+        let line: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
+        lines.push(line.trim_end().to_owned());
     }
-    [replicas::not_in_sync(response), recover::unavailable(response), reshardings(response)]
-        .concat()
-        .into_iter()
-        .for_each(line);
-    page
+    lines.extend(replicas::not_in_sync(status));
+    lines.extend(recover::unavailable(status));
+    lines.extend(status.migrations.iter().map(migration));
+    let cancelled = status.cancelled_migration.iter();
+    lines.extend(
+        cancelled.map(|it| format!("the last migration of {} was cancelled: {}", it.store, it.reason)),
+    );
+    lines
 }
 
-/// One line for each migration, and one for the last that was cancelled.
-fn reshardings(response: &Value) -> Vec<String> {
-    let placement = |placement: &Value| {
-        let sharding = if placement["sharded"] == true { "sharded" } else { "unsharded" };
-        format!("{sharding} with replication factor {}", text(&placement["replication_factor"]))
-    };
-    let describe = |resharding: &Value| {
-        let stores: Vec<String> = list(&resharding["stores"]).iter().map(text).collect();
-        let [state, copied, keys, copied_ranges, ranges] =
-            ["state", "copied_keys", "keys", "copied_ranges", "ranges"].map(|field| text(&resharding[field]));
-        let (stores, target) = (stores.join(", "), placement(&resharding["to"]));
-        format!(
-            "migrating {stores} to {target}: {state}, {copied} of {keys} keys, {copied_ranges} of {ranges} slot ranges"
-        )
-    };
-    let cancelled = Some(&response["cancelled_migration"]).filter(|cancelled| !cancelled.is_null());
-    let cancelled = cancelled.map(|it| {
-        format!("the last migration of {} was cancelled: {}", text(&it["store"]), text(&it["reason"]))
-    });
-    list(&response["migrations"]).iter().map(describe).chain(cancelled).collect()
+fn migration(
+    Migration { stores, to, state, copied_keys, keys, copied_ranges, ranges, .. }: &Migration,
+) -> String {
+    format!(
+        "migrating {} to {} with replication factor {}: {state}, {copied_keys} of {keys} keys, {copied_ranges} of \
+         {ranges} slot ranges",
+        stores.join(", "),
+        if to.sharded { "sharded" } else { "unsharded" },
+        to.replication_factor
+    )
 }
 
-fn row(node: &Value, response: &Value) -> [String; 8] {
+fn row(node: &Node, status: &ClusterStatus) -> [String; 8] {
     // Without a quorum, the map keeps the last state of a node that has failed.
-    let is_stale = response["state"] != "ok" && node["alive"] == false && node["standing"] != "down";
-    let role = match (node["leads"] == true, node["votes"] == true) {
+    let is_stale = status.state != "ok" && !node.alive && node.standing != "down";
+    let role = match (node.leads, node.votes) {
         (true, _) => "leader",
         (false, true) => "voter",
         (false, false) => "follower",
     };
-    let addresses = &node["addresses"];
-    let optional = |value: &Value| if value.is_null() { "-".to_owned() } else { text(value) };
     [
-        text(&node["name"]),
-        if is_stale { "unreachable".to_owned() } else { text(&node["standing"]) },
-        text(&node["partitions"]),
-        role.to_owned(),
-        text(&addresses["resp"]),
-        text(&addresses["http"]),
-        optional(&node["version"]),
-        optional(&node["commit"]),
+        node.name.as_str(),
+        if is_stale { "unreachable" } else { &node.standing },
+        &node.partitions.to_string(),
+        role,
+        &node.addresses.resp,
+        &node.addresses.http,
+        node.version.as_deref().unwrap_or("-"),
+        node.commit.as_deref().unwrap_or("-"),
     ]
+    .map(printable)
 }
 
 #[cfg(test)]
@@ -367,29 +366,38 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::sample::sample;
 
     #[test]
     fn the_status_is_formatted_as_a_table() {
         let node = |name: &str, leads: bool| {
-            json!({ "name": name, "standing": "up", "partitions": 5, "leads": leads, "votes": true,
-                "version": leads.then_some("0.3.0"), "commit": leads.then_some("1a2b3c4"),
+            json!({ "name": name, "standing": "up", "partitions": 5, "leads": leads, "votes": true, "alive": true,
+                "version": leads.then_some("0.3.0\u{1b}"), "commit": leads.then_some("1a2b3c4"),
                 "addresses": { "resp": "127.0.0.1:8080", "http": "127.0.0.1:9080" } })
         };
-        let response = json!({ "enabled": true, "node": "node-1", "state": "fail", "reason": "why\u{1b}",
-            "nodes": [node("node-1", true), node("node-2", false)] });
-        let expected = "state fail (why\u{1b}), reported by node-1\n\
-                        NODE    STATE  PARTITIONS  ROLE    RESP            HTTP            VERSION  COMMIT\n\
-                        node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080  0.3.0    1a2b3c4\n\
-                        node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080  -        -\n";
-        assert_eq!(table(&response), expected.replace('\u{1b}', ""));
-        let mut cut_off = response.clone();
-        cut_off["nodes"][1]["alive"] = false.into();
-        assert!(table(&cut_off).contains("node-2  unreachable  5"));
-        let waiting = json!({ "enabled": true, "node": "a", "state": "fail", "reason": null, "nodes": [], "sighted": ["a", "b"] });
-        assert_eq!(table(&waiting), "state fail, reported by a\ndiscovered nodes: a, b\n");
-        assert_eq!(
-            table(&json!({ "enabled": false, "node": "a" })),
-            "a is standalone (cluster.enabled is false)\n"
+        let mut status: ClusterStatus = sample(
+            json!({ "state": "fail", "reason": "why", "nodes": [node("node-1", true), node("node-2", false)] }),
         );
+        let expected = [
+            "state fail (why), reported by node-1",
+            "NODE    STATE  PARTITIONS  ROLE    RESP            HTTP            VERSION  COMMIT",
+            "node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080  0.3.0    1a2b3c4",
+            "node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080  -        -",
+        ];
+        assert_eq!(table("node-1", &status), expected);
+        status.nodes[1].alive = false;
+        assert!(table("node-1", &status)[3].starts_with("node-2  unreachable  5"));
+        let waiting = sample(json!({ "state": "fail", "sighted": ["a", "b"] }));
+        assert_eq!(table("a", &waiting), ["state fail, reported by a", "discovered nodes: a, b"]);
+    }
+
+    #[test]
+    fn an_unreadable_status_is_not_taken_for_a_standalone_node() {
+        for (enabled, reason) in
+            [(false, "a is standalone (cluster.enabled is false)"), (true, http::UNEXPECTED)]
+        {
+            let report = sample(json!({ "enabled": enabled, "node": "a" }));
+            assert_eq!(status_in(report).err().unwrap(), reason);
+        }
     }
 }

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use hypercache_report_text::format::millis;
-use serde_json::Value;
+use hypercache_report_text::comparison::{self, Comparison};
+use hypercache_report_text::coverage::Coverage;
+use hypercache_report_text::findings::{self, Diagnosis};
+use hypercache_report_text::timeline::Timeline;
 
 use crate::cluster::Connection;
-use crate::json::{list, text};
+use crate::json::{Reply, printable};
 use crate::process;
 use crate::reports::{self, now, with_query};
 
@@ -73,7 +75,7 @@ pub fn diagnose(args: &DiagnoseArgs) -> ExitCode {
 
 impl DiagnoseArgs {
     /// `times` are the start and the end of the period, and then of the baseline.
-    fn ask(&self, path: &str, times: &[Option<&str>]) -> Result<Value, String> {
+    fn ask(&self, path: &str, times: &[Option<&str>]) -> Result<Reply, String> {
         let times = ["since", "until", "baseline", "baseline_until"].into_iter().zip(times.iter().copied());
         self.connection.ask("GET", &with_query(path, times.chain([("node", self.node.as_deref())])))
     }
@@ -84,63 +86,59 @@ impl DiagnoseArgs {
 
     fn print(&self) -> Result<ExitCode, String> {
         let reply = self.ask(if self.compare { COMPARE } else { "/api/diagnose" }, &self.times())?;
-        let is_empty = |field: &str| list(&reply[field]).is_empty();
+        let coverage: Coverage = reply.read()?;
+        let is_complete = coverage.missing().is_empty();
         let (lines, is_healthy) = if self.compare {
-            let is_complete = reply["status"] != "unrecorded" && is_empty("missing_nodes");
+            let report: Comparison = reply.read()?;
+            let is_harmless = report.shifts.first().is_none_or(|worst| !worst.harmful);
             (
-                hypercache_report_text::comparison(&reply, now()),
-                is_complete && reply["shifts"][0]["harmful"] != true,
+                report.lines(now()),
+                is_complete && report.status != comparison::Status::Unrecorded && is_harmless,
             )
         } else if self.since.is_some() {
-            (
-                hypercache_report_text::timeline(&reply, now()),
-                is_empty("findings") && is_empty("missing_nodes") && reply["hidden_findings"] == 0,
-            )
+            let report: Timeline = reply.read()?;
+            (report.lines(now()), is_complete && report.findings.is_empty() && report.hidden_findings == 0)
         } else {
-            (hypercache_report_text::findings(&reply, now()), reply["status"] == "healthy")
+            let report: Diagnosis = reply.read()?;
+            (report.lines(coverage.missing(), now()), report.status == findings::Status::Healthy)
         };
         reports::print(&reply, &lines, self.json)?;
         Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(FINDINGS) })
     }
 
     /// Compares the period of a report with its baseline, and the start of each finding or shift with the time before.
-    fn comparisons(&self, timeline: &Value) -> Result<Vec<Value>, String> {
+    fn comparisons(&self, timeline: &Timeline) -> Result<Vec<Comparison>, String> {
         let mut times = self.times();
         times[0].get_or_insert("24h");
-        let mut comparisons = vec![self.ask(COMPARE, &times)?];
-        let shifts = list(&timeline["changes"]).iter().filter(|it| it["kind"] == "shift");
+        let mut comparisons: Vec<Comparison> = vec![self.ask(COMPARE, &times)?.read()?];
+        let shifts = timeline.changes.iter().filter(|it| it.kind == "shift").map(|it| (it.time, None));
         let mut starts = Vec::<u64>::new();
-        for it in list(&timeline["findings"]).iter().chain(shifts) {
-            let start = millis(&it["started"]).max(millis(&it["time"]));
+        for (start, end) in timeline.findings.iter().map(|it| (it.started, it.ended)).chain(shifts) {
             if starts.len() < COMPARISONS_MAX
                 && starts.iter().all(|known| known.abs_diff(start) > COMPARED_MS / 10)
             {
                 starts.push(start);
                 // A problem is detected a little after it begins, so the compared period starts 10 seconds earlier.
-                let end = it["ended"].as_u64().unwrap_or(u64::MAX).clamp(start, start + COMPARED_MS);
+                let end = end.unwrap_or(u64::MAX).clamp(start, start + COMPARED_MS);
                 let [from, to] = [start.saturating_sub(10_000), end].map(|time| time.to_string());
-                comparisons.push(self.ask(COMPARE, &[Some(&from), Some(&to)])?);
+                comparisons.push(self.ask(COMPARE, &[Some(&from), Some(&to)])?.read()?);
             }
         }
-        comparisons.retain(|it| self.compare || it["status"] == "changed");
+        comparisons.retain(|it| self.compare || it.status == comparison::Status::Changed);
         Ok(comparisons)
     }
 
     fn write_report(&self, file: &Path) -> Result<ExitCode, String> {
-        let timeline =
-            self.ask("/api/diagnose", &[self.since.as_deref().or(Some("24h")), self.until.as_deref()])?;
-        let (from, to) = (report::start(&timeline).to_string(), timeline["to"].to_string());
+        let period = [self.since.as_deref().or(Some("24h")), self.until.as_deref()];
+        let timeline: Timeline = self.ask("/api/diagnose", &period)?.read()?;
+        let [from, to] = [report::start(&timeline), timeline.to].map(|time| time.to_string());
         let history = self.ask("/api/history", &[Some(&from), Some(&to)])?;
-        let present = self.ask("/api/diagnose", &[])?;
-        // An older node has neither this field nor the route.
-        let comparisons = if self.compare || present["shifts"].is_array() {
-            self.comparisons(&timeline)?
-        } else {
-            Vec::new()
-        };
-        let page = report::page(&timeline, &history, &present, &comparisons);
+        let present: Diagnosis = self.ask("/api/diagnose", &[])?.read()?;
+        let comparisons = self.comparisons(&timeline)?;
+        let page =
+            report::page(&timeline, &history.read()?, &history.read()?, &present.forecasts, &comparisons);
         std::fs::write(file, page).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-        println!("{}\nWrote {}.", text(&timeline["summary"]), file.display());
+        println!("{}\nWrote {}.", printable(&timeline.summary), file.display());
         Ok(ExitCode::SUCCESS)
     }
 }

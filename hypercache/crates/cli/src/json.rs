@@ -1,10 +1,38 @@
-//! Reads the JSON of a node leniently, because its fields differ between releases.
+//! Reads the JSON with which a node responds.
 
-pub use hypercache_report_text::format::list;
+use std::fmt;
+
+use hypercache_http::problem::Document;
+use serde::Deserialize;
 use serde_json::Value;
 
-/// A JSON value as text, without control characters that could confuse a terminal.
-pub fn text(value: &Value) -> String {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+use crate::http::UNEXPECTED;
+
+/// The body of a response. It is displayed whole, with any fields that only a newer node knows.
+pub struct Reply(Value);
+
+impl Reply {
+    pub fn parse(body: &[u8]) -> Result<Self, &'static str> {
+        serde_json::from_slice(body).map(Self).map_err(|_| UNEXPECTED)
+    }
+
+    pub fn read<'a, T: Deserialize<'a>>(&'a self) -> Result<T, String> {
+        T::deserialize(&self.0).map_err(|error| format!("{UNEXPECTED} ({})", printable(&error.to_string())))
+    }
+
+    /// None if the body is not an error of a node.
+    pub fn problem(&self) -> Option<Document<'_>> {
+        self.read().ok()
+    }
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:#}", self.0)
+    }
+}
+
+/// A node's text, without control characters that could confuse a terminal.
+pub fn printable(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).collect()
 }

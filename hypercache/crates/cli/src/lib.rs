@@ -15,6 +15,9 @@ mod process;
 mod progress;
 mod redis_server;
 pub mod reports;
+#[path = "../../report-text/src/tests/sample.rs"]
+#[cfg(test)]
+mod sample;
 pub mod top;
 
 use std::ffi::OsString;

@@ -7,11 +7,16 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::{Args, Subcommand};
+use hypercache_report_text::clients::Clients;
+use hypercache_report_text::coverage::{Coverage, MissingNode};
+use hypercache_report_text::prefixes::Prefixes;
+use hypercache_report_text::queues::Queues;
+use hypercache_report_text::why::Life;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use crate::cluster::Connection;
-use crate::json::list;
+use crate::json::Reply;
 use crate::process;
 
 /// The exit status if a report lacks a node, as for `hypercache diagnose`.
@@ -112,31 +117,30 @@ pub fn report(task: &Task) -> ExitCode {
         Task::Why { key, store, source } => {
             let key = key.as_encoded_bytes();
             let path = format!("/api/why/{}", percent_encode(key, NON_ALPHANUMERIC));
-            source.show(&with_query(&path, [("store", store.as_deref())]), |it| {
-                hypercache_report_text::why(key, it, now())
-            })
+            source
+                .show(&with_query(&path, [("store", store.as_deref())]), |it: &Life, _| it.lines(key, now()))
         }
         Task::Prefixes { store, by, rows } => {
             let options = [("store", store.as_deref()), ("by", by.as_deref())];
-            rows.show("/api/prefixes", &options, |report| {
-                hypercache_report_text::prefixes(report, by.as_deref())
-            })
+            rows.show("/api/prefixes", &options, |it: &Prefixes, missing| it.lines(by.as_deref(), missing))
         }
         Task::Queues { store, rows } => {
-            rows.show("/api/queues", &[("store", store.as_deref())], hypercache_report_text::queues)
+            rows.show("/api/queues", &[("store", store.as_deref())], Queues::lines)
         }
-        Task::Clients { by, rows } => rows.show("/api/clients", &[("by", by.as_deref())], |it| {
-            hypercache_report_text::clients(it, by.as_deref())
-        }),
+        Task::Clients { by, rows } => {
+            rows.show("/api/clients", &[("by", by.as_deref())], |it: &Clients, missing| {
+                it.lines(by.as_deref(), missing)
+            })
+        }
     }
 }
 
 impl Rows {
-    fn show(
+    fn show<T: DeserializeOwned>(
         &self,
         path: &str,
         options: &[(&str, Option<&str>)],
-        render: impl Fn(&Value) -> Vec<String>,
+        render: impl Fn(&T, &[MissingNode]) -> Vec<String>,
     ) -> ExitCode {
         let count = self.count.map(|count| count.to_string());
         let own = [("count", count.as_deref()), ("node", self.node.as_deref())];
@@ -145,10 +149,15 @@ impl Rows {
 }
 
 impl Source {
-    fn show(&self, path: &str, render: impl Fn(&Value) -> Vec<String>) -> ExitCode {
-        let outcome = self.connection.ask("GET", path).and_then(|report| {
-            print(&report, &render(&report), self.json)?;
-            Ok(if list(&report["missing_nodes"]).is_empty() { ExitCode::SUCCESS } else { INCOMPLETE.into() })
+    fn show<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        render: impl Fn(&T, &[MissingNode]) -> Vec<String>,
+    ) -> ExitCode {
+        let outcome = self.connection.ask("GET", path).and_then(|reply| {
+            let coverage: Coverage = reply.read()?;
+            print(&reply, &render(&reply.read()?, coverage.missing()), self.json)?;
+            Ok(if coverage.missing().is_empty() { ExitCode::SUCCESS } else { INCOMPLETE.into() })
         });
         outcome.unwrap_or_else(process::fail)
     }
@@ -167,8 +176,8 @@ pub(crate) fn with_query<'a>(
 }
 
 /// Prints a report or its lines. A reader such as `head` may close the pipe early.
-pub(crate) fn print(report: &Value, lines: &[String], as_json: bool) -> Result<(), String> {
-    let page = if as_json { format!("{report:#}") } else { lines.join("\n") };
+pub(crate) fn print(report: &Reply, lines: &[String], as_json: bool) -> Result<(), String> {
+    let page = if as_json { report.to_string() } else { lines.join("\n") };
     match writeln!(std::io::stdout(), "{page}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(format!("cannot print the report: {error}"))

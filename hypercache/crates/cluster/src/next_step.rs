@@ -25,6 +25,7 @@ pub use advisor::{LocalState, Observer};
 use hypercache_protocol::named_enum;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
 
 use crate::capacity::Reports;
 use crate::features::Level;
@@ -69,8 +70,9 @@ impl<'de> Deserialize<'de> for Kind {
 }
 
 /// The next step. The texts are whole sentences.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NextStep {
+    #[schema(value_type = String)]
     pub kind: Kind,
     /// What is wrong.
     pub problem: String,

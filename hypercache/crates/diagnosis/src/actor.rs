@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use hypercache_client::usage::Owner;
+use hypercache_report_text::findings;
 use hypercache_security::authenticator::DEFAULT_USER;
 use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
+use crate::Viewer;
 use crate::history::totals::Labels;
-use crate::{Document, Viewer};
 
 /// A label's value is common to an activity if the value accounts for at least this share of the activity.
 const COMMON_SHARE: f64 = 0.7;
@@ -49,6 +49,11 @@ fn narrow<'a>(parts: &mut Parts<'a>, label: impl Fn(&Labels<'a>) -> &'a str) -> 
     let (value, _) = shares(parts, &label).into_iter().next().filter(|(_, share)| *share >= COMMON_SHARE)?;
     parts.retain(|(labels, _)| label(labels) == value);
     Some(value.to_owned())
+}
+
+/// A label as a report shows it.
+pub(crate) fn known(label: &str) -> Option<String> {
+    (!label.is_empty()).then(|| label.to_owned())
 }
 
 /// A client name without the part that numbers its instances.
@@ -216,9 +221,8 @@ impl Actor {
         if text.is_empty() { "other keys".to_owned() } else { text }
     }
 
-    pub(crate) fn document(&self) -> Document {
-        let names = ["client", "user", "host", "command", "store", "pattern"];
-        let fields = self.labels().map(|text| Field::text(Some(text).filter(|it| !it.is_empty())));
-        Document(names.into_iter().zip(fields).collect())
+    pub(crate) fn report(&self) -> findings::Actor {
+        let [client, user, host, command, store, pattern] = self.labels().map(known);
+        findings::Actor { client, user, host, command, store, pattern }
     }
 }

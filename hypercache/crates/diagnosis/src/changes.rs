@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hypercache_config::human::count;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings;
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_telemetry::{ChangeEvent, ChangeKind};
 use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
-use crate::{Diagnoser, Document};
+use crate::Diagnoser;
 
 /// How long a node reports a change.
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
@@ -43,14 +43,9 @@ impl Change {
         format!("{}{client} at {time}", self.detail)
     }
 
-    pub fn document(&self) -> Document {
-        Document(vec![
-            ("time", Field::Count(self.time)),
-            ("kind", Field::Text(self.kind.name().to_owned())),
-            ("store", Field::text(self.store.as_ref())),
-            ("client", Field::text(self.client.as_ref())),
-            ("detail", Field::Text(self.detail.clone())),
-        ])
+    pub(super) fn report(&self) -> findings::Change {
+        let Self { time, kind, store, client, detail, .. } = self.clone();
+        findings::Change { time, kind: kind.name().to_owned(), store, client, detail }
     }
 
     /// Whether two nodes report the same change, or a client has repeated it at once.

@@ -21,7 +21,7 @@ use hypercache_telemetry::events::rules::{RuleApplied, RuleDeleted, RuleExpired,
 use hypercache_telemetry::{Event, nanoseconds};
 use parking_lot::Mutex;
 pub use report::Request;
-pub(super) use report::{definition, document, merge, write_metrics};
+pub(super) use report::{definition, merge, row, write_metrics};
 
 use crate::Diagnoser;
 use crate::temporary::{self, ENTRIES_MAX, EditError, Entry, List};

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::{Query, Survey};
+use hypercache_report_text::clients::{Client, Clients, Rates};
 use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
-use crate::{Diagnoser, Document, Report, Viewer};
+use crate::rounding::decimal;
+use crate::{Diagnoser, Report, Viewer};
 
 /// Whether a grouping distinguishes names, users, libraries, hosts and scripts.
 pub(super) type Parts = [bool; 5];
@@ -74,7 +75,9 @@ impl Query for Request {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Self::Reply>, _: &Viewer) -> Document {
+    type Merged = Clients;
+
+    fn report(&self, survey: &Survey<Self::Reply>, _: &Viewer) -> Clients {
         let parts = GROUPINGS[self.grouping].2;
         let mut accounts = merge(survey.replies.iter().flat_map(|(_, accounts)| accounts), parts);
         accounts.retain(|(owner, _)| self.table != Table::Scripts || !owner.script.is_empty());
@@ -83,8 +86,7 @@ impl Report for Request {
         };
         accounts.sort_by_key(|(_, account)| std::cmp::Reverse(time(account)));
         accounts.truncate(self.count.unwrap_or(usize::MAX));
-        let clients = accounts.iter().map(|(owner, account)| document(owner, parts, account));
-        Document(vec![("clients", Field::List(clients.collect()))])
+        Clients { clients: accounts.iter().map(|(owner, account)| row(owner, parts, account)).collect() }
     }
 }
 
@@ -130,29 +132,28 @@ pub(super) fn merge<'a>(
     merged.into_iter().collect()
 }
 
-fn document(owner: &Owner, parts: Parts, account: &Account) -> Document {
+fn row(owner: &Owner, parts: Parts, account: &Account) -> Client {
     let total = |measure: Measure| account.totals[measure as usize];
     let rate = |measure: Measure| account.rates[measure as usize];
-    let recent = [
-        ("commands_per_second", Field::decimal(rate(Measure::Commands), 1)),
-        ("cpu_ratio", Field::decimal(rate(Measure::Execution) / 1e9, 6)),
-        ("bytes_per_second", Field::decimal(rate(Measure::Received) + rate(Measure::Sent), 1)),
-        ("connections_per_second", Field::decimal(rate(Measure::Connections), 1)),
-    ];
-    Document(vec![
-        ("name", Field::text(parts[0].then_some(&owner.name))),
-        ("user", Field::text(parts[1].then_some(&owner.user))),
-        ("library", Field::text(parts[2].then_some(&owner.library))),
-        ("host", Field::text(Some(&owner.host).filter(|host| !host.is_empty()))),
-        ("script", Field::text(parts[4].then_some(&owner.script))),
-        ("address", Field::text(account.address.map(|address| address.to_string()))),
-        ("commands", Field::Count(total(Measure::Commands))),
-        ("cpu_seconds", Field::decimal(total(Measure::Execution) as f64 / 1e9, 6)),
-        ("received_bytes", Field::Count(total(Measure::Received))),
-        ("sent_bytes", Field::Count(total(Measure::Sent))),
-        ("errors", Field::Count(total(Measure::Errors))),
-        ("slow_commands", Field::Count(total(Measure::Slow))),
-        ("connections", Field::Count(total(Measure::Connections))),
-        ("recent", Field::map(recent)),
-    ])
+    Client {
+        name: parts[0].then(|| owner.name.clone()),
+        user: parts[1].then(|| owner.user.clone()),
+        library: parts[2].then(|| owner.library.clone()),
+        host: Some(owner.host.clone()).filter(|host| !host.is_empty()),
+        script: parts[4].then(|| owner.script.clone()),
+        address: account.address.map(|address| address.to_string()),
+        commands: total(Measure::Commands),
+        cpu_seconds: decimal(total(Measure::Execution) as f64 / 1e9, 6),
+        received_bytes: total(Measure::Received),
+        sent_bytes: total(Measure::Sent),
+        errors: total(Measure::Errors),
+        slow_commands: total(Measure::Slow),
+        connections: total(Measure::Connections),
+        recent: Rates {
+            commands_per_second: decimal(rate(Measure::Commands), 1),
+            cpu_ratio: decimal(rate(Measure::Execution) / 1e9, 6),
+            bytes_per_second: decimal(rate(Measure::Received) + rate(Measure::Sent), 1),
+            connections_per_second: decimal(rate(Measure::Connections), 1),
+        },
+    }
 }

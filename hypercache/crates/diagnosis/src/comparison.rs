@@ -14,20 +14,20 @@ use hypercache_client::activity::Measure;
 use hypercache_cluster::survey::{Query, Survey, describe};
 use hypercache_config::human::duration;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::comparison::{self as report, Comparison, Status};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::ChangeKind;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Change;
 use crate::comparison::shift::{Pair, Shift};
-use crate::document::Field;
 use crate::history::entry::Entry;
 use crate::history::journal::Period;
 use crate::history::series::SAMPLING_MS;
 use crate::history::totals::{Frame, Totals, negligible};
 use crate::history::{STEP_MS, entry, period};
 use crate::recording::{DISABLED, timeline};
-use crate::{Diagnoser, Document, Report, Viewer};
+use crate::{Diagnoser, Report, Viewer};
 
 /// The minimum length of a default baseline. Changes made up to this long before a period are also listed with it.
 const MINUTE_MS: u64 = 60_000;
@@ -202,7 +202,9 @@ impl Query for Request {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Reply>, viewer: &Viewer) -> Document {
+    type Merged = Comparison;
+
+    fn report(&self, survey: &Survey<Reply>, viewer: &Viewer) -> Comparison {
         let extended = self.with_incident(survey);
         let (periods, totals) = (&extended.periods, extended.sum(survey));
         let is_before_incident =
@@ -231,12 +233,12 @@ impl Report for Request {
                     duration(resolution as f64 / 1e3)
                 );
             }
-            Field::map([
-                ("from", Field::Count(from)),
-                ("to", Field::Count(to)),
-                ("recorded_seconds", Field::rounded(seconds)),
-                ("resolution_seconds", Field::Count(resolution / 1000)),
-            ])
+            report::Period {
+                from,
+                to,
+                recorded_seconds: seconds.round() as u64,
+                resolution_seconds: resolution / 1000,
+            }
         });
         if !survey.missing.is_empty() {
             summary += &format!(" There was {}, {MOVED}", describe(&survey.missing));
@@ -246,26 +248,21 @@ impl Report for Request {
         let changes: BTreeSet<_> = changes.filter(|it| viewer.sees_change(it)).collect();
         let changes = timeline::merge(&changes.into_iter().collect::<Vec<_>>());
         let latest = &changes[changes.len().saturating_sub(CHANGES_MAX)..];
-        Document(vec![
-            ("status", Field::text(Some(status))),
-            ("summary", Field::Text(summary)),
-            ("period", period),
-            ("baseline", baseline),
-            (
-                "shifts",
-                Field::List(
-                    shifts.iter().enumerate().map(|(at, it)| it.document(&shifts[..at], viewer)).collect(),
-                ),
-            ),
-            ("changes", Field::List(latest.iter().map(Change::document).collect())),
-            ("conclusion", Field::Text(conclusion)),
-            ("before_incident", Field::Flag(is_before_incident)),
-        ])
+        Comparison {
+            status,
+            summary,
+            period,
+            baseline,
+            shifts: shifts.iter().enumerate().map(|(at, it)| it.report(&shifts[..at], viewer)).collect(),
+            changes: latest.iter().map(Change::report).collect(),
+            conclusion,
+            before_incident: is_before_incident,
+        }
     }
 }
 
 /// The status, and the start of the summary.
-fn verdict(pair: Pair<'_>, shifts: &[Shift]) -> (&'static str, String) {
+fn verdict(pair: Pair<'_>, shifts: &[Shift]) -> (Status, String) {
     let which = |holds: fn(&Totals) -> bool| match (holds(pair.before), holds(pair.after)) {
         (true, true) => Some("the period or the baseline"),
         (true, false) => Some("the baseline"),
@@ -273,14 +270,17 @@ fn verdict(pair: Pair<'_>, shifts: &[Shift]) -> (&'static str, String) {
         (false, false) => None,
     };
     if let Some(unrecorded) = which(|it| it.seconds <= 0.0) {
-        return ("unrecorded", format!("Nothing can be compared: there is no history of {unrecorded}."));
+        return (
+            Status::Unrecorded,
+            format!("Nothing can be compared: there is no history of {unrecorded}."),
+        );
     }
     let idle =
         which(|it| it.rate(Measure::Commands) == 0.0).map(|it| format!(" No commands were counted in {it}."));
     let (status, text) = match shifts {
-        [] => ("unchanged", "Nothing changed by more than its noise.".to_owned()),
-        [only] => ("changed", only.headline()),
-        [first, ..] => ("changed", format!("{} totals changed. {}", shifts.len(), first.headline())),
+        [] => (Status::Unchanged, "Nothing changed by more than its noise.".to_owned()),
+        [only] => (Status::Changed, only.headline()),
+        [first, ..] => (Status::Changed, format!("{} totals changed. {}", shifts.len(), first.headline())),
     };
     (status, text + &idle.unwrap_or_default())
 }

@@ -1,19 +1,20 @@
 //! `DIAGNOSE`: what is wrong now, the worst first.
 
 use hypercache_cluster::survey::{Query, Survey};
+use hypercache_report_text::findings::{
+    self as report, Diagnosis, Mute, Notice, Problem, RecentShift, Severity, Status, Symptom,
+};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::shift::Shift;
 use crate::comparison::words;
-use crate::document::Field;
 use crate::evidence::Evidence;
 use crate::history::entry::Headline;
-use crate::mutes::Mute;
 use crate::prefixes::Pattern;
 use crate::remedies::{Advisor, Remedy, in_force};
-use crate::rules::{Culprit, Finding, Severity};
-use crate::{Diagnoser, Document, Report, Viewer, headline, recording, rules};
+use crate::rules::{Culprit, Finding};
+use crate::{Diagnoser, Report, Viewer, headline, recording, rules};
 
 /// The limit on findings of one kind in a reply, so that one kind cannot bury the others.
 const FINDINGS_PER_KIND: usize = 5;
@@ -73,9 +74,15 @@ fn mutes(survey: &Survey<Evidence>) -> &[Mute] {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Evidence>, viewer: &Viewer) -> Document {
+    type Merged = Diagnosis;
+
+    fn report(&self, survey: &Survey<Evidence>, viewer: &Viewer) -> Diagnosis {
         let Evaluation { findings: all, muted, notices, patterns } = evaluate(survey);
-        let status = all.first().map_or("healthy", |worst| worst.severity.word());
+        let status = match all.first().map(|worst| worst.severity) {
+            None => Status::Healthy,
+            Some(Severity::Warning) => Status::Warning,
+            Some(Severity::Critical) => Status::Critical,
+        };
         let (mut listed, mut hidden) = (Vec::<&Finding>::new(), 0);
         for finding in &all {
             let visible: Vec<_> = if is_visible(finding, viewer) {
@@ -92,13 +99,12 @@ impl Report for Request {
         }
         let shifts =
             rules::shifts::recent(&survey.replies).into_iter().flat_map(|(_, recent)| &recent.shifts);
-        let shift = |(since, shift): &(u64, Shift)| {
-            let mut document = shift.document(&[], viewer);
-            // The findings say what is harmful now.
-            document.0.retain(|(name, _)| ["measure", "summary"].contains(name));
-            let headline = words::conclusion(std::slice::from_ref(shift), viewer);
-            document.0.extend([("since", Field::Count(*since)), ("headline", Field::text(headline))]);
-            document
+        // The findings say what is harmful now.
+        let shift = |(since, shift): &(u64, Shift)| RecentShift {
+            measure: shift.measure.name().to_owned(),
+            summary: shift.summary(|it| it.is_visible(viewer)),
+            since: *since,
+            headline: words::conclusion(std::slice::from_ref(shift), viewer).unwrap_or_default(),
         };
         let notices = notices.iter().filter(|it| is_visible(it, viewer)).take(NOTICES_MAX);
         let mutes = mutes(survey).iter().filter(|_| viewer.is_unrestricted());
@@ -107,31 +113,28 @@ impl Report for Request {
         let advisor = viewer.is_unrestricted().then(|| Advisor::new(&survey.replies, &patterns));
         let in_force = advisor.as_ref().map_or(&[][..], |it| &it.rules);
         let holding = in_force.iter().filter(|it| in_force::is_holding(it)).count();
-        Document(vec![
-            ("status", Field::Text(status.to_owned())),
-            ("summary", Field::Text(summary(&all, listed.len(), hidden, muted.len(), holding))),
-            (
-                "findings",
-                Field::List(listed.into_iter().map(|it| document(it, viewer, advisor.as_ref())).collect()),
-            ),
-            ("forecasts", Field::List(rules::forecast::documents(&survey.replies, &patterns, viewer))),
-            ("hidden_findings", Field::Count(hidden as u64)),
-            ("muted_findings", Field::Count(muted.len() as u64)),
-            ("mutes", Field::List(mutes.map(Mute::document).collect())),
-            ("shifts", Field::List(shifts.map(shift).collect())),
-            ("notices", Field::List(notices.map(|it| notice(it, viewer)).collect())),
-            ("rules", Field::List(in_force.iter().map(|it| in_force::document(it, now)).collect())),
-        ])
+        Diagnosis {
+            status,
+            summary: summary(&all, listed.len(), hidden, muted.len(), holding),
+            findings: listed.into_iter().map(|it| describe(it, viewer, advisor.as_ref())).collect(),
+            forecasts: rules::forecast::reports(&survey.replies, &patterns, viewer),
+            hidden_findings: hidden,
+            muted_findings: muted.len(),
+            mutes: mutes.cloned().collect(),
+            shifts: shifts.map(shift).collect(),
+            notices: notices.map(|it| notice(it, viewer)).collect(),
+            rules: in_force.iter().map(|it| in_force::describe(it, now)).collect(),
+        }
     }
 }
 
 impl Diagnoser {
     /// The findings of a node that does not have the cluster's current users, and so must reveal no data. None if the
     /// node knows of nothing that is wrong with the cluster.
-    pub fn cluster_findings(&self, viewer: &Viewer) -> Option<Document> {
+    pub fn cluster_findings(&self, viewer: &Viewer) -> Option<Diagnosis> {
         let replies = vec![(self.sources.recording.node.clone(), self.cluster_evidence())];
         let survey = Survey { replies, missing: Vec::new() };
-        (!evaluate(&survey).findings.is_empty()).then(|| Request {}.document(&survey, viewer))
+        (!evaluate(&survey).findings.is_empty()).then(|| Request {}.report(&survey, viewer))
     }
 }
 
@@ -168,7 +171,7 @@ pub(super) fn counts(counts: &[(usize, &str)]) -> String {
 }
 
 /// The fields that a finding has in common with a symptom.
-fn brief(finding: &Finding, viewer: &Viewer) -> Document {
+fn brief(finding: &Finding, viewer: &Viewer) -> Symptom {
     let channel = finding.channel.as_deref().filter(|channel| viewer.sees_channel(channel));
     let channel = channel.map(printable);
     let mut headline = headline::of(finding, unix_millis()).words(|it| recording::is_visible(it, viewer));
@@ -180,44 +183,43 @@ fn brief(finding: &Finding, viewer: &Viewer) -> Document {
     let keys = finding.pattern.as_ref().filter(|(store, pattern)| viewer.sees_pattern(store, pattern));
     let keys =
         keys.map(|(store, it)| format!(" The keys match {it} in the store {store}.")).unwrap_or_default();
-    Document(vec![
-        ("kind", Field::Text(finding.kind.name().to_owned())),
-        ("severity", Field::Text(finding.severity.word().to_owned())),
-        ("store", Field::text(finding.culprit.store())),
-        ("culprit", Field::Text(finding.culprit.text())),
-        ("evidence", Field::Text(finding.evidence.clone() + &keys + &channel + &pattern)),
-        ("headline", Field::Text(Headline::end(&headline))),
-    ])
+    let problem = Problem {
+        kind: finding.kind.name().to_owned(),
+        severity: finding.severity,
+        store: finding.culprit.store().map(str::to_owned),
+        culprit: finding.culprit.text(),
+        evidence: finding.evidence.clone() + &keys + &channel + &pattern,
+    };
+    Symptom { problem, headline: Headline::end(&headline) }
 }
 
-fn notice(finding: &Finding, viewer: &Viewer) -> Document {
-    let mut document = brief(finding, viewer);
-    document.0.retain(|(name, _)| *name != "severity");
-    document.0.push(("since", finding.since.map_or(Field::Null, Field::Count)));
-    document
+fn notice(finding: &Finding, viewer: &Viewer) -> Notice {
+    let Symptom { problem: Problem { kind, store, culprit, evidence, .. }, headline } =
+        brief(finding, viewer);
+    Notice { kind, store, culprit, evidence, headline, since: finding.since }
 }
 
-fn document(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -> Document {
+fn describe(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -> report::Finding {
     let symptoms = finding.symptoms.iter().filter(|symptom| is_visible(symptom, viewer));
-    let (mut document, actor) = (brief(finding, viewer), headline::actor(finding).visible(viewer));
-    let (remedy, holder) =
-        (advisor.and_then(|it| it.offer(finding)), advisor.and_then(|it| it.holder(finding)));
-    if let Some(holder) = holder {
-        document.append("headline", &in_force::remark(holder, unix_millis()));
+    let Symptom { problem, mut headline } = brief(finding, viewer);
+    let actor = headline::actor(finding).visible(viewer);
+    let remedy = advisor.and_then(|it| it.offer(finding));
+    let holder = advisor.and_then(|it| it.holder(finding));
+    headline.extend(holder.map(|it| format!(" {}", in_force::remark(it, unix_millis()))));
+    report::Finding {
+        problem,
+        headline,
+        action: finding.action.clone(),
+        trace_id: finding.trace_id.clone(),
+        since: finding.since,
+        cause: finding.cause.as_ref().map(|cause| cause.report()),
+        symptoms: symptoms.take(SYMPTOMS_MAX).map(|it| brief(it, viewer)).collect(),
+        actor: (!actor.is_empty()).then(|| actor.report()),
+        series: headline::series(finding, viewer),
+        remedy: remedy.as_ref().and_then(Remedy::line),
+        remedy_details: remedy.as_ref().map(Remedy::report),
+        held_by: holder.map(|it| it.rule.name.clone()),
     }
-    document.0.extend([
-        ("action", Field::Text(finding.action.clone())),
-        ("trace_id", Field::text(finding.trace_id.as_ref())),
-        ("since", finding.since.map_or(Field::Null, Field::Count)),
-        ("cause", finding.cause.as_ref().map_or(Field::Null, |cause| Field::Map(cause.document()))),
-        ("symptoms", Field::List(symptoms.take(SYMPTOMS_MAX).map(|it| brief(it, viewer)).collect())),
-        ("actor", if actor.is_empty() { Field::Null } else { Field::Map(actor.document()) }),
-        ("series", Field::List(headline::series(finding, viewer))),
-        ("remedy", Field::text(remedy.as_ref().and_then(Remedy::line))),
-        ("remedy_details", remedy.map_or(Field::Null, |it| Field::Map(it.document()))),
-        ("held_by", Field::text(holder.map(|it| &it.rule.name))),
-    ]);
-    document
 }
 
 /// A key as text. A key that is not printable UTF-8 is escaped as `redis-cli` does it.

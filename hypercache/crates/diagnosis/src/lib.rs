@@ -1,7 +1,7 @@
 //! Reports costs by key pattern and by client, and the findings of `DIAGNOSE`.
 //!
 //! Each node measures continuously. A request surveys the nodes, merges their replies, and removes what its user may
-//! not see. RESP and HTTP share the result, a `Document`.
+//! not see. RESP and HTTP share the result, whose type is in `report_text`.
 
 pub mod accounting;
 mod actor;
@@ -9,8 +9,7 @@ pub mod changes;
 pub mod client_rules;
 pub mod clients;
 pub mod comparison;
-mod compression;
-mod document;
+pub mod compression;
 mod evidence;
 pub mod findings;
 mod headline;
@@ -27,6 +26,7 @@ pub mod queues;
 pub mod recording;
 mod remedies;
 mod role;
+mod rounding;
 mod rules;
 mod temporary;
 #[cfg(test)]
@@ -37,15 +37,17 @@ pub mod vitals;
 
 use std::sync::{Arc, OnceLock};
 
-pub use document::Document;
 use hypercache_client::Clients;
 use hypercache_client::profiler::Profiler;
 use hypercache_cluster::Cluster;
-use hypercache_cluster::survey::{Query, Responder, Survey};
+use hypercache_cluster::survey::{Missing, Query, Responder, Survey};
 use hypercache_durability::Durability;
+use hypercache_report_text::coverage::MissingNode;
+use hypercache_report_text::findings::Mute;
 use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Telemetry;
 use parking_lot::Mutex;
+use serde::Serialize;
 pub use viewer::Viewer;
 
 use crate::metrics::Series;
@@ -78,7 +80,7 @@ pub struct Diagnoser {
     readings: Mutex<Readings>,
     watch: Mutex<vitals::Watch>,
     probe: OnceLock<Box<dyn vitals::Probe>>,
-    mutes: temporary::List<mutes::Mute>,
+    mutes: temporary::List<Mute>,
     rule_store: client_rules::RuleStore,
     /// Held while the keys of a store are read.
     queues: Mutex<queues::Watches>,
@@ -123,8 +125,15 @@ impl Diagnoser {
     }
 }
 
-/// A request that every node answers, and whose answers merge into one document.
+/// A request that every node answers, and whose answers merge into one report.
 pub trait Report: Query<Source = Diagnoser> {
+    type Merged: Serialize;
+
     /// Merges the answers. The caller adds which nodes are missing.
-    fn document(&self, survey: &Survey<Self::Reply>, viewer: &Viewer) -> Document;
+    fn report(&self, survey: &Survey<Self::Reply>, viewer: &Viewer) -> Self::Merged;
+}
+
+/// The nodes that gave no reply, as reports list them.
+pub fn missing_nodes(missing: &[Missing]) -> Vec<MissingNode> {
+    missing.iter().map(|it| MissingNode { node: it.node.clone(), reason: it.reason.to_string() }).collect()
 }

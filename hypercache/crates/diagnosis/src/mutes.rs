@@ -5,49 +5,24 @@ use std::time::Duration;
 
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::Mute;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::MuteChanged;
-use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
+use crate::Diagnoser;
 use crate::kind::Kind;
 use crate::temporary::{ENTRIES_MAX, EditError, Entry};
-use crate::{Diagnoser, Document};
 
 const CULPRIT_BYTES_MAX: usize = 1100;
 const DURATION_MAX: Duration = Duration::from_secs(366 * 86_400);
 pub const RESTRICTED: &str = "a mute applies to all users, so only a user without restrictions can change it";
-/// The culprit that matches every culprit.
-const ANY: &str = "*";
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mute {
-    pub kind: String,
-    /// The culprit, as `DIAGNOSE` shows it.
-    pub culprit: String,
-    pub until: UnixMillis,
-}
 
 impl Entry for Mute {
     const SETTING: &str = "diagnose-mutes";
 
     fn until(&self) -> UnixMillis {
         self.until
-    }
-}
-
-impl Mute {
-    pub(super) fn covers(&self, kind: &str, culprit: &str) -> bool {
-        self.kind == kind && (self.culprit == culprit || self.culprit == ANY)
-    }
-
-    pub(super) fn document(&self) -> Document {
-        Document(vec![
-            ("kind", Field::Text(self.kind.clone())),
-            ("culprit", Field::Text(self.culprit.clone())),
-            ("until", Field::Count(self.until)),
-        ])
     }
 }
 

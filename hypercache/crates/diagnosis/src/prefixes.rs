@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::prefixes::{self as report, Prefix, Prefixes};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::{
     Estimate, Figure, Figures, OTHER, Rates, Settings, Snapshot, Trend, Trends,
 };
 use hypercache_store::{Store, prefixes};
-use hypercache_telemetry::meters::MISS_REASONS;
 use serde::{Deserialize, Serialize};
 
 use crate::compression::Compression;
-use crate::document::Field;
 use crate::profile::{Profile, Writer, Writes};
 pub use crate::role::Role;
-use crate::{Diagnoser, Document, Report, Viewer, labels};
+use crate::rounding::{decimal, ratio};
+use crate::{Diagnoser, Report, Viewer, labels};
 
 /// What patterns can be sorted by.
 const ORDERS: [(&str, &[Figure]); 9] = [
@@ -170,64 +170,62 @@ impl Pattern {
         }
     }
 
-    fn document(&self) -> Document {
-        let count = |figure| Field::rounded(self.value(figure));
-        let rate = |figure| Field::decimal(self.rates[figure], 1);
+    fn row(&self) -> Prefix {
+        let count = |figure| self.value(figure).round() as u64;
+        let rate = |figure| decimal(self.rates[figure], 1);
+        let error = |figure: Figure| decimal(self.figures[figure].relative_error(), 4);
         let (hits, misses) = (self.value(Figure::Hits), self.figures.misses());
-        let reasons = MISS_REASONS.into_iter().zip(Figure::MISSES.map(count));
-        let recent = [
-            ("reads_per_second", rate(Figure::Reads)),
-            ("writes_per_second", rate(Figure::Writes)),
-            ("evictions_per_second", rate(Figure::Evictions)),
-            ("bytes_per_second", rate(Figure::Bytes)),
-            ("cpu_ratio", Field::decimal(self.rates[Figure::Cpu], 6)),
-            ("hit_ratio", Field::ratio(self.rates[Figure::Hits], self.rates.lookups())),
-        ];
-        let errors = [
-            ("keys", self.figures[Figure::Keys]),
-            ("memory_bytes", self.figures[Figure::Memory]),
-            ("reads", self.figures[Figure::Reads]),
-            ("writes", self.figures[Figure::Writes]),
-            ("hits", self.figures[Figure::Hits]),
-            ("misses", misses),
-            ("evictions", self.figures[Figure::Evictions]),
-            ("transferred_bytes", self.figures[Figure::Bytes]),
-            ("cpu_seconds", self.figures[Figure::Cpu]),
-        ];
-        Document(vec![
-            ("store", Field::Text(self.store.clone())),
-            ("prefix", Field::Text(self.text.clone())),
-            ("keys", count(Figure::Keys)),
-            ("memory_bytes", count(Figure::Memory)),
-            ("no_ttl_ratio", Field::ratio(self.value(Figure::KeysWithoutTtl), self.value(Figure::Keys))),
-            ("reads", count(Figure::Reads)),
-            ("writes", count(Figure::Writes)),
-            ("hits", count(Figure::Hits)),
-            ("misses", Field::rounded(misses.value)),
-            ("hit_ratio", Field::ratio(hits, hits + misses.value)),
-            ("misses_by_reason", Field::map(reasons)),
-            ("evictions", count(Figure::Evictions)),
-            ("transferred_bytes", count(Figure::Bytes)),
-            ("cpu_seconds", Field::decimal(self.value(Figure::Cpu), 6)),
-            ("recent", Field::map(recent)),
-            ("errors", Field::map(errors.map(|(name, it)| (name, Field::decimal(it.relative_error(), 4))))),
-            ("pinned", Field::Flag(self.is_pinned)),
-            ("label", Field::text(self.label.as_ref())),
-            ("role", Field::Text(self.role.word().to_owned())),
-            ("role_pinned", Field::Flag(self.profile.pinned_role.is_some())),
-            ("writers", Field::List(self.profile.writers(Writes::All).into_iter().map(writer).collect())),
-            ("saved_bytes", count(Figure::SavedMemory)),
-            ("estimated_saved_bytes", count(Figure::SavableMemory)),
-        ])
+        Prefix {
+            store: self.store.clone(),
+            prefix: self.text.clone(),
+            keys: count(Figure::Keys),
+            memory_bytes: count(Figure::Memory),
+            no_ttl_ratio: ratio(self.value(Figure::KeysWithoutTtl), self.value(Figure::Keys)),
+            reads: count(Figure::Reads),
+            writes: count(Figure::Writes),
+            hits: count(Figure::Hits),
+            misses: misses.value.round() as u64,
+            hit_ratio: ratio(hits, hits + misses.value),
+            misses_by_reason: Figure::MISSES.map(count).into(),
+            evictions: count(Figure::Evictions),
+            transferred_bytes: count(Figure::Bytes),
+            cpu_seconds: decimal(self.value(Figure::Cpu), 6),
+            recent: report::Rates {
+                reads_per_second: rate(Figure::Reads),
+                writes_per_second: rate(Figure::Writes),
+                evictions_per_second: rate(Figure::Evictions),
+                bytes_per_second: rate(Figure::Bytes),
+                cpu_ratio: decimal(self.rates[Figure::Cpu], 6),
+                hit_ratio: ratio(self.rates[Figure::Hits], self.rates.lookups()),
+            },
+            errors: report::Errors {
+                keys: error(Figure::Keys),
+                memory_bytes: error(Figure::Memory),
+                reads: error(Figure::Reads),
+                writes: error(Figure::Writes),
+                hits: error(Figure::Hits),
+                misses: decimal(misses.relative_error(), 4),
+                evictions: error(Figure::Evictions),
+                transferred_bytes: error(Figure::Bytes),
+                cpu_seconds: error(Figure::Cpu),
+            },
+            pinned: self.is_pinned,
+            label: self.label.clone(),
+            role: self.role.word().to_owned(),
+            role_pinned: self.profile.pinned_role.is_some(),
+            writers: self.profile.writers(Writes::All).into_iter().map(writer).collect(),
+            saved_bytes: count(Figure::SavedMemory),
+            estimated_saved_bytes: count(Figure::SavableMemory),
+        }
     }
 }
 
-fn writer((Writer { name, host, .. }, share): (&Writer, f64)) -> Document {
-    Document(vec![
-        ("client", Field::Text(name.as_ref().unwrap_or(host).clone())),
-        ("host", Field::Text(host.clone())),
-        ("share", Field::decimal(share, 2)),
-    ])
+fn writer((Writer { name, host, .. }, share): (&Writer, f64)) -> report::Writer {
+    report::Writer {
+        client: name.as_ref().unwrap_or(host).clone(),
+        host: host.clone(),
+        share: decimal(share, 2),
+    }
 }
 
 /// One node's patterns.
@@ -284,7 +282,9 @@ impl Query for Request {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Part>, viewer: &Viewer) -> Document {
+    type Merged = Prefixes;
+
+    fn report(&self, survey: &Survey<Part>, viewer: &Viewer) -> Prefixes {
         let parts = || survey.replies.iter().map(|(_, part)| part);
         let patterns_max = parts().map(|part| part.patterns_max).max().unwrap_or(0);
         let mut patterns = bound(merge(parts().flat_map(|part| &part.patterns)), patterns_max);
@@ -298,11 +298,11 @@ impl Report for Request {
         {
             stores.entry(store).or_default().merge(more);
         }
-        Document(vec![
-            ("age_seconds", Field::decimal(parts().map(|part| part.age_seconds).fold(0.0, f64::max), 1)),
-            ("prefixes", Field::List(patterns.iter().map(Pattern::document).collect())),
-            ("compression", Field::List(stores.iter().map(|(store, it)| it.document(store)).collect())),
-        ])
+        Prefixes {
+            age_seconds: decimal(parts().map(|part| part.age_seconds).fold(0.0, f64::max), 1),
+            prefixes: patterns.iter().map(Pattern::row).collect(),
+            compression: stores.iter().map(|(store, it)| it.savings(store)).collect(),
+        }
     }
 }
 

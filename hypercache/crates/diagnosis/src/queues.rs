@@ -19,21 +19,20 @@ use std::time::Instant;
 
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::queues::{Queue, Queues};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Selected, Store};
 pub(super) use metrics::write_metrics;
 use parking_lot::MutexGuard;
 pub(super) use reading::{Visit, describe_client};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 pub(super) use watch::{Fault, Problem, Role};
 
-use crate::document::Field;
 use crate::findings::printable;
 use crate::locks::{LockWatch, StuckLock};
 use crate::queues::reading::Reading;
 use crate::queues::watch::{Related, Watch};
-use crate::{Diagnoser, Document, Report, Viewer, labels};
+use crate::{Diagnoser, Report, Viewer, labels};
 
 /// The problems of each kind in one node's evidence.
 const PROBLEMS_MAX: usize = 64;
@@ -54,54 +53,6 @@ pub struct Request {
     pub store: Option<String>,
     /// The maximum number of queues to return.
     pub count: Option<usize>,
-}
-
-/// One queue.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-pub struct Queue {
-    pub store: String,
-    /// Escaped if it is not printable.
-    pub key: String,
-    /// Its `queue` label in the metrics.
-    pub label: Option<String>,
-    /// `list`, `zset` or `stream`.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// `work`, `delay`, `retry`, `processing` or `failed`.
-    pub role: String,
-    /// The entries that the key holds.
-    pub depth: u64,
-    /// The entries that wait for a consumer: the due ones of a delay queue, or the largest lag of a stream's groups.
-    pub backlog: u64,
-    pub in_per_second: f64,
-    /// For a stream, the rate of its busiest group.
-    pub out_per_second: f64,
-    pub seconds_since_consumed: Option<f64>,
-    /// The address of the client, and its name if it has one.
-    pub last_consumer: Option<String>,
-    /// Connections that are blocked on the key, or have tried to consume in the last 15 seconds.
-    pub consumers: u64,
-    /// The consumer groups of a stream.
-    #[schema(inline)]
-    pub groups: Vec<Group>,
-}
-
-/// A consumer group.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-pub struct Group {
-    pub name: String,
-    /// The entries that it has not read.
-    pub lag: u64,
-    /// The entries that it has read and not acknowledged.
-    pub pending: u64,
-    pub oldest_pending_seconds: Option<f64>,
-    /// Its consumers, including idle ones.
-    pub consumers: u64,
-    pub seconds_since_consumed: Option<f64>,
-    /// A lower bound of the entries that were trimmed before it read them.
-    pub lost: u64,
-    /// The highest delivery count among its first 256 pending entries.
-    pub max_deliveries: u64,
 }
 
 /// A time on both clocks. Durations use `seconds`, which does not jump.
@@ -317,55 +268,17 @@ impl Query for Request {
     }
 }
 
-impl Request {
+impl Report for Request {
+    type Merged = Queues;
+
     /// The queues of all nodes that `viewer` may see, the largest backlog first.
-    pub fn merge(&self, survey: &Survey<<Self as Query>::Reply>, viewer: &Viewer) -> Vec<Queue> {
+    fn report(&self, survey: &Survey<Self::Reply>, viewer: &Viewer) -> Queues {
         let all = survey.replies.iter().flat_map(|(_, queues)| queues);
         let visible = all.filter(|(key, queue)| viewer.sees_key(&queue.store, key));
         // During a handover, two nodes can report one key.
         let unique: BTreeMap<_, _> = visible.map(|(key, queue)| ((&queue.store, key), queue)).collect();
         let mut queues: Vec<_> = unique.into_values().collect();
         queues.sort_by(|a, b| b.backlog.cmp(&a.backlog).then(b.in_per_second.total_cmp(&a.in_per_second)));
-        queues.into_iter().take(self.count.unwrap_or(usize::MAX)).cloned().collect()
-    }
-}
-
-impl Report for Request {
-    fn document(&self, survey: &Survey<Self::Reply>, viewer: &Viewer) -> Document {
-        let queues = self.merge(survey, viewer).into_iter().map(Queue::document);
-        Document(vec![("queues", Field::List(queues.collect()))])
-    }
-}
-
-impl Queue {
-    fn document(self) -> Document {
-        let seconds = |seconds: Option<f64>| seconds.map_or(Field::Null, Field::Number);
-        let groups = self.groups.into_iter().map(|group| {
-            Document(vec![
-                ("name", Field::Text(group.name)),
-                ("lag", Field::Count(group.lag)),
-                ("pending", Field::Count(group.pending)),
-                ("oldest_pending_seconds", seconds(group.oldest_pending_seconds)),
-                ("consumers", Field::Count(group.consumers)),
-                ("seconds_since_consumed", seconds(group.seconds_since_consumed)),
-                ("lost", Field::Count(group.lost)),
-                ("max_deliveries", Field::Count(group.max_deliveries)),
-            ])
-        });
-        Document(vec![
-            ("store", Field::Text(self.store)),
-            ("key", Field::Text(self.key)),
-            ("label", Field::text(self.label)),
-            ("type", Field::Text(self.kind)),
-            ("role", Field::Text(self.role)),
-            ("depth", Field::Count(self.depth)),
-            ("backlog", Field::Count(self.backlog)),
-            ("in_per_second", Field::Number(self.in_per_second)),
-            ("out_per_second", Field::Number(self.out_per_second)),
-            ("seconds_since_consumed", seconds(self.seconds_since_consumed)),
-            ("last_consumer", Field::text(self.last_consumer)),
-            ("consumers", Field::Count(self.consumers)),
-            ("groups", Field::List(groups.collect())),
-        ])
+        Queues { queues: queues.into_iter().take(self.count.unwrap_or(usize::MAX)).cloned().collect() }
     }
 }

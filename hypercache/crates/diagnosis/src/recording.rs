@@ -23,6 +23,7 @@ use hypercache_cluster::survey::Responder;
 use hypercache_config as config;
 use hypercache_config::KeyRedaction;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::Severity;
 use hypercache_store::clock::unix_millis;
 use parking_lot::Mutex;
 pub(super) use signals::export;
@@ -40,7 +41,7 @@ use crate::recording::exchange::{Exchange, Role};
 use crate::recording::sampler::Sampler;
 use crate::recording::signals::Active;
 use crate::recording::trends::Outlook;
-use crate::rules::{Culprit, Finding, Severity};
+use crate::rules::{Culprit, Finding};
 use crate::{Diagnoser, Viewer, changes};
 
 pub(super) const DISABLED: &str = "the history is disabled; set telemetry.history above 0";
@@ -204,6 +205,6 @@ pub(super) fn is_visible(subject: &Subject, viewer: &Viewer) -> bool {
     }
 }
 
-fn severity(is_critical: bool) -> &'static str {
-    if is_critical { Severity::Critical } else { Severity::Warning }.word()
+fn severity(is_critical: bool) -> Severity {
+    if is_critical { Severity::Critical } else { Severity::Warning }
 }

@@ -14,19 +14,19 @@ use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::{self, OfferedRule};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::actor::Actor;
+use crate::client_rules;
 use crate::comparison::rows::sum;
 use crate::comparison::shift::Pair;
-use crate::document::Field;
 use crate::history::applied::Applied;
 use crate::prefixes::Pattern;
 use crate::remedies::approach::Approach;
 use crate::remedies::protection::Protection;
 use crate::rules::past::Past;
 use crate::rules::{Finding, Nodes};
-use crate::{Document, client_rules};
 
 /// How long an offered rule lasts.
 const RULE_HOURS: u64 = 1;
@@ -62,20 +62,20 @@ impl Remedy {
     }
 
     /// The remedy as structured fields, for a program that applies the remedy over HTTP.
-    pub(crate) fn document(&self) -> Document {
+    pub(crate) fn report(&self) -> findings::Remedy {
         let (summary, rule, protection) = match self {
             Self::Rule(rule) => {
-                let mut fields = client_rules::definition(rule);
-                fields.0.push(("seconds", Field::Count(RULE_HOURS * 3600)));
+                let offered =
+                    OfferedRule { definition: client_rules::definition(rule), seconds: RULE_HOURS * 3600 };
                 let effect = match rule.action {
                     Action::Deny => "The client gets errors for these commands.",
                     Action::Rate(_) | Action::Cpu(_) => "The client is delayed, and gets no error.",
                 };
-                (format!("The rule {}. {effect}", in_force::effect(rule)), Field::Map(fields), Field::Null)
+                (format!("The rule {}. {effect}", in_force::effect(rule)), Some(offered), None)
             }
-            Self::Protection(it) => (it.summary(), Field::Null, Field::Map(it.document())),
+            Self::Protection(it) => (it.summary(), None, Some(it.report())),
         };
-        Document(vec![("summary", Field::Text(summary)), ("rule", rule), ("protection", protection)])
+        findings::Remedy { summary, rule, protection }
     }
 }
 

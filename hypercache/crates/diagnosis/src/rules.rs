@@ -29,7 +29,7 @@ mod vitals_tests;
 use hypercache_client::activity::Measure;
 use hypercache_cluster::survey::Survey;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::named_enum;
+use hypercache_report_text::findings::Severity;
 use hypercache_telemetry::ChangeKind;
 
 use crate::actor::Actor;
@@ -40,15 +40,6 @@ use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::rules::past::Past;
 use crate::{headline, prefixes, recording};
-
-named_enum! {
-    #[derive(PartialOrd, Ord)]
-    pub(super) enum Severity as word {
-        Warning = "warning",
-        /// Clients get errors or long delays.
-        Critical = "critical",
-    }
-}
 
 /// What a finding blames. For a pattern or a key, the first field is the name of the store.
 #[derive(Debug, Clone, PartialEq, Eq)]

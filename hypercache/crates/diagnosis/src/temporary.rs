@@ -100,7 +100,7 @@ fn apply<T: Entry>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutes::Mute;
+    use hypercache_report_text::findings::Mute;
 
     fn edit(mutes: &mut Vec<Mute>, culprit: &str, until: Option<u64>, now: u64) -> Result<bool, EditError> {
         let new = until.map(|until| Mute { kind: "hot-key".to_owned(), culprit: culprit.to_owned(), until });

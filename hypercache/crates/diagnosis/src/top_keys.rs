@@ -46,13 +46,17 @@ pub fn candidates(query: &TopKeys, viewer: &Viewer) -> Candidates {
     })
 }
 
-/// Writes the reply to `HOTKEYS TOP`, with the keys that `viewer` may see.
-pub fn write(query: &TopKeys, survey: &mut Survey<Ranking>, viewer: &Viewer, reply: &mut ReplyWriter) {
+/// The keys of all nodes that `viewer` may see.
+pub fn ranking(query: &TopKeys, survey: &mut Survey<Ranking>, viewer: &Viewer) -> Ranking {
     for (_, ranking) in &mut survey.replies {
         ranking.keys.retain(|it| viewer.sees_key(&query.store, &it.key));
     }
-    let merged = merge(query, survey.replies.iter().map(|(_, ranking)| ranking));
-    query.write(&merged, usize::from(!survey.missing.is_empty()), reply);
+    merge(query, survey.replies.iter().map(|(_, ranking)| ranking))
+}
+
+/// Writes the reply to `HOTKEYS TOP`.
+pub fn write(query: &TopKeys, survey: &mut Survey<Ranking>, viewer: &Viewer, reply: &mut ReplyWriter) {
+    query.write(&ranking(query, survey, viewer), usize::from(!survey.missing.is_empty()), reply);
     write_missing(&survey.missing, reply);
 }
 

@@ -50,7 +50,6 @@ pub struct Found {
     #[serde(flatten)]
     value: ValueItem,
     /// The remaining TTL; null if the key does not expire or does not exist.
-    #[schema(required)]
     ttl_seconds: Option<f64>,
 }
 
@@ -66,6 +65,7 @@ pub struct Written {
     key: String,
     stored: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     error: Option<String>,
 }
 

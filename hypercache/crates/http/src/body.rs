@@ -73,8 +73,11 @@ impl<T> FromRequest<Arc<HttpState>> for JsonBody<T> {
     }
 }
 
-impl<T: DeserializeOwned> JsonBody<T> {
-    pub async fn parse(self) -> Result<T, Problem> {
+impl<T> JsonBody<T> {
+    pub async fn parse(self) -> Result<T, Problem>
+    where
+        T: DeserializeOwned,
+    {
         declared_json(&self.headers, self.body, self.limit).await
     }
 

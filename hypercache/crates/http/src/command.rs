@@ -10,13 +10,13 @@ use base64::prelude::BASE64_STANDARD;
 use hypercache_command::Command;
 use hypercache_command::spec::{Flags, NodeCommand, Run};
 use hypercache_openapi::errors::WrongType;
-use hypercache_openapi::untyped::{CommandAnswer, Commands};
 use hypercache_protocol::resp::OwnedArgs;
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_store::Store;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
 
 use crate::batch::ITEMS_MAX;
 use crate::body::JsonBody;
@@ -32,6 +32,25 @@ pub const REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
 #[serde(deny_unknown_fields)]
 struct Binary {
     base64: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[schema(value_type = Vec<Value>)]
+pub struct Commands(Vec<Box<RawValue>>);
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CommandAnswer {
+    Result(Value),
+    Results(Vec<Outcome>),
+}
+
+/// What a command of a pipeline returns.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    Result(Value),
+    Error { code: &'static str, detail: String },
 }
 
 /// Runs a command, or a pipeline of up to 1000.
@@ -53,7 +72,7 @@ struct Binary {
 )]
 pub async fn run(
     context: Context<StoreQuery>,
-    body: JsonBody<Commands<Vec<Box<RawValue>>>>,
+    body: JsonBody<Commands>,
 ) -> Result<Json<CommandAnswer>, Problem> {
     let query = context.query()?;
     let Commands(parts) = body.parse().await?;
@@ -63,17 +82,17 @@ pub async fn run(
     runner.limit_replies(REPLY_BYTES_MAX);
     if !parts.first().is_some_and(|first| first.get().starts_with('[')) {
         let args = arguments(&parts, arguments_max)?;
-        return Ok(Json(CommandAnswer(json!({ "result": one(&context, store, &mut runner, &args).await? }))));
+        return Ok(Json(CommandAnswer::Result(one(&context, store, &mut runner, &args).await?)));
     }
     let commands = pipeline(&parts, arguments_max)?;
     let mut results = Vec::with_capacity(commands.len());
     for args in &commands {
         results.push(match one(&context, store, &mut runner, args).await {
-            Ok(result) => json!({ "result": result }),
-            Err(problem) => json!({ "error": { "code": problem.code, "detail": problem.detail } }),
+            Ok(result) => Outcome::Result(result),
+            Err(Problem { code, detail, .. }) => Outcome::Error { code, detail },
         });
     }
-    Ok(Json(CommandAnswer(json!({ "results": results }))))
+    Ok(Json(CommandAnswer::Results(results)))
 }
 
 async fn one(
@@ -88,7 +107,7 @@ async fn one(
         return Err(Problem::new(StatusCode::FORBIDDEN, "NOT_OVER_HTTP", detail));
     }
     if context.state.cluster.is_some() && command.spec.flags.has(Flags::RANKS_KEYS) {
-        return Ok(top_keys::top(context, store, args).await?.0);
+        return top_keys::reply(context, store, args).await.map(typed);
     }
     runner.run_given(args).await.map(typed)
 }

@@ -2,7 +2,6 @@
 
 use axum::http::StatusCode;
 use hypercache_openapi::errors::{ConditionFailed, WrongType};
-use hypercache_openapi::untyped::AnyJson;
 use hypercache_protocol::resp::frame::Frame;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -65,10 +64,12 @@ pub struct PutQuery {
 pub struct JsonDocument {
     /// The document, if the request has no path.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     #[schema(value_type = Option<Value>)]
     value: Option<Box<RawValue>>,
     /// The values that the path matches.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     #[schema(value_type = Option<Vec<Value>>)]
     matches: Option<Box<RawValue>>,
 }
@@ -84,6 +85,10 @@ pub async fn get(context: Context<PathQuery>) -> KeyResult<JsonDocument> {
     let (value, matches) = if path.is_some() { (None, content) } else { (content, None) };
     Ok(keyed(&key, store, JsonDocument { value, matches }))
 }
+
+/// Any JSON value.
+#[derive(ToSchema)]
+pub struct AnyJson(pub serde_json::Value);
 
 /// Sets a JSON document, or every match of a path.
 #[utoipa::path(put, path = "/api/stores/{store}/json/{key}", responses(WrongType, ConditionFailed))]

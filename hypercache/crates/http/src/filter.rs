@@ -1,15 +1,15 @@
 //! `/api/filter/{store}`: the status of a store's key filter, and membership queries.
 
 use axum::Json;
-use hypercache_openapi::untyped::StoreFilter;
 use hypercache_protocol::resp::frame::Frame;
+use hypercache_report_text::filter::KeyFilter;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::body::JsonBody;
 use crate::context::{Context, NoQuery, check_name};
 use crate::item;
-use crate::item::{KeyName, KeyResult, Object, check_count, keyed};
+use crate::item::{KeyName, KeyResult, check_count, keyed};
 use crate::problem::Problem;
 
 #[derive(Deserialize, ToSchema)]
@@ -20,12 +20,19 @@ pub struct KeysBody {
     keys: Vec<String>,
 }
 
+#[derive(Serialize, ToSchema)]
+pub struct StoreFilter {
+    store: String,
+    #[serde(flatten)]
+    filter: KeyFilter,
+}
+
 /// Returns the statistics of a store's key filter, or 404 with the code `NOFILTER` if it has none.
 #[utoipa::path(get, path = "/api/filter/{store}")]
-pub async fn get(context: Context) -> Result<Json<StoreFilter<Object>>, Problem> {
+pub async fn get(context: Context) -> Result<Json<StoreFilter>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
     let fields = context.runner(store).run(["FILTER", "INFO"]).await?;
-    Ok(Json(StoreFilter(Object::default().with("store", store.name()).with_map(fields)?)))
+    Ok(Json(StoreFilter { store: store.name(), filter: item::report(fields)? }))
 }
 
 #[derive(Serialize, ToSchema)]

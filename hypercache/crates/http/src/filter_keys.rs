@@ -2,7 +2,6 @@
 
 use axum::http::StatusCode;
 use hypercache_openapi::errors::{OutOfMemory, WrongType};
-use hypercache_openapi::untyped::Filter;
 use hypercache_protocol::resp::frame::Frame;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -10,7 +9,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::body::JsonBody;
 use crate::context::{Context, NoQuery};
 use crate::item;
-use crate::item::{FilterItem, Items, KeyResult, Object, bytes, keyed};
+use crate::item::{FilterItem, Items, KeyResult, bytes, keyed};
 use crate::problem::Problem;
 use crate::run::Runner;
 
@@ -45,49 +44,58 @@ impl Kind {
     async fn present(runner: &mut Runner<'_>, key: &[u8]) -> Result<Self, Problem> {
         Self::of(runner, key).await?.ok_or_else(Problem::no_such_key)
     }
+}
 
-    /// Maps the fields of `BF.INFO` or `CF.INFO` to JSON member names.
-    fn fields(self) -> &'static [(&'static str, &'static str)] {
-        match self {
-            Self::Bloom => &[
-                ("Capacity", "capacity"),
-                ("Size", "bytes"),
-                ("Number of filters", "tables"),
-                ("Number of items inserted", "items"),
-                ("Expansion rate", "expansion"),
-            ],
-            Self::Cuckoo => &[
-                ("Size", "bytes"),
-                ("Number of buckets", "buckets"),
-                ("Number of filters", "tables"),
-                ("Number of items inserted", "items"),
-                ("Number of items deleted", "items_deleted"),
-                ("Bucket size", "bucket_size"),
-                ("Expansion rate", "expansion"),
-                ("Max iterations", "iterations_max"),
-            ],
-        }
-    }
+#[derive(Serialize, ToSchema)]
+pub struct Filter {
+    kind: Kind,
+    #[serde(flatten)]
+    info: FilterInfo,
+}
+
+/// The reply to `BF.INFO` or `CF.INFO`.
+#[derive(Serialize, Deserialize, ToSchema)]
+struct FilterInfo {
+    #[serde(alias = "Size")]
+    bytes: u64,
+    #[serde(alias = "Number of filters")]
+    tables: u64,
+    #[serde(alias = "Number of items inserted")]
+    items: u64,
+    /// Null if the filter does not grow.
+    #[serde(alias = "Expansion rate")]
+    expansion: Option<u64>,
+    #[serde(flatten)]
+    layout: Layout,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+enum Layout {
+    Bloom {
+        #[serde(alias = "Capacity")]
+        capacity: u64,
+    },
+    Cuckoo {
+        #[serde(alias = "Number of buckets")]
+        buckets: u64,
+        #[serde(alias = "Number of items deleted")]
+        items_deleted: u64,
+        #[serde(alias = "Bucket size")]
+        bucket_size: u64,
+        #[serde(alias = "Max iterations")]
+        iterations_max: u64,
+    },
 }
 
 /// Returns the kind and size of a Bloom or cuckoo filter.
 #[utoipa::path(get, path = "/api/stores/{store}/filters/{key}", responses(WrongType))]
-pub async fn get(context: Context) -> KeyResult<Filter<Object>> {
+pub async fn get(context: Context) -> KeyResult<Filter> {
     let (key, NoQuery {}, store) = (context.key()?, context.query()?, context.store(None)?);
     let mut runner = context.runner(store);
     let kind = Kind::present(&mut runner, &key).await?;
     let info: &[u8] = if kind == Kind::Bloom { b"BF.INFO" } else { b"CF.INFO" };
-    let Frame::Map(fields) = runner.run([info, &key]).await? else { return Err(item::unexpected()) };
-    let mut answer = Object::default().with("kind", kind);
-    for (name, member) in kind.fields() {
-        let found = fields.iter().find(|(field, _)| bytes(field) == Some(name.as_bytes()));
-        answer = match found {
-            Some((_, Frame::Integer(number))) => answer.with(member, number),
-            Some((_, Frame::Null)) => answer.with(member, ()),
-            _ => return Err(item::unexpected()),
-        };
-    }
-    Ok(keyed(&key, store, Filter(answer)))
+    Ok(keyed(&key, store, Filter { kind, info: item::report(runner.run([info, &key]).await?)? }))
 }
 
 #[derive(Serialize, ToSchema)]

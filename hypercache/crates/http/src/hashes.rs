@@ -2,7 +2,6 @@
 
 use axum::http::{HeaderMap, StatusCode};
 use hypercache_openapi::errors::WrongType;
-use hypercache_openapi::untyped::BareValue;
 use hypercache_protocol::resp::frame::Frame;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -13,6 +12,7 @@ use crate::context::{Context, NoQuery};
 use crate::item::{FieldItem, FieldName, Items, KeyResult, Keyed, ValueItem, bytes, keyed};
 use crate::page::ScanQuery;
 use crate::problem::Problem;
+use crate::strings::BareValue;
 use crate::strings::ValueResponse;
 use crate::{addition, item, page, strings};
 
@@ -29,7 +29,6 @@ pub struct Hash {
     length: i64,
     items: Vec<FieldValue>,
     /// The cursor for the next page; null on the last page.
-    #[schema(required)]
     cursor: Option<String>,
 }
 

@@ -7,12 +7,11 @@ use axum::Json;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use hypercache_openapi::schema::{Schema, merge};
-use hypercache_openapi::untyped::object;
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_store::Store;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::value::{RawValue, to_raw_value};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Number, Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
@@ -43,36 +42,19 @@ pub fn keyed<T>(key: &[u8], store: &Store, members: T) -> Json<Keyed<T>> {
 impl<T: Schema> Schema for Keyed<T> {
     fn named() -> (String, Value) {
         let (name, members) = T::named();
-        let store = object(&[("store", json!({ "type": "string" }))]);
+        let store = object("store", json!({ "type": "string" }));
         (name, merge(merge(store, &KeyName::named().1), &members))
     }
 }
 
-/// A JSON object that preserves the order and the exact text of its members.
-#[derive(Debug, Default)]
-pub struct Object(Vec<(String, Box<RawValue>)>);
-
-impl Object {
-    /// Adds the entries of a map reply.
-    pub fn with_map(self, reply: Frame) -> Result<Self, Problem> {
-        let Frame::Map(entries) = reply else { return Err(unexpected()) };
-        entries.into_iter().try_fold(self, |object, (name, content)| {
-            let name = bytes(&name).and_then(|name| str::from_utf8(name).ok()).ok_or_else(unexpected)?;
-            Ok(object.with(name, typed(content)))
-        })
-    }
-
-    pub fn with(mut self, member: &str, content: impl Serialize) -> Self {
-        let content = to_raw_value(&content).expect("strings, numbers and arrays always serialize");
-        self.0.push((member.to_owned(), content));
-        self
-    }
+/// Reads the report that a command has returned, perhaps on another node.
+pub fn report<T: DeserializeOwned>(reply: Frame) -> Result<T, Problem> {
+    T::deserialize(&typed(reply)).map_err(|_| unexpected())
 }
 
-impl Serialize for Object {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|(member, content)| (member, content)))
-    }
+/// The schema of an object with one member.
+fn object(member: &str, schema: Value) -> Value {
+    json!({ "type": "object", "required": [member], "additionalProperties": false, "properties": { member: schema } })
 }
 
 /// Converts a double to JSON. Non-finite values become the strings `inf`, `-inf` and `nan`.
@@ -104,7 +86,7 @@ macro_rules! item_lists {
         impl Schema for Items<$item> {
             fn named() -> (String, Value) {
                 let items = json!({ "type": "array", "maxItems": ITEMS_MAX, "items": <$item>::named().1 });
-                ($name.to_owned(), object(&[("items", items)]))
+                ($name.to_owned(), object("items", items))
             }
         }
     )+};

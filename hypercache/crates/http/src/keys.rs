@@ -32,7 +32,6 @@ pub struct KeyPage {
     store: String,
     items: Vec<KeyName>,
     /// The cursor for the next page; null on the last page.
-    #[schema(required)]
     cursor: Option<String>,
 }
 
@@ -51,7 +50,6 @@ pub async fn list(context: Context<KeysQuery>) -> Result<Json<KeyPage>, Problem>
 pub struct Key {
     r#type: String,
     /// The remaining TTL; null if the key does not expire.
-    #[schema(required)]
     ttl_seconds: Option<f64>,
 }
 

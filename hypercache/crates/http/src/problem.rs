@@ -6,7 +6,7 @@ use hypercache_command::ReplyError;
 use hypercache_command::error::{Cause, LOADING};
 use hypercache_durability::Uncertain;
 use hypercache_engine::observed::fault;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// What went wrong with a request.
@@ -19,15 +19,15 @@ pub struct Problem {
     pub detail: String,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Problem)]
 pub struct Document<'a> {
-    r#type: &'static str,
+    r#type: &'a str,
     title: &'a str,
     status: u16,
-    detail: &'a str,
+    pub detail: &'a str,
     instance: &'a str,
-    code: &'a str,
+    pub code: &'a str,
     #[schema(pattern = "^[0-9a-f]{32}$")]
     trace_id: &'a str,
 }

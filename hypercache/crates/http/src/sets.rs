@@ -19,7 +19,6 @@ pub struct Set {
     length: i64,
     items: Vec<MemberItem>,
     /// The cursor for the next page; null on the last page.
-    #[schema(required)]
     cursor: Option<String>,
 }
 

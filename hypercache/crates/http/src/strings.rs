@@ -8,7 +8,6 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use hypercache_openapi::errors::{ConditionFailed, WrongType};
-use hypercache_openapi::untyped::BareValue;
 use hypercache_protocol::resp::frame::Frame;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -46,7 +45,6 @@ pub struct PutQuery {
 pub struct Written {
     bytes: usize,
     /// The remaining TTL; null if the key does not expire.
-    #[schema(required)]
     ttl_seconds: Option<f64>,
 }
 
@@ -117,7 +115,6 @@ pub async fn read(runner: &mut Runner<'_>, key: &[u8]) -> Result<Option<(Bytes, 
 #[schema(as = Value)]
 pub struct StringValue {
     /// The remaining TTL; null if the key does not expire.
-    #[schema(required)]
     ttl_seconds: Option<f64>,
     #[serde(flatten)]
     value: ValueItem,
@@ -182,6 +179,11 @@ impl<T> IntoResponse for ValueResponse<T> {
     fn into_response(self) -> Response {
         self.0
     }
+}
+
+#[derive(ToSchema)]
+pub struct BareValue {
+    pub value: serde_json::Value,
 }
 
 /// The value in the body of a `PUT` to a hash field, which takes no TTL.

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use hypercache_cluster::survey::{Query, Scope, Survey, describe};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use hypercache_diagnosis::missing_nodes;
+use hypercache_openapi::schema::{Schema, merge};
+use hypercache_report_text::coverage::Coverage;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::IntoParams;
 
 use crate::HttpState;
@@ -42,10 +45,26 @@ pub async fn ask_one<Q: Query<Source = HttpState>>(
     Ok(ask(state, (query, state), Some(node)).await?.replies.swap_remove(0).1)
 }
 
-/// In a cluster, adds to a response which nodes it covers, and which are missing.
-pub fn add_coverage<R>(state: &HttpState, response: &mut Value, survey: &Survey<R>) {
-    if state.cluster.is_some() {
-        response["nodes"] = survey.replies.iter().map(|(node, _)| node.as_str()).collect();
-        response["missing_nodes"] = json!(survey.missing);
+/// A report, with the nodes that it covers.
+#[derive(Serialize)]
+pub struct Covered<T> {
+    #[serde(flatten)]
+    pub report: T,
+    #[serde(flatten)]
+    pub coverage: Coverage,
+}
+
+impl<T: Schema> Schema for Covered<T> {
+    fn named() -> (String, Value) {
+        let (name, report) = T::named();
+        (name, merge(report, &Coverage::named().1))
     }
+}
+
+pub fn covered<T, R>(report: T, state: &HttpState, survey: &Survey<R>) -> Covered<T> {
+    let coverage = state.cluster.is_some().then(|| Coverage {
+        nodes: Some(survey.replies.iter().map(|(node, _)| node.clone()).collect()),
+        missing_nodes: Some(missing_nodes(&survey.missing)),
+    });
+    Covered { report, coverage: coverage.unwrap_or_default() }
 }

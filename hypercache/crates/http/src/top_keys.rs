@@ -3,31 +3,36 @@
 use hypercache_cluster::survey::Survey;
 use hypercache_command::families::top_keys::{Ranking, TopKeys};
 use hypercache_diagnosis::top_keys;
-use hypercache_protocol::resp::frame::{FrameLimits, decode};
+use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Store;
-use serde_json::Value;
 
 use crate::context::RequestContext;
 use crate::problem::Problem;
-use crate::{command, survey};
+use crate::survey;
 
-/// Runs `HOTKEYS TOP` on the nodes that it covers. Returns its reply as JSON, and each node's part.
-pub async fn top(
+/// Runs `HOTKEYS TOP` on the nodes that it covers. Returns the query, and each node's part.
+pub async fn ask(
     context: &RequestContext,
     selected: &Store,
     args: &OwnedArgs,
-) -> Result<(Value, Survey<Ranking>), Problem> {
+) -> Result<(TopKeys, Survey<Ranking>), Problem> {
     let (state, viewer) = (&context.state, context.viewer());
     let (query, store) = TopKeys::parse(args.view(), &state.registry, selected)?;
     // The local command checks the permissions for this store and counts the request.
     context.runner(store).run(["HOTKEYS", "TOP", "COUNT", "1"]).await?;
     let candidates = top_keys::candidates(&query, &viewer);
-    let mut rankings = survey::ask(state, (candidates, &state.registry), query.node.as_deref()).await?;
+    let rankings = survey::ask(state, (candidates, &state.registry), query.node.as_deref()).await?;
+    Ok((query, rankings))
+}
+
+/// The reply that a RESP client would get.
+pub async fn reply(context: &RequestContext, selected: &Store, args: &OwnedArgs) -> Result<Frame, Problem> {
+    let (query, mut rankings) = ask(context, selected, args).await?;
     let mut reply = ReplyWriter::new(Protocol::Resp3);
-    top_keys::write(&query, &mut rankings, &viewer, &mut reply);
+    top_keys::write(&query, &mut rankings, &context.viewer(), &mut reply);
     match decode(reply.bytes(), &FrameLimits::default()) {
-        Ok(Some((frame, _))) => Ok((command::typed(frame), rankings)),
+        Ok(Some((frame, _))) => Ok(frame),
         _ => Err(Problem::internal("cannot decode a command's reply")),
     }
 }

@@ -7,4 +7,3 @@
 pub mod errors;
 pub mod schema;
 pub mod signature;
-pub mod untyped;

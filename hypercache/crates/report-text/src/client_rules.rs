@@ -1,51 +1,91 @@
 //! `RULE LIST`.
 
-use hypercache_config::human::count;
-use serde_json::Value;
+use hypercache_config::human::{count, counted, span};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
-use crate::format::{counted, join, list, name, number, seconds_as_millis, span, text};
+use crate::coverage::MissingNode;
+use crate::names::{join, name, or_empty};
 use crate::page::Page;
 use crate::table::{Align, Table};
 
-pub fn rules(report: &Value) -> Vec<String> {
-    let rows = list(&report["rules"]);
-    let table = Table::of(rows)
-        .column("RULE", Align::Left, |row| text(&row["name"]))
-        .column("ACTION", Align::Left, action)
-        .column("LEFT", Align::Right, |row| span(seconds_as_millis(&row["seconds_left"])))
-        .figures("CONNECTIONS", "/connections", count)
-        .figures("MATCHED", "/matched", count)
-        .figures_unless_zero("REFUSED", "/refused", count)
-        .figures_unless_zero("DELAYED", "/delayed", count)
-        .figures_unless_zero("OVER LIMIT", "/over_limit", count)
-        .column("CONDITIONS", Align::Left, conditions);
-    let answer = match rows.len() {
-        0 => "No rule is in force.".to_owned(),
-        rules => format!("{} in force.", counted(rules as f64, "rule is", "rules are")),
-    };
-    let mut page = Page::answering(&answer, report);
-    page.section(table.lines());
-    if rows.iter().any(|row| number(&row["over_limit"]) > 0.0) {
-        page.section(vec![
-            "Commands run over a limit because a pipeline is delayed by at most 250 ms.".to_owned(),
-        ]);
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Rules {
+    pub rules: Vec<Rule>,
+}
+
+/// The fields that an offered rule has in common with a rule in force.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Definition {
+    pub name: String,
+    pub user: Option<String>,
+    pub client_name: Option<String>,
+    pub host: Option<String>,
+    pub commands: Vec<String>,
+    pub prefix: Option<String>,
+    /// `deny`, `rate` or `cpu`.
+    pub action: String,
+    /// Commands per second, or percent of one core, on each node.
+    pub limit: Option<f64>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Rule {
+    #[serde(flatten)]
+    pub definition: Definition,
+    pub dry_run: bool,
+    pub since: u64,
+    pub until: u64,
+    pub seconds_left: u64,
+    pub connections: u64,
+    pub matched: u64,
+    pub refused: u64,
+    pub delayed: u64,
+    pub delay_seconds: f64,
+    /// Commands that ran above the limit, because a delay is bounded.
+    pub over_limit: u64,
+}
+
+impl Rules {
+    pub fn lines(&self, missing: &[MissingNode]) -> Vec<String> {
+        let table = Table::of(&self.rules)
+            .column("RULE", Align::Left, |row| row.definition.name.clone())
+            .column("ACTION", Align::Left, action)
+            .column("LEFT", Align::Right, |row| span(row.seconds_left.saturating_mul(1000)))
+            .figures("CONNECTIONS", |row| row.connections as f64, count)
+            .figures("MATCHED", |row| row.matched as f64, count)
+            .figures_unless_zero("REFUSED", |row| row.refused as f64, count)
+            .figures_unless_zero("DELAYED", |row| row.delayed as f64, count)
+            .figures_unless_zero("OVER LIMIT", |row| row.over_limit as f64, count)
+            .column("CONDITIONS", Align::Left, |row| conditions(&row.definition));
+        let answer = match self.rules.len() {
+            0 => "No rule is in force.".to_owned(),
+            rules => format!("{} in force.", counted(rules as f64, "rule is", "rules are")),
+        };
+        let mut page = Page::answering(&answer, missing);
+        page.section(table.lines());
+        if self.rules.iter().any(|row| row.over_limit > 0) {
+            page.section(vec![
+                "Commands run over a limit because a pipeline is delayed by at most 250 ms.".to_owned(),
+            ]);
+        }
+        page.0
     }
-    page.0
 }
 
-fn action(row: &Value) -> String {
-    let limit = row["limit"].as_f64().map(|limit| limit.to_string()).unwrap_or_default();
-    let dry_run = if row["dry_run"] == true { "DRYRUN" } else { "" };
-    join([text(&row["action"]).to_ascii_uppercase(), limit, dry_run.to_owned()], " ")
+fn action(Rule { definition, dry_run, .. }: &Rule) -> String {
+    let limit = definition.limit.map(|limit| limit.to_string()).unwrap_or_default();
+    let dry_run = if *dry_run { "DRYRUN" } else { "" };
+    join([definition.action.to_ascii_uppercase(), limit, dry_run.to_owned()], " ")
 }
 
-fn conditions(row: &Value) -> String {
+fn conditions(rule: &Definition) -> String {
     let options = [
-        ("USER", name(&row["user"])),
-        ("NAME", name(&row["client_name"])),
-        ("HOST", name(&row["host"])),
-        ("COMMANDS", join(list(&row["commands"]).iter().map(text), ",")),
-        ("PREFIX", name(&row["prefix"])),
+        ("USER", name(or_empty(&rule.user))),
+        ("NAME", name(or_empty(&rule.client_name))),
+        ("HOST", name(or_empty(&rule.host))),
+        ("COMMANDS", rule.commands.join(",")),
+        ("PREFIX", name(or_empty(&rule.prefix))),
     ];
     let given = options.into_iter().filter(|(_, value)| !value.is_empty());
     join(given.map(|(option, value)| format!("{option} {value}")), " ")

@@ -1,90 +1,176 @@
 //! `DIAGNOSE COMPARE`.
 
-use hypercache_config::human::{bytes, duration};
-use serde_json::{Value, json};
+use hypercache_config::human::{bytes, duration, period, rate, rounded_percent};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
-use crate::format::{join, list, name, number, percent, period, prefixed, rate, text};
+use crate::findings::{Actor, Change, noun};
+use crate::history::Unit;
+use crate::names::{escape, join, or_empty, prefixed};
 use crate::page::Page;
 use crate::table::{Align, Table};
 use crate::timeline::events;
 
-/// The conclusion, a table of the totals that moved, and the administrative changes.
-pub fn comparison(report: &Value, now: u64) -> Vec<String> {
-    let (mut page, shifts) = (Page::default(), list(&report["shifts"]));
-    match text(&report["conclusion"]) {
-        // An older node draws no conclusion.
-        conclusion if conclusion.is_empty() => page.wrap("", &text(&report["summary"])),
-        conclusion => {
-            page.wrap("", &conclusion);
-            page.wrap("", &caveats(report));
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Comparison {
+    pub status: Status,
+    pub summary: String,
+    pub period: Period,
+    pub baseline: Period,
+    pub shifts: Vec<Shift>,
+    pub changes: Vec<Change>,
+    pub conclusion: String,
+    /// Whether the baseline was moved before an open finding.
+    pub before_incident: bool,
+}
+
+#[derive(PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    Changed,
+    Unchanged,
+    Unrecorded,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Period {
+    pub from: u64,
+    pub to: u64,
+    pub recorded_seconds: u64,
+    pub resolution_seconds: u64,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Shift {
+    pub measure: String,
+    pub summary: String,
+    pub harmful: bool,
+    pub unit: Unit,
+    pub before: f64,
+    pub after: f64,
+    pub noise: f64,
+    pub split: Option<Split>,
+    pub subjects: Vec<Subject>,
+    pub flows: Vec<Flow>,
+    pub hidden_subjects: usize,
+    /// Parts of the difference that do not overlap.
+    pub rows: Vec<Row>,
+    /// The measure of an earlier shift that shows the same change.
+    pub repeats: Option<String>,
+}
+
+/// The shares of a difference in a measure that depends on the amount of traffic. They add up to 1.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+pub struct Split {
+    /// There is more or less traffic.
+    pub volume: f64,
+    /// Traffic has moved between patterns.
+    pub mix: f64,
+    /// The same patterns have another cost per command, or another hit ratio.
+    pub within: f64,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Subject {
+    /// `host`, `client`, `user`, `command`, `pattern`, `store`, `node` or `slot`.
+    pub dimension: String,
+    pub name: Option<String>,
+    #[serde(flatten)]
+    pub part: Part,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Flow {
+    pub host: Option<String>,
+    pub command: Option<String>,
+    pub pattern: Option<String>,
+    #[serde(flatten)]
+    pub part: Part,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Part {
+    pub store: Option<String>,
+    pub before: f64,
+    pub before_max: f64,
+    pub after: f64,
+    pub after_max: f64,
+    pub share: f64,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Row {
+    pub label: String,
+    #[serde(flatten)]
+    pub actor: Actor,
+    pub node: Option<String>,
+    pub before: f64,
+    pub after: f64,
+    pub share: f64,
+}
+
+impl Comparison {
+    /// The conclusion, a table of the totals that moved, and the administrative changes.
+    pub fn lines(&self, now: u64) -> Vec<String> {
+        let mut page = Page::default();
+        page.wrap("", &self.conclusion);
+        page.wrap("", &self.caveats());
+        let incident = self.before_incident.then_some("the incident");
+        page.wrap("Period:   ", &period((self.period.from, self.period.to), None, now));
+        page.wrap("Baseline: ", &period((self.baseline.from, self.baseline.to), incident, now));
+        let rows: Vec<_> = self.shifts.iter().flat_map(|shift| shift.cells(&self.shifts)).collect();
+        let table = Table::of(&rows)
+            .column("TOTAL", Align::Left, |row| row[0].clone())
+            .column("BEFORE", Align::Right, |row| row[1].clone())
+            .column("AFTER", Align::Right, |row| row[2].clone())
+            .column("EXPLAINED BY", Align::Left, |row| row[3].clone());
+        page.section(table.lines());
+        if self.shifts.iter().any(|shift| shift.hidden_subjects > 0) {
+            page.wrap("", "Your ACL rules hide some patterns or stores.");
+        }
+        page.section(events(&self.changes, Vec::new(), now));
+        page.0
+    }
+
+    /// The sentences of the summary that follow its verdict.
+    fn caveats(&self) -> String {
+        let first_shift = self.shifts.first().map_or("", |shift| &shift.summary);
+        let sentences = self.summary.split_inclusive(". ").skip(1);
+        sentences.skip_while(|sentence| first_shift.starts_with(sentence.trim_end())).collect()
+    }
+}
+
+impl Shift {
+    /// One row for each of its explanations.
+    fn cells(&self, all: &[Self]) -> Vec<[String; 4]> {
+        let figure = |amount: f64| match self.unit {
+            Unit::Cores => rounded_percent(amount),
+            Unit::Bytes => bytes(amount),
+            Unit::BytesPerSecond => bytes(amount) + "/s",
+            Unit::SecondsPerSecond => duration(amount) + "/s",
+            _ => rate(amount) + "/s",
+        };
+        let mut explanations = self.explanations(all).into_iter();
+        let total = noun(&self.summary, &self.measure) + if self.harmful { " (harmful)" } else { "" };
+        let first = [total, figure(self.before), figure(self.after), explanations.next().unwrap_or_default()];
+        [first].into_iter().chain(explanations.map(|it| [" ", " ", " ", &it].map(str::to_owned))).collect()
+    }
+
+    fn explanations(&self, all: &[Self]) -> Vec<String> {
+        match all.iter().find(|other| self.repeats.as_ref() == Some(&other.measure)) {
+            Some(earlier) => vec![format!("see {}", noun(&earlier.summary, &earlier.measure))],
+            None => {
+                self.rows.iter().map(|it| format!("{:>5} {}", rounded_percent(it.share), it.label)).collect()
+            }
         }
     }
-    let incident = (report["before_incident"] == true).then_some("the incident");
-    page.wrap("Period:   ", &period(&report["period"], None, now));
-    page.wrap("Baseline: ", &period(&report["baseline"], incident, now));
-    let rows: Vec<_> = shifts.iter().flat_map(|shift| rows(shift, shifts)).collect();
-    let table = Table::of(&rows)
-        .column("TOTAL", Align::Left, |row| text(&row[0]))
-        .column("BEFORE", Align::Right, |row| text(&row[1]))
-        .column("AFTER", Align::Right, |row| text(&row[2]))
-        .column("EXPLAINED BY", Align::Left, |row| text(&row[3]));
-    page.section(table.lines());
-    if shifts.iter().any(|shift| number(&shift["hidden_subjects"]) > 0.0) {
-        page.wrap("", "Your ACL rules hide some patterns or stores.");
+}
+
+impl Flow {
+    /// A command, the keys that it uses and the host that sends it.
+    pub fn describe(&self) -> String {
+        let Self { command, pattern, host, part } = self;
+        let parts = [("", command), ("on ", pattern), ("in store ", &part.store), ("from ", host)];
+        escape(join(parts.map(|(word, text)| prefixed(word, or_empty(text))), " ").as_bytes())
     }
-    page.section(events(report, std::iter::empty(), now));
-    page.0
-}
-
-/// The sentences of the summary that follow its verdict.
-fn caveats(report: &Value) -> String {
-    let (summary, first_shift) = (text(&report["summary"]), text(&report["shifts"][0]["summary"]));
-    let sentences = summary.split_inclusive(". ").skip(1);
-    sentences.skip_while(|sentence| first_shift.starts_with(sentence.trim_end())).collect()
-}
-
-/// The cells of a shift's rows: one row for each of its explanations.
-fn rows(shift: &Value, all: &[Value]) -> Vec<Value> {
-    let figure = |field: &str| match (shift["unit"].as_str(), number(&shift[field])) {
-        (Some("cores"), cores) => percent(cores),
-        (Some("bytes"), amount) => bytes(amount),
-        (Some("bytes_per_second"), amount) => bytes(amount) + "/s",
-        (Some("seconds_per_second"), time) => duration(time) + "/s",
-        (_, amount) => rate(amount) + "/s",
-    };
-    let mut explanations = explanations(shift, all).into_iter();
-    let total = measure(shift) + if shift["harmful"] == true { " (harmful)" } else { "" };
-    let first = json!([total, figure("before"), figure("after"), explanations.next()]);
-    [first].into_iter().chain(explanations.map(|it| json!([" ", " ", " ", it]))).collect()
-}
-
-/// What a shift's summary calls its measure.
-pub(crate) fn measure(shift: &Value) -> String {
-    let summary = text(&shift["summary"]);
-    let end = [" rose ", " fell "].into_iter().filter_map(|verb| summary.find(verb)).min();
-    end.map_or_else(|| text(&shift["measure"]), |end| summary[..end].to_owned())
-}
-
-fn explanations(shift: &Value, all: &[Value]) -> Vec<String> {
-    if let Some(earlier) =
-        all.iter().find(|it| shift["repeats"].is_string() && it["measure"] == shift["repeats"])
-    {
-        return vec![format!("see {}", measure(earlier))];
-    }
-    let explain = |field: &str, describe: fn(&Value) -> String| {
-        let row = |it: &Value| format!("{:>5} {}", percent(number(&it["share"])), describe(it));
-        list(&shift[field]).iter().take(3).map(row).collect()
-    };
-    match (shift["rows"].is_array(), list(&shift["flows"])) {
-        (true, _) => explain("rows", |row| text(&row["label"])),
-        // An older node has no `rows`.
-        (false, []) => explain("subjects", |it| format!("{} {}", text(&it["dimension"]), name(&it["name"]))),
-        (false, _) => explain("flows", describe_flow),
-    }
-}
-
-/// A command, the keys that it uses and the host that sends it.
-pub fn describe_flow(flow: &Value) -> String {
-    let parts = [("", "command"), ("on ", "pattern"), ("in store ", "store"), ("from ", "host")];
-    join(parts.map(|(word, field)| prefixed(word, &text(&flow[field]))), " ")
 }

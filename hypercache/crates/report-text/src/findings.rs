@@ -1,119 +1,299 @@
 //! `DIAGNOSE`.
 
-use serde_json::Value;
+use hypercache_config::human::when;
+use hypercache_protocol::named_enum;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
-use crate::comparison::measure;
-use crate::format::{join, list, prefixed, text, when};
+use crate::client_rules::{Definition, Rule};
+use crate::coverage::MissingNode;
+use crate::names::{escape, join, or_empty, prefixed};
 use crate::page::Page;
 
-/// The current problems, and then the rules in force, the forecasts and the harmless changes.
-pub fn findings(report: &Value, now: u64) -> Vec<String> {
-    let (mut page, findings) = (Page::answering(&status(report), report), list(&report["findings"]));
-    for finding in findings {
-        let since = finding["since"].is_u64().then(|| when(&finding["since"], now));
-        add_finding(&mut page, finding, &prefixed("began ", &since.unwrap_or_default()), now);
-    }
-    let is_finding = |forecast: &Value| {
-        let all = findings.iter().flat_map(|finding| list(&finding["symptoms"]).iter().chain([finding]));
-        all.map(|finding| text(&finding["evidence"])).any(|it| it.starts_with(&text(&forecast["evidence"])))
-    };
-    let mut notes = Page::default();
-    for rule in list(&report["rules"]) {
-        notes.wrap("[rule] ", &text(&rule["headline"]));
-    }
-    for forecast in list(&report["forecasts"]).iter().filter(|forecast| !is_finding(forecast)) {
-        notes
-            .wrap("[forecast] ", &format!("{}: {}", text(&forecast["culprit"]), text(&forecast["evidence"])));
-    }
-    let mut add_change = |change: &Value, sentence: String| {
-        let time = if change["since"].is_u64() { when(&change["since"], now) } else { String::new() };
-        notes.wrap("[change] ", &join([time, sentence], ": "));
-    };
-    for notice in list(&report["notices"]) {
-        add_change(notice, text(&notice["headline"]));
-    }
-    // Totals that moved at the same time are one change. Beside an incident, such changes mostly repeat the incident.
-    let are_one = |left: &Value, right: &Value| !findings.is_empty() || left["since"] == right["since"];
-    for shifts in list(&report["shifts"]).chunk_by(are_one) {
-        // An older node has no headline.
-        let sentence = text(shifts[0].get("headline").unwrap_or(&shifts[0]["summary"]));
-        let others = prefixed(" Also changed: ", &join(shifts[1..].iter().map(measure), ", "));
-        let end = if others.is_empty() { "" } else { "." };
-        add_change(&shifts[0], sentence + &others + end);
-    }
-    page.section(notes.0);
-    page.0
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Diagnosis {
+    pub status: Status,
+    pub summary: String,
+    pub findings: Vec<Finding>,
+    pub forecasts: Vec<Forecast>,
+    pub hidden_findings: usize,
+    pub muted_findings: usize,
+    pub mutes: Vec<Mute>,
+    pub shifts: Vec<RecentShift>,
+    /// What is unusual but does no harm.
+    pub notices: Vec<Notice>,
+    pub rules: Vec<RuleInForce>,
 }
 
-fn status(report: &Value) -> String {
-    let summary = text(&report["summary"]);
-    match report["status"].as_str() {
-        Some("critical") => format!("Critical: {summary}"),
-        Some("warning") => format!("Warning: {summary}"),
-        _ => summary,
+#[derive(PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    Healthy,
+    Warning,
+    Critical,
+}
+
+named_enum! {
+    #[derive(PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+    #[serde(rename_all = "snake_case")]
+    pub enum Severity as word {
+        Warning = "warning",
+        /// Clients get errors or long delays.
+        Critical = "critical",
     }
 }
 
-/// Adds one incident: its headline, its action, and then the details. `time` says when it happened.
-pub(crate) fn add_finding(page: &mut Page, finding: &Value, time: &str, now: u64) {
-    let (headline, title) = (text(&finding["headline"]), kind_and_culprit(finding));
-    page.blank_line();
-    // The findings of an older node have no headline.
-    page.wrap(
-        &format!("[{}] ", text(&finding["severity"])),
-        if headline.is_empty() { &title } else { &headline },
-    );
-    let symptom = |it: &Value| match text(&it["culprit"]) {
-        _ if it["culprit"] == finding["culprit"] => text(&it["kind"]),
-        culprit => format!("{} ({culprit})", text(&it["kind"])),
-    };
-    let (cause, evidence) = (&finding["cause"], text(&finding["evidence"]));
-    // The evidence usually names the cause.
-    let cause = if !evidence.contains(&text(&cause["detail"])) {
-        format!("{}, {}", describe_change(cause), when(&cause["time"], now))
-    } else {
-        String::new()
-    };
-    let title = if headline.is_empty() { String::new() } else { title };
-    page.wrap(&label("Action:"), &text(&finding["action"]));
-    add_remedies(page, finding);
-    for (name, text) in [
-        ("Symptoms:", join(list(&finding["symptoms"]).iter().map(symptom), ", ")),
-        ("Cause:", cause),
-        ("Evidence:", evidence),
-        (if title.is_empty() { "Time:" } else { "Finding:" }, join([title, time.to_owned()], ", ")),
-        ("Trace:", text(&finding["trace_id"])),
-    ] {
-        page.wrap(&label(name), &text);
+/// The fields that all findings and symptoms have.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Problem {
+    pub kind: String,
+    pub severity: Severity,
+    pub store: Option<String>,
+    pub culprit: String,
+    pub evidence: String,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Finding {
+    #[serde(flatten)]
+    pub problem: Problem,
+    /// Who does what, to whom, and since when.
+    pub headline: String,
+    pub action: String,
+    pub trace_id: Option<String>,
+    /// When the problem began, in Unix milliseconds.
+    pub since: Option<u64>,
+    /// The change that explains the finding.
+    pub cause: Option<Change>,
+    pub symptoms: Vec<Symptom>,
+    /// Who causes the problem.
+    pub actor: Option<Actor>,
+    /// The series of `/api/history` that show the cause and the harm.
+    pub series: Vec<SeriesName>,
+    /// A command that can end the problem, quoted for redis-cli.
+    pub remedy: Option<String>,
+    pub remedy_details: Option<Remedy>,
+    /// The client rule that applies to the culprit.
+    pub held_by: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Symptom {
+    #[serde(flatten)]
+    pub problem: Problem,
+    pub headline: String,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Change {
+    pub time: u64,
+    pub kind: String,
+    pub store: Option<String>,
+    pub client: Option<String>,
+    pub detail: String,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Actor {
+    pub client: Option<String>,
+    pub user: Option<String>,
+    pub host: Option<String>,
+    pub command: Option<String>,
+    pub store: Option<String>,
+    pub pattern: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct SeriesName {
+    /// `cause` or `harm`.
+    pub role: String,
+    pub name: String,
+    pub store: Option<String>,
+    pub subject: Option<String>,
+}
+
+/// A remedy as the bodies of the requests that apply and undo it.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Remedy {
+    pub summary: String,
+    pub rule: Option<OfferedRule>,
+    pub protection: Option<Protection>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct OfferedRule {
+    #[serde(flatten)]
+    pub definition: Definition,
+    pub seconds: u64,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Protection {
+    pub store: String,
+    pub prefixes: Vec<String>,
+    pub previous: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Forecast {
+    /// `memory` or `disk`.
+    pub resource: String,
+    pub node: String,
+    pub store: Option<String>,
+    pub culprit: String,
+    pub evidence: String,
+    pub bytes_per_second: f64,
+    pub free_bytes: u64,
+    pub full_at: u64,
+}
+
+/// A cluster stores its mutes in this form.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Mute {
+    pub kind: String,
+    /// The culprit as `DIAGNOSE` shows it, or `*` for every culprit.
+    pub culprit: String,
+    pub until: u64,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RecentShift {
+    pub measure: String,
+    pub summary: String,
+    pub since: u64,
+    pub headline: String,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Notice {
+    pub kind: String,
+    pub store: Option<String>,
+    pub culprit: String,
+    pub evidence: String,
+    pub headline: String,
+    pub since: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RuleInForce {
+    #[serde(flatten)]
+    pub rule: Rule,
+    pub is_holding: bool,
+    pub headline: String,
+}
+
+impl Diagnosis {
+    /// The current problems, and then the rules in force, the forecasts and the harmless changes.
+    pub fn lines(&self, missing: &[MissingNode], now: u64) -> Vec<String> {
+        let status = match self.status {
+            Status::Healthy => "",
+            Status::Warning => "Warning: ",
+            Status::Critical => "Critical: ",
+        };
+        let mut page = Page::answering(&format!("{status}{}", self.summary), missing);
+        self.findings.iter().for_each(|finding| finding.add_to(&mut page, now));
+        let is_finding = |forecast: &Forecast| {
+            let mut all = self.findings.iter().flat_map(|it| it.symptoms().chain([&it.problem]));
+            all.any(|problem| problem.evidence.starts_with(&forecast.evidence))
+        };
+        let mut notes = Page::default();
+        for rule in &self.rules {
+            notes.wrap("[rule] ", &rule.headline);
+        }
+        for forecast in self.forecasts.iter().filter(|forecast| !is_finding(forecast)) {
+            notes.wrap("[forecast] ", &format!("{}: {}", forecast.culprit, forecast.evidence));
+        }
+        let mut add_change = |since: Option<u64>, sentence: String| {
+            let time = since.map(|since| when(since, now)).unwrap_or_default();
+            notes.wrap("[change] ", &join([time, sentence], ": "));
+        };
+        for notice in &self.notices {
+            add_change(notice.since, notice.headline.clone());
+        }
+        // Totals that moved at the same time are one change. Beside an incident, such changes mostly repeat the incident.
+        for shifts in
+            self.shifts.chunk_by(|left, right| !self.findings.is_empty() || left.since == right.since)
+        {
+            let others = join(shifts[1..].iter().map(|it| noun(&it.summary, &it.measure)), ", ");
+            let others = if others.is_empty() { others } else { format!(" Also changed: {others}.") };
+            add_change(Some(shifts[0].since), shifts[0].headline.clone() + &others);
+        }
+        page.section(notes.0);
+        page.0
     }
 }
 
-fn label(name: &str) -> String {
+/// What a shift's summary calls its measure.
+pub(crate) fn noun(summary: &str, measure: &str) -> String {
+    let end = [" rose ", " fell "].into_iter().filter_map(|verb| summary.find(verb)).min();
+    end.map_or(measure, |end| &summary[..end]).to_owned()
+}
+
+impl Finding {
+    fn symptoms(&self) -> impl Iterator<Item = &Problem> {
+        self.symptoms.iter().map(|symptom| &symptom.problem)
+    }
+
+    fn add_to(&self, page: &mut Page, now: u64) {
+        self.problem.add_heading(page, &self.headline, &self.action);
+        if let Some((command, details)) = self.remedy.as_ref().zip(self.remedy_details.as_ref()) {
+            // The command is not wrapped, so that it can be copied.
+            page.line(&(label("Remedy:") + command));
+            page.wrap(&label(""), &details.summary);
+        }
+        self.problem.add_evidence(page, self.symptoms(), self.cause.as_ref(), now);
+        let began = self.since.map(|since| format!(", began {}", when(since, now))).unwrap_or_default();
+        page.wrap(&label("Finding:"), &(self.problem.title() + &began));
+        page.wrap(&label("Trace:"), or_empty(&self.trace_id));
+    }
+}
+
+pub(crate) fn label(name: &str) -> String {
     format!("  {name:<10}")
 }
 
-/// Adds the remedy that a current finding offers, or the remedies that were applied to a past finding.
-fn add_remedies(page: &mut Page, finding: &Value) {
-    if finding["remedy"].is_string() {
-        // The command is not wrapped, so that it can be copied.
-        page.0.push(label("Remedy:") + &text(&finding["remedy"]));
-        page.wrap(&label(""), &text(&finding["remedy_details"]["summary"]));
+impl Problem {
+    /// The kind and the culprit, as `DIAGNOSE MUTE` takes them, and the store.
+    pub fn title(&self) -> String {
+        let store = self.store.as_ref().filter(|store| **store != self.culprit);
+        let store = store.map(|store| format!(" (store {store})")).unwrap_or_default();
+        escape(format!("{}: {}{store}", self.kind, self.culprit).as_bytes())
     }
-    for remedy in list(&finding["remedies"]) {
-        page.wrap(&label("Remedy:"), &text(&remedy["summary"]));
+
+    pub(crate) fn add_heading(&self, page: &mut Page, headline: &str, action: &str) {
+        page.line("");
+        page.wrap(&format!("[{}] ", self.severity.word()), headline);
+        page.wrap(&label("Action:"), action);
+    }
+
+    pub(crate) fn add_evidence<'a>(
+        &self,
+        page: &mut Page,
+        symptoms: impl Iterator<Item = &'a Self>,
+        cause: Option<&Change>,
+        now: u64,
+    ) {
+        let symptom = |Self { kind, culprit, .. }: &Self| {
+            if *culprit == self.culprit { kind.clone() } else { format!("{kind} ({culprit})") }
+        };
+        page.wrap(&label("Symptoms:"), &join(symptoms.map(symptom), ", "));
+        // The evidence usually names the cause.
+        if let Some(cause) = cause.filter(|cause| !self.evidence.contains(&cause.detail)) {
+            page.wrap(&label("Cause:"), &format!("{}, {}", cause.describe(), when(cause.time, now)));
+        }
+        page.wrap(&label("Evidence:"), &self.evidence);
     }
 }
 
-/// The kind and the culprit of a finding, as `DIAGNOSE MUTE` takes them, and its store.
-pub fn kind_and_culprit(finding: &Value) -> String {
-    let title = format!("{}: {}", text(&finding["kind"]), text(&finding["culprit"]));
-    match text(&finding["store"]) {
-        store if store.is_empty() || finding["store"] == finding["culprit"] => title,
-        store => format!("{title} (store {store})"),
+impl Change {
+    /// What was changed, and by which client.
+    pub fn describe(&self) -> String {
+        escape((self.detail.clone() + &prefixed(" by ", or_empty(&self.client))).as_bytes())
     }
 }
 
-/// What was changed, and by which client.
-pub fn describe_change(change: &Value) -> String {
-    text(&change["detail"]) + &prefixed(" by ", &text(&change["client"]))
+impl Mute {
+    pub fn covers(&self, kind: &str, culprit: &str) -> bool {
+        self.kind == kind && (self.culprit == culprit || self.culprit == "*")
+    }
 }

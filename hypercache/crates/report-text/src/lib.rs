@@ -1,28 +1,25 @@
-//! Renders reports as short lines of text, for the `TEXT` option of the commands and for the CLI.
+//! Declares the reports about the workload and its problems, and renders them as lines of text.
 //!
-//! The input is a report's JSON, as the HTTP API returns it, so the ACL rules have already been applied. The report may
-//! come from an older node, so any field can be missing. The first line is the answer. No line contains a control
-//! character. `now` is the current time in Unix milliseconds.
+//! A report's type gives its JSON, its RESP reply (`resp`) and its OpenAPI schema, in which the comments on its fields
+//! are published. The order of the fields is the order in RESP. Times are Unix milliseconds.
+//!
+//! The methods named `lines` serve the `TEXT` option and the CLI. The first line is the answer, and no line contains a
+//! control character.
 
-mod client_rules;
-mod clients;
-mod comparison;
-mod findings;
-pub mod format;
+pub mod client_rules;
+pub mod clients;
+pub mod comparison;
+pub mod coverage;
+pub mod filter;
+pub mod findings;
+pub mod history;
+mod names;
 mod page;
-mod prefixes;
-mod queues;
+pub mod prefixes;
+pub mod queues;
+pub mod resp;
 mod table;
 #[cfg(test)]
 mod tests;
-mod timeline;
-mod why;
-
-pub use client_rules::rules;
-pub use clients::clients;
-pub use comparison::{comparison, describe_flow};
-pub use findings::{describe_change, findings, kind_and_culprit};
-pub use prefixes::prefixes;
-pub use queues::queues;
-pub use timeline::timeline;
-pub use why::why;
+pub mod timeline;
+pub mod why;

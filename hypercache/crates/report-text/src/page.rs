@@ -1,37 +1,37 @@
 //! Collects the lines of a report, and wraps its sentences.
 
-use serde_json::Value;
 use unicode_width::UnicodeWidthStr as _;
 
-use crate::format::{list, name, text};
+use crate::coverage::MissingNode;
+use crate::names::{escape, name};
 
 /// The line width. A line then fits 80 columns together with the index that `redis-cli` prints.
 const WIDTH: usize = 76;
 
-/// The lines of a report. Its callers read all text through `format`, which escapes it.
+/// The lines of a report. Its methods escape all text.
 #[derive(Debug, Default)]
 pub(crate) struct Page(pub(crate) Vec<String>);
 
 impl Page {
     /// A page that begins with `answer`, and with the nodes that the report leaves out.
-    pub(crate) fn answering(answer: &str, report: &Value) -> Self {
+    pub(crate) fn answering(answer: &str, missing: &[MissingNode]) -> Self {
         let mut page = Self::default();
         page.wrap("", answer);
-        for missing in list(&report["missing_nodes"]) {
-            let (node, reason) = (name(&missing["node"]), text(&missing["reason"]));
-            page.wrap("Incomplete: ", &format!("no reply from {node} ({reason})."));
+        for MissingNode { node, reason } in missing {
+            page.wrap("Incomplete: ", &format!("no reply from {} ({reason}).", name(node)));
         }
         page
     }
 
-    pub(crate) fn blank_line(&mut self) {
-        self.0.push(String::new());
+    /// Adds a line of any length.
+    pub(crate) fn line(&mut self, text: &str) {
+        self.0.push(escape(text.as_bytes()));
     }
 
     /// Adds a blank line and `lines`, if there are any.
     pub(crate) fn section(&mut self, lines: Vec<String>) {
         if !lines.is_empty() {
-            self.blank_line();
+            self.line("");
             self.0.extend(lines);
         }
     }
@@ -41,6 +41,7 @@ impl Page {
         if text.is_empty() {
             return;
         }
+        let text = escape(text.as_bytes());
         let (mut line, words) = (label.to_owned(), Vec::from_iter(text.split(' ')));
         for (at, phrase) in words.chunk_by(|left, right| belong_together(left, right)).enumerate() {
             let phrase = phrase.join(" ");

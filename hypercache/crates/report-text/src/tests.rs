@@ -1,7 +1,20 @@
+mod sample;
+
+use hypercache_protocol::resp::{Protocol, ReplyWriter};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::format::{percent, span};
-use crate::*;
+use crate::client_rules::Rules;
+use crate::clients::Clients;
+use crate::comparison::Comparison;
+use crate::coverage::Coverage;
+use crate::findings::Diagnosis;
+use crate::prefixes::Prefixes;
+use crate::queues::Queues;
+use crate::resp::{Fields, Spelling};
+use crate::tests::sample::sample;
+use crate::timeline::Timeline;
+use crate::why::Life;
 
 /// 2027-01-05 15:33:20 UTC.
 const NOW: u64 = 1_799_163_200_000;
@@ -12,8 +25,36 @@ fn check(lines: &[String], expected: &str) {
     assert!(page == expected.trim_start_matches('\n'), "\n{page}\n");
 }
 
+fn why(key: &[u8], report: &Value, now: u64) -> Vec<String> {
+    sample::<Life>(report.clone()).lines(key, now)
+}
+
+fn findings(report: &Value, now: u64) -> Vec<String> {
+    sample::<Diagnosis>(report.clone()).lines(&[], now)
+}
+
+fn timeline(report: &Value, now: u64) -> Vec<String> {
+    sample::<Timeline>(report.clone()).lines(now)
+}
+
+fn comparison(report: &Value, now: u64) -> Vec<String> {
+    sample::<Comparison>(report.clone()).lines(now)
+}
+
+fn prefixes(report: &Value, by: Option<&str>) -> Vec<String> {
+    sample::<Prefixes>(report.clone()).lines(by, &[])
+}
+
+fn queues(report: &Value) -> Vec<String> {
+    sample::<Queues>(report.clone()).lines(sample::<Coverage>(report.clone()).missing())
+}
+
+fn clients(report: &Value, by: Option<&str>) -> Vec<String> {
+    sample::<Clients>(report.clone()).lines(by, &[])
+}
+
 fn client(name: &str) -> Value {
-    json!({ "via": "resp", "name": name, "address": "10.0.0.7:5000", "user": "default" })
+    json!({ "via": "resp", "client": 7, "name": name, "address": "10.0.0.7:5000", "user": "default" })
 }
 
 fn event(kind: &str, seconds_ago: u64, by: &Value, ttl_ms: Option<u64>) -> Value {
@@ -126,15 +167,6 @@ fn tables() -> Value {
 }
 
 #[test]
-fn durations_and_shares_are_rounded() {
-    let times = [250, 1400, 59_600, 250_000, 299_700, 3_599_990, 7_080_000, 90_000_000, 30 * 86_400_000];
-    let expected = ["250 ms", "1 s", "1 min", "4 min 10 s", "5 min", "1 h", "1 h 58 min", "1 d 1 h", "30 d"];
-    assert_eq!(times.map(span), expected);
-    let shares = [0.0, 0.0002, 0.004, 0.89, 0.996, 0.9999, 1.0];
-    assert_eq!(shares.map(percent), ["0 %", "<0.1 %", "0.4 %", "89 %", "99.6 %", ">99.9 %", "100 %"]);
-}
-
-#[test]
 fn why_begins_with_the_fate_of_the_key() {
     let (web, none) = (client("web"), Value::Null);
     let created = event("created", 300, &web, Some(3_600_000));
@@ -240,16 +272,40 @@ Events:
 }
 
 #[test]
-fn the_reports_of_an_older_node_are_rendered() {
-    let (mut current, mut compared) = (diagnosis(), compared());
-    (current["findings"][0]["headline"], compared["conclusion"]) = (Value::Null, Value::Null);
-    assert_eq!(findings(&current, NOW)[2], "[critical] data-evicted: export:* (store default)");
-    for shift in compared["shifts"].as_array_mut().unwrap() {
-        (shift["rows"], shift["repeats"]) = (Value::Null, Value::Null);
-    }
-    let page = comparison(&compared, NOW).join("\n");
-    for part in ["2 totals changed.", "90 % SET on export:* from 10.0.0.41", "100 % client exporter"] {
+fn a_finding_that_was_recorded_without_a_headline_shows_its_title() {
+    let mut report = diagnosis();
+    report["findings"][0]["headline"] = Value::Null;
+    let page = timeline(&report, NOW).join("\n");
+    for part in ["\n[critical] data-evicted: export:* (store default)\n", "\n  Time:     began 4 min ago"] {
         assert!(page.contains(part), "{part} is not in\n{page}");
+    }
+}
+
+#[test]
+fn resp_has_the_order_and_the_number_forms_of_the_type() {
+    #[derive(Serialize)]
+    struct Inner {
+        z_count: u64,
+        a_ratio: f64,
+    }
+    #[derive(Serialize)]
+    struct Outer {
+        rows: Vec<Inner>,
+        #[serde(flatten)]
+        inner: Inner,
+        others: (bool, Option<u64>, &'static str),
+    }
+    let inner = |z_count, a_ratio| Inner { z_count, a_ratio };
+    let report =
+        Outer { rows: vec![inner(u64::MAX, 0.1)], inner: inner(1, 1.0), others: (true, None, "\"é_") };
+    let expected = "%4 $4 rows *1 %2 $7 z-count :9223372036854775807 $7 a-ratio ,0.1 $7 z-count :1 $7 a-ratio ,1 \
+                    $6 others *3 #t _ $4 \"é_ ";
+    for (spelling, expected) in
+        [(Spelling::Hyphens, expected), (Spelling::Underscores, &expected.replace('-', "_"))]
+    {
+        let mut reply = ReplyWriter::new(Protocol::Resp3);
+        Fields::of(&report).write(spelling, 0, &mut reply);
+        assert_eq!(String::from_utf8_lossy(reply.bytes()).replace("\r\n", " "), expected);
     }
 }
 
@@ -284,7 +340,7 @@ web uses the most CPU: 12 % of a core, at 3.4K commands/s.
 
 CLIENT    USER     LIBRARY    CPU  COMMANDS/S  CPU TIME  ERRORS
 web       app      redis-py  12 %        3.4K    12.5 s       0
-10.0.0.9  default  -            -           -      2 ms       4",
+10.0.0.9  default  -          0 %           0      2 ms       4",
     );
     let partial = json!({ "queues": [], "missing_nodes": [{ "node": "node-2", "reason": "timeout" }] });
     check(&queues(&partial), "No queues found.\nIncomplete: no reply from node-2 (timeout).");
@@ -301,34 +357,45 @@ fn pointers(value: &Value, path: &str) -> Vec<String> {
     nested.chain([path.to_owned()]).collect()
 }
 
-#[test]
-fn no_field_can_inject_a_control_character_or_cause_a_panic() {
-    let unsafe_text = "a\r\n+OK\x1b[2J\u{9b}\u{202e}\u{2028}";
-    let events = [event("deleted", 1, &client("a"), Some(1)), event("created", 2, &client("b"), None)];
-    let keys =
-        ["present", "deleted", "never_seen"].map(|it| key_report(it, &events, &json!({ "by": client("c") })));
-    for original in [diagnosis(), compared(), tables()].into_iter().chain(keys) {
-        for pointer in pointers(&original, "") {
-            for value in [json!(unsafe_text), json!(u64::MAX), Value::Null] {
-                let mut report = original.clone();
-                *report.pointer_mut(&pointer).unwrap() = value;
-                let pages = [
-                    why(unsafe_text.as_bytes(), &report, NOW),
-                    findings(&report, NOW),
-                    timeline(&report, NOW),
-                    comparison(&report, NOW),
-                    prefixes(&report, None),
-                    queues(&report),
-                    clients(&report, None),
-                ];
-                let all = pages.concat().concat();
-                assert!(
-                    !all.contains(|c: char| c.is_control() || "\u{202e}\u{2028}".contains(c)),
-                    "{pointer}"
-                );
-            }
+/// Renders the report with each of its fields replaced by each extreme value that the field's type allows.
+fn check_extremes<T>(fields: Value, lines: impl Fn(&T) -> Vec<String>)
+where
+    T: hypercache_openapi::schema::Schema + Serialize + serde::de::DeserializeOwned,
+{
+    let original = json!(sample::<T>(fields));
+    let mut rendered = 0;
+    for pointer in pointers(&original, "") {
+        for value in [json!(UNSAFE_TEXT), json!(u64::MAX), Value::Null] {
+            let mut report = original.clone();
+            *report.pointer_mut(&pointer).unwrap() = value;
+            let Ok(report) = serde_json::from_value(report) else { continue };
+            let all = lines(&report).concat();
+            assert!(!all.contains(|c: char| c.is_control() || "\u{202e}\u{2028}".contains(c)), "{pointer}");
+            rendered += 1;
         }
     }
+    assert!(rendered > 15, "{rendered}");
+}
+
+const UNSAFE_TEXT: &str = "a\r\n+OK\x1b[2J\u{9b}\u{202e}\u{2028}";
+
+#[test]
+fn no_field_can_inject_a_control_character_or_cause_a_panic() {
+    let events = [event("deleted", 1, &client("a"), Some(1)), event("created", 2, &client("b"), None)];
+    for state in ["present", "deleted", "never_seen"] {
+        let report = key_report(state, &events, &json!({ "by": client("c") }));
+        check_extremes(report, |it: &Life| it.lines(UNSAFE_TEXT.as_bytes(), NOW));
+    }
+    let missing = [sample(json!({ "node": UNSAFE_TEXT, "reason": UNSAFE_TEXT }))];
+    let mut current = diagnosis();
+    current["findings"][0]["remedy_details"] = json!({});
+    check_extremes(current, |it: &Diagnosis| it.lines(&missing, NOW));
+    check_extremes(diagnosis(), |it: &Timeline| it.lines(NOW));
+    check_extremes(compared(), |it: &Comparison| it.lines(NOW));
+    check_extremes(tables(), |it: &Prefixes| it.lines(None, &[]));
+    check_extremes(tables(), |it: &Queues| it.lines(&[]));
+    check_extremes(tables(), |it: &Clients| it.lines(None, &[]));
+    check_extremes(json!({ "rules": [{ "commands": ["get"] }] }), |it: &Rules| it.lines(&[]));
     let answer = |key: &[u8]| why(key, &json!({ "state": "expired" }), NOW).remove(0);
     assert_eq!(answer(b"caf\xc3\xa9\xff\n"), r#""café\xff\n" expired."#);
     let (start, end) = ("a".repeat(22), "b".repeat(22));

@@ -15,7 +15,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub use background::Compressor;
-pub use figures::Figure;
 use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::{Batch, Goal, Pass};
 pub use hypercache_data::keyspace::compression::{Sample, Trial};

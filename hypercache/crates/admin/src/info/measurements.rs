@@ -8,8 +8,9 @@ use hypercache_client::topics::Topic;
 use hypercache_config::memory_limit;
 use hypercache_data::value::number::fixed;
 use hypercache_diagnosis::accounting::{Area, Areas};
+use hypercache_diagnosis::compression::Figures;
+use hypercache_report_text::resp::{Field, Fields};
 use hypercache_security::acl::log::Reason;
-use hypercache_store::compression::Figure;
 use hypercache_system::allocator;
 use hypercache_telemetry::meters::MISS_REASONS;
 use hypercache_telemetry::process;
@@ -145,16 +146,16 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
 fn value_compression(node: &NodeState, page: &mut Page) {
     let mode = node.registry.get(0).map(|store| store.rules().value_compression.word());
     page.line("value_compression", mode.unwrap_or_default());
-    let stats = node.registry.compression_stats();
-    for (name, figure) in stats.figures() {
+    let figures = Figures::of(&node.registry.compression_stats());
+    for (name, field) in Fields::of(&figures).0 {
         page.text.push_str("value_compression_");
-        match figure {
-            Figure::Count(count) => page.line(name, count),
-            Figure::Seconds(seconds) => page.line(name, fixed(seconds, 6)),
-            Figure::Ratio(ratio) => page.line(name, fixed(ratio.unwrap_or(1.0), 2)),
+        match field {
+            Field::Count(count) => page.line(&name, count),
+            Field::Number(seconds) if name.ends_with("_seconds") => page.line(&name, fixed(seconds, 6)),
+            _ => page.line(&name, fixed(figures.ratio.unwrap_or(1.0), 2)),
         }
     }
-    page.line("value_compression_saved_human", human(stats.saved_bytes()));
+    page.line("value_compression_saved_human", human(figures.saved_bytes));
 }
 
 /// Writes a size, followed by its `*_human` field.

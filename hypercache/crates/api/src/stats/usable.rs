@@ -3,7 +3,8 @@
 use hypercache_cluster::ClusterMap;
 use hypercache_cluster::map::Partition;
 use hypercache_store::Registry;
-use serde_json::Value;
+
+use crate::stats::report::Stats;
 
 /// The share of a store that a node holds, given the store's and the node's name.
 pub(super) type Shares<'a> = &'a dyn Fn(&str, &str) -> f64;
@@ -18,68 +19,56 @@ pub(super) fn share(map: &ClusterMap, registry: &Registry, store: &str, node: &s
 
 /// Sets `dataset_bytes` and `usable_bytes` in the sum of these nodes' statistics. The capacity is the size at which
 /// the first node reaches its limit, if the stores grow in their present proportions.
-pub(super) fn set(sum: &mut Value, nodes: &[(&str, &Value)], share: Shares<'_>) {
-    let mut sizes = Vec::new();
-    for store in sum["stores"].as_array_mut().into_iter().flatten() {
-        let name = store["name"].as_str().unwrap_or_default().to_owned();
-        let parts = nodes.iter().filter_map(|(node, stats)| {
-            Some((*node, stats["stores"].as_array()?.iter().find(|it| it["name"] == *name)?))
-        });
-        let size: u64 = parts.clone().map(|(_, part)| led_bytes(part)).sum();
-        store["dataset_bytes"] = size.into();
-        store["usable_bytes"] = capacity(parts.map(|(node, part)| (part, share(&name, node)))).into();
-        sizes.push((name, size));
+pub(super) fn set(sum: &mut Stats, nodes: &[(&str, &Stats)], share: Shares<'_>) {
+    for store in &mut sum.stores {
+        let parts = nodes
+            .iter()
+            .filter_map(|(node, stats)| Some((*node, stats.stores.iter().find(|it| it.name == store.name)?)));
+        store.dataset_bytes = parts.clone().map(|(_, part)| part.leader_bytes).sum();
+        store.usable_bytes = capacity(parts.map(|(node, part)| (part.limit_bytes, share(&store.name, node))));
     }
-    let total: u64 = sizes.iter().map(|(_, size)| size).sum();
+    let total: u64 = sum.stores.iter().map(|store| store.dataset_bytes).sum();
     // An empty cluster is assumed to fill its first store.
     let weight =
         |index: usize, size: u64| if total == 0 { f64::from(index == 0) } else { size as f64 / total as f64 };
     let share_of_all = |node: &str| {
-        sizes.iter().enumerate().map(|(index, (name, size))| weight(index, *size) * share(name, node)).sum()
+        sum.stores
+            .iter()
+            .enumerate()
+            .map(|(index, it)| weight(index, it.dataset_bytes) * share(&it.name, node))
+            .sum()
     };
-    sum["memory"]["dataset_bytes"] = total.into();
-    sum["memory"]["usable_bytes"] =
-        capacity(nodes.iter().map(|(node, stats)| (&stats["memory"], share_of_all(node)))).into();
+    sum.memory.dataset_bytes = total;
+    sum.memory.usable_bytes =
+        capacity(nodes.iter().map(|(node, stats)| (stats.memory.limit_bytes, share_of_all(node))));
 }
 
-/// The memory of the keys that a node leads. An older version does not report it, so it is estimated.
-fn led_bytes(store: &Value) -> u64 {
-    store["leader_bytes"].as_u64().unwrap_or_else(|| {
-        let [bytes, keys, replicas] =
-            ["memory_bytes", "keys", "replica_keys"].map(|name| store[name].as_f64().unwrap_or(0.0));
-        (bytes * keys / (keys + replicas).max(1.0)) as u64
-    })
-}
-
-/// The smallest dataset size at which some node reaches its `limit_bytes`, or 0 if no node has a limit.
-fn capacity<'a>(nodes: impl Iterator<Item = (&'a Value, f64)>) -> u64 {
-    let sizes = nodes.filter_map(|(part, share)| {
-        let limit = part["limit_bytes"].as_f64().filter(|limit| *limit > 0.0 && share > 0.0)?;
-        Some((limit / share).round() as u64)
-    });
-    sizes.min().unwrap_or(0)
+/// The smallest dataset size at which some node reaches its limit, or 0 if no node has a limit. Each node has its limit
+/// and its share.
+fn capacity(nodes: impl Iterator<Item = (u64, f64)>) -> u64 {
+    let limited = nodes.filter(|(limit, share)| *limit > 0 && *share > 0.0);
+    limited.map(|(limit, share)| (limit as f64 / share).round() as u64).min().unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::sample::sample;
 
     /// The size and capacity of a cluster of three nodes with these limits. `a` leads the given bytes of each store.
     fn cluster(limits: [u64; 3], led: [u64; 2], share: Shares<'_>) -> Value {
         let node = |limit: u64, led: [u64; 2]| {
             let store = |name: &str, led: u64| json!({ "name": name, "leader_bytes": led, "limit_bytes": limit / 10 });
-            json!({ "memory": { "limit_bytes": limit }, "stores": [store("one", led[0]), store("two", led[1])] })
+            sample::<Stats>(
+                json!({ "memory": { "limit_bytes": limit }, "stores": [store("one", led[0]), store("two", led[1])] }),
+            )
         };
         let [a, b, c] = [node(limits[0], led), node(limits[1], [0; 2]), node(limits[2], [0; 2])];
         let mut sum = a.clone();
         set(&mut sum, &[("a", &a), ("b", &b), ("c", &c)], share);
-        json!([
-            sum["memory"]["dataset_bytes"],
-            sum["memory"]["usable_bytes"],
-            sum["stores"][1]["usable_bytes"]
-        ])
+        json!([sum.memory.dataset_bytes, sum.memory.usable_bytes, sum.stores[1].usable_bytes])
     }
 
     #[test]
@@ -92,11 +81,5 @@ mod tests {
         assert_eq!(cluster([0; 3], [5, 0], &|_, _| 1.0), json!([5, 0, 0]), "no limit");
         let mixed = |store: &str, _: &str| if store == "one" { 1.0 } else { 1.0 / 3.0 };
         assert_eq!(cluster([320; 3], [10, 30], &mixed), json!([40, 640, 96]), "factors 3 and 1");
-    }
-
-    #[test]
-    fn an_older_node_gets_an_estimate() {
-        assert_eq!(led_bytes(&json!({ "memory_bytes": 900, "keys": 1, "replica_keys": 2 })), 300);
-        assert_eq!(led_bytes(&json!({ "memory_bytes": 0, "keys": 0, "replica_keys": 0 })), 0);
     }
 }

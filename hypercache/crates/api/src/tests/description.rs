@@ -65,6 +65,15 @@ fn assert_matches_schema(value: &Value, schema: &Value, location: &str) {
             &format!("{location}:{name}"),
         );
     }
+    if let Some(choices) = schema["oneOf"].as_array().filter(|_| value.is_object()) {
+        let has_members = |choice: &&Value| {
+            let required = choice["required"].as_array();
+            required.is_some_and(|names| names.iter().all(|name| value.get(name.as_str().unwrap()).is_some()))
+        };
+        let choice =
+            choices.iter().find(has_members).unwrap_or_else(|| panic!("{location}: {value} fits no choice"));
+        return assert_matches_schema(value, choice, location);
+    }
     let may_be_null = schema["type"].as_array().is_some_and(|kinds| kinds.contains(&json!("null")));
     if value.is_null() && may_be_null {
         return;
@@ -174,6 +183,16 @@ async fn store_responses(fixture: &Fixture) -> Vec<(&'static str, Value)> {
         ("HotKeys", "GET", "/api/hotkeys?by=size&store=default&count=3", String::new()),
         ("Store", "GET", "/api/stores/default", String::new()),
         ("StoreFilter", "GET", "/api/filter/default", String::new()),
+        ("Stores", "GET", "/api/stores", String::new()),
+        ("Stats", "GET", "/stats", String::new()),
+        ("Stats", "GET", "/stats?node=node-1", String::new()),
+        ("CacheStats", "GET", "/api/cache/stats", String::new()),
+        ("Health", "GET", "/health", String::new()),
+        ("Probe", "GET", "/health/ready", String::new()),
+        ("ClusterReport", "GET", "/api/cluster", String::new()),
+        ("EntryPoint", "GET", "/api/cache", String::new()),
+        ("CommandAnswer", "POST", "/api/command", r#"[["GET","big"],["NOSUCH"]]"#.to_owned()),
+        ("Comparison", "GET", "/api/diagnose/compare", String::new()),
         ("BulkJobs", "GET", "/api/bulk", String::new()),
         ("Rules", "GET", "/api/rules", String::new()),
         ("Prefixes", "GET", "/api/prefixes", String::new()),

@@ -8,14 +8,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use hypercache_api::admin::BackupReport;
+use hypercache_api::admin::status::PersistenceStatistics;
+use hypercache_api::cluster::{ClusterReport, ClusterStatus};
 use hypercache_persistence::layout;
-use serde_json::Value;
 
 use crate::archive::data_dir::sync;
 use crate::archive::scratch::Scratch;
 use crate::archive::{Result, format, timestamp, verify_data};
 use crate::backup_restore::about;
-use crate::json::list;
+use crate::json::Reply;
 use crate::{backup_restore, http};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:9080";
@@ -84,7 +86,8 @@ impl Create {
     }
 
     fn default_name(&self) -> Result<String> {
-        let has_files = json(&self.request("GET", &self.url[0], STATISTICS)?.1)["kept"] != false;
+        let (status, body) = self.request("GET", &self.url[0], STATISTICS)?;
+        let has_files = status != 200 || Reply::parse(body.as_bytes())?.read::<PersistenceStatistics>()?.kept;
         let tar = if self.gzip { "tar.gz" } else { "tar.zst" };
         Ok(format!("hypercache-{}.{}", timestamp(), if has_files { tar } else { "hcb" }))
     }
@@ -115,27 +118,21 @@ impl Create {
 
     /// The ID of each node's cluster. The files of a cluster are usable only if it is healthy and all its nodes are given.
     fn clusters(&self, has_files: bool) -> Result<Vec<Option<String>>> {
-        let mut statuses = Vec::new();
-        for url in &self.url {
-            // A user who may run SAVE but not INFO can still back up one node.
-            let body =
-                if self.single { self.request("GET", url, CLUSTER)?.1 } else { self.get(url, CLUSTER)? };
-            statuses.push(Some(json(&body)).filter(|status| status["enabled"] == true));
-        }
+        let statuses = self.url.iter().map(|url| self.cluster_status(url)).collect::<Result<Vec<_>>>()?;
         for status in statuses.iter().flatten().filter(|_| has_files && !self.single) {
-            ensure!(status["state"] == "ok", "the cluster is not healthy (see hypercache cluster status)");
-            let here = statuses.iter().flatten().filter(|other| other["cluster"] == status["cluster"]);
-            let found = here.map(|other| other["id"].to_string()).collect::<BTreeSet<_>>().len();
-            let size = list(&status["nodes"]).len();
+            ensure!(status.state == "ok", "the cluster is not healthy (see hypercache cluster status)");
+            let here = statuses.iter().flatten().filter(|other| other.cluster == status.cluster);
+            let found = here.map(|other| other.id).collect::<BTreeSet<_>>().len();
+            let size = status.nodes.len();
             let advice = "start the others and give each with --url, or back up one node with --single";
             ensure!(found == size, "only {found} of the cluster's {size} nodes are running here; {advice}");
         }
-        Ok(statuses.iter().map(|status| Some(status.as_ref()?["cluster"].to_string())).collect())
+        Ok(statuses.into_iter().map(|status| Some(status?.cluster.unwrap_or_default())).collect())
     }
 
     /// A partition that moves while the nodes are copied could be in none of the copies, so the map must not change.
     fn copy_nodes(&self, clusters: &[Option<String>]) -> Result<Vec<NodeCopy>> {
-        let version = |url: &str| -> Result<_> { Ok(json(&self.get(url, CLUSTER)?)["map_version"].as_u64()) };
+        let version = |url: &str| self.cluster_status(url).map(|status| status.map(|it| it.map_version));
         let members = self.url.iter().zip(clusters).filter(|(_, id)| id.is_some());
         let versions =
             || -> Result<BTreeSet<_>> { members.clone().map(|(url, id)| Ok((id, version(url)?))).collect() };
@@ -155,12 +152,15 @@ impl Create {
     fn copy_node(&self, index: usize) -> Result<NodeCopy> {
         let (url, hcb) = (&self.url[index], "an --output that ends in .hcb");
         let (status, body) = self.request("POST", url, "/api/admin/backup")?;
-        let reply = json(&body);
-        ensure!(reply["code"] != "NOTHING_KEPT", "{url} has persistence disabled and no files; use {hcb}");
+        let reply = Reply::parse(body.as_bytes());
+        let is_memory_only =
+            reply.as_ref().ok().and_then(Reply::problem).is_some_and(|it| it.code == "NOTHING_KEPT");
+        ensure!(!is_memory_only, "{url} has persistence disabled and no files; use {hcb}");
         ensure!(status == 200, "{url}/api/admin/backup returned HTTP {status}: {body}");
+        let backup: BackupReport = reply?.read()?;
         // The directory is removed afterwards, so it must be nothing but a backup.
-        let name = reply["name"].as_str().filter(|name| name.contains("Z-") && !name.contains('/'));
-        let reported = Path::new(reply["folder"].as_str().unwrap_or_default()).ancestors().nth(2);
+        let name = Some(&backup.name).filter(|name| name.contains("Z-") && !name.contains('/'));
+        let reported = Path::new(&backup.directory).ancestors().nth(2);
         let data_dir = self.data_dir.get(index).map(PathBuf::as_path).or(reported).ok_or(http::UNEXPECTED)?;
         let path = layout::backup_directory(data_dir).join(name.ok_or(http::UNEXPECTED)?);
         let advice = "use --data-dir to give the node's data directory as seen from here";
@@ -173,32 +173,8 @@ impl Create {
                 fs::copy(&from, &to).map_err(about(&from))?;
             }
         }
-        let memory_only = match &reply["omitted_stores"] {
-            Value::Null => self.find_memory_only_stores(url)?,
-            stores => list(stores).iter().filter_map(Value::as_str).map(String::from).collect(),
-        };
         let name = data_dir.file_name().unwrap_or_default().to_string_lossy().into();
-        Ok(NodeCopy { directory, name, memory_only })
-    }
-
-    /// For a node that is too old to list them itself.
-    fn find_memory_only_stores(&self, url: &str) -> Result<Vec<String>> {
-        let (status, body) = self.request("GET", url, STATISTICS)?;
-        if status != 200 {
-            eprintln!("warning: cannot check {url} for stores with persistence disabled (HTTP {status})");
-            return Ok(Vec::new());
-        }
-        let (statistics, metrics) = (json(&body), self.request("GET", url, "/metrics")?);
-        let mut names = Vec::new();
-        for store in list(&statistics["stores"]).iter().filter(|store| store["mode"] == "disabled") {
-            ensure!(metrics.0 == 200, "{url}/metrics returned HTTP {}", metrics.0);
-            let parts = ["hypercache_store_keys{", "kind=\"all\"", &format!("store={}", store["name"])];
-            let count = metrics.1.lines().find(|line| parts.iter().all(|part| line.contains(part)));
-            if count.is_some_and(|line| !line.ends_with(" 0")) {
-                names.extend(store["name"].as_str().map(String::from));
-            }
-        }
-        Ok(names)
+        Ok(NodeCopy { directory, name, memory_only: backup.omitted_stores })
     }
 
     /// Adds the archive of `hypercache backup`, which covers the node's whole cluster. Returns whether that is possible.
@@ -243,10 +219,17 @@ impl Create {
         Ok(())
     }
 
-    fn get(&self, url: &str, path: &str) -> Result<String> {
-        let (status, body) = self.request("GET", url, path)?;
-        ensure!(status == 200, "{url}{path} returned HTTP {status}: {body}");
-        Ok(body)
+    /// None for a standalone node.
+    fn cluster_status(&self, url: &str) -> Result<Option<ClusterStatus>> {
+        let (status, body) = self.request("GET", url, CLUSTER)?;
+        // A user who may run SAVE but not INFO can still back up one node.
+        if status != 200 && self.single {
+            return Ok(None);
+        }
+        ensure!(status == 200, "{url}{CLUSTER} returned HTTP {status}: {body}");
+        let report: ClusterReport = Reply::parse(body.as_bytes())?.read()?;
+        ensure!(report.enabled == report.status.is_some(), "{url}: {}", http::UNEXPECTED);
+        Ok(report.status)
     }
 
     fn request(&self, method: &str, url: &str, path: &str) -> Result<(u16, String)> {
@@ -258,8 +241,4 @@ impl Create {
         response.read_to_string(&mut body).map_err(|error| format!("{url}: {error}"))?;
         Ok((response.status.as_u16(), body))
     }
-}
-
-fn json(body: &str) -> Value {
-    serde_json::from_str(body).unwrap_or_default()
 }

@@ -9,13 +9,13 @@ pub use hypercache_backup::retry::Failure;
 use hypercache_backup::retry::Retrying;
 use hypercache_cluster::map::PartitionId;
 use hypercache_persistence::backup::inventory::Inventory;
-use serde_json::Value;
 
 use crate::backup_restore::Node;
 use crate::backup_restore::location::check_signals;
 use crate::backup_restore::reservation::Reservation;
 use crate::http;
 use crate::http::{Endpoint, Response};
+use crate::json::Reply;
 
 /// The most that is read of an error response.
 const PROBLEM_BYTES_MAX: u64 = 64 << 10;
@@ -130,11 +130,12 @@ fn refusal(response: Response<'_>) -> Failure {
     let mut text = Vec::new();
     // The status is enough if the body is unreadable.
     drop(response.take(PROBLEM_BYTES_MAX).read_to_end(&mut text));
-    let problem: Value = serde_json::from_slice(&text).unwrap_or_default();
-    let detail = problem["detail"].as_str().map_or_else(|| String::from_utf8_lossy(&text), Into::into);
+    let reply = Reply::parse(&text).ok();
+    let problem = reply.as_ref().and_then(Reply::problem);
+    let detail = problem.as_ref().map_or_else(|| String::from_utf8_lossy(&text), |it| it.detail.into());
     let detail: String = detail.chars().filter(|character| !character.is_control()).take(500).collect();
     let message = format!("{detail} (HTTP {})", status.as_u16());
-    match (status.as_u16(), problem["code"].as_str()) {
+    match (status.as_u16(), problem.map(|it| it.code)) {
         (401, _) => Failure::Permanent(http::UNAUTHORIZED.to_owned()),
         (409, Some("RUNNING")) => Failure::Busy(detail),
         // 507 may be temporary memory pressure, because a restore has already checked that the data fits.

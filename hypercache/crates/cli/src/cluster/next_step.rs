@@ -1,9 +1,7 @@
 //! The lines with which `cluster status` ends: what is wrong, the next step and its risk.
 
+use hypercache_api::cluster::ClusterStatus;
 use hypercache_cluster::next_step::quoted;
-use serde_json::Value;
-
-use crate::json::{list, text};
 
 const URL_FLAG: &str = " --url ";
 
@@ -15,19 +13,15 @@ pub(super) struct Access<'a> {
     pub flags: Vec<(&'static str, String)>,
 }
 
-/// No lines if the cluster is fully available, or the node runs a release that advises no step.
-pub(super) fn lines(status: &Value, access: &Access<'_>) -> Vec<String> {
-    let step = &status["next_step"];
-    if !step.is_object() {
-        return Vec::new();
-    }
-    let own = list(&status["nodes"]).iter().find(|node| node["id"] == status["id"]);
-    let address = own.and_then(|node| node["addresses"]["http"].as_str());
-    let field = |name: &str| access.apply(&text(&step[name]), address);
-    let mut lines = vec![String::new(), format!("problem:   {}", field("problem"))];
-    lines.push(format!("next step: {}", field("action")));
-    lines.extend(step["command"].is_string().then(|| format!("    {}", field("command"))));
-    lines.push(format!("risk:      {}", field("risk")));
+/// No lines if the cluster is fully available.
+pub(super) fn lines(status: &ClusterStatus, access: &Access<'_>) -> Vec<String> {
+    let Some(step) = &status.next_step else { return Vec::new() };
+    let own = status.nodes.iter().find(|node| node.id == status.id);
+    let apply = |text: &str| access.apply(text, own.map(|node| node.addresses.http.as_str()));
+    let mut lines = vec![String::new(), format!("problem:   {}", apply(&step.problem))];
+    lines.push(format!("next step: {}", apply(&step.action)));
+    lines.extend(step.command.iter().map(|command| format!("    {}", apply(command))));
+    lines.push(format!("risk:      {}", apply(&step.risk)));
     lines
 }
 
@@ -52,12 +46,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::sample::sample;
 
     #[test]
     fn advised_commands_reach_the_node_as_this_invocation_did() {
         let status = |id: u32| {
             json!({ "id": id, "nodes": [{ "id": 1, "addresses": { "http": "[::1]:9080" } }], "next_step": {
-                "problem": "Down.", "action": "Run:", "command": "a --url 'http://[::1]:9080'",
+                "kind": "read-log", "problem": "Down.", "action": "Run:", "command": "a --url 'http://[::1]:9080'",
                 "risk": "Or `b --url 'http://[::1]:9080'`, which loses data." } })
         };
         let flags = || vec![("--password-file", "/my password".to_owned())];
@@ -74,10 +69,10 @@ mod tests {
             let risk = format!("risk:      Or `b{expected}`, which loses data.");
             let command = format!("    a{expected}");
             assert_eq!(
-                lines(&status(id), &access),
+                lines(&sample(status(id)), &access),
                 ["", "problem:   Down.", "next step: Run:", &command, &risk]
             );
         }
-        assert!(lines(&json!({ "state": "fail" }), &Access::default()).is_empty());
+        assert!(lines(&sample(json!({ "state": "fail" })), &Access::default()).is_empty());
     }
 }

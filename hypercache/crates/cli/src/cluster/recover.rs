@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use hypercache_api::cluster::{ClusterStatus, PartitionStatus};
+use hypercache_api::recover::Recovered;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
 
-use crate::cluster::{Connection, PATH};
-use crate::json::{list, text};
+use crate::cluster::{Connection, PATH, print};
+use crate::json::printable;
 
 /// How long the nodes may take to report what they hold.
 const WAIT: Duration = Duration::from_secs(30);
@@ -34,30 +35,26 @@ pub struct Recover {
 }
 
 /// One line for each partition that needs the operator.
-pub(super) fn unavailable(status: &Value) -> Vec<String> {
-    let blocked = partitions(status).filter(|partition| !partition["unavailable"].is_null());
-    blocked
-        .map(|partition| {
-            format!("partition {}: {}", text(&partition["name"]), text(&partition["unavailable"]))
-        })
-        .collect()
+pub(super) fn unavailable(status: &ClusterStatus) -> Vec<String> {
+    let line = |it: &PartitionStatus| Some(format!("partition {}: {}", it.name, it.unavailable.as_ref()?));
+    status.partitions.iter().filter_map(line).collect()
 }
 
-fn partitions(status: &Value) -> impl Iterator<Item = &Value> {
-    list(&status["partitions"]).iter()
+fn reason(status: &ClusterStatus) -> String {
+    printable(status.reason.as_deref().unwrap_or_default())
 }
 
 impl Recover {
     pub(super) fn run(&self) -> Result<(), String> {
-        let status = self.await_status(|partition| !partition["unavailable"].is_null())?;
-        if status["state"] == "ok" {
+        let status = self.await_status(|partition| partition.unavailable.is_some())?;
+        if status.state == "ok" {
             println!("every partition has a leader");
             return Ok(());
         }
         let lines = unavailable(&status);
-        lines.iter().for_each(|line| println!("{line}"));
+        print(&lines);
         if lines.is_empty() {
-            return Err(format!("nothing can be recovered now: {}", text(&status["reason"])));
+            return Err(format!("nothing can be recovered now: {}", reason(&status)));
         }
         if !self.accept_data_loss {
             return Err("nothing was changed; to go on with this data, add --accept-data-loss".to_owned());
@@ -67,32 +64,30 @@ impl Recover {
             path +=
                 &format!("&partitions={}", utf8_percent_encode(&self.partitions.join(","), NON_ALPHANUMERIC));
         }
-        let accepted =
-            self.connection.ask("POST", &path)?["partitions"].as_array().cloned().unwrap_or_default();
-        let is_accepted = |partition: &Value| accepted.contains(&partition["name"]);
+        let accepted: Recovered = self.connection.ask("POST", &path)?.read()?;
+        let is_accepted = |partition: &PartitionStatus| accepted.partitions.contains(&partition.name);
         let status = self.await_status(|partition| !is_accepted(partition))?;
-        for partition in partitions(&status).filter(|partition| is_accepted(partition)) {
-            println!("partition {}: {} leads", text(&partition["name"]), text(&partition["leader"]));
-        }
+        let line =
+            |it: &PartitionStatus| Some(format!("partition {}: {} leads", it.name, it.leader.as_ref()?));
+        print(&Vec::from_iter(status.partitions.iter().filter(|it| is_accepted(it)).filter_map(line)));
         Ok(())
     }
 
     /// Waits until each partition has a leader or is `excused`, and returns the cluster's status.
-    fn await_status(&self, excused: impl Fn(&Value) -> bool) -> Result<Value, String> {
+    fn await_status(&self, excused: impl Fn(&PartitionStatus) -> bool) -> Result<ClusterStatus, String> {
         let began = Instant::now();
         loop {
-            let status = self.connection.ask("GET", PATH)?;
-            if status["enabled"] != true {
-                return Err(format!("{} is standalone (cluster.enabled is false)", text(&status["node"])));
-            }
-            let waiting =
-                partitions(&status).filter(|partition| partition["leader"].is_null() && !excused(partition));
+            let status = self.connection.status()?;
+            let waiting = status
+                .partitions
+                .iter()
+                .filter(|partition| partition.leader.is_none() && !excused(partition));
             match waiting.count() {
                 0 => return Ok(status),
                 waiting if began.elapsed() >= WAIT => {
                     return Err(format!(
                         "timed out while {waiting} partitions waited for reports: {}",
-                        text(&status["reason"])
+                        reason(&status)
                     ));
                 }
                 _ => std::thread::sleep(INTERVAL),

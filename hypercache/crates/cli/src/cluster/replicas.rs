@@ -2,31 +2,26 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_api::cluster::{ClusterStatus, Node};
 use hypercache_config::human;
-use serde_json::Value;
-
-use crate::json::text;
 
 /// One line for each node that has such replicas or an unhealthy disk.
-pub(super) fn not_in_sync(status: &Value) -> Vec<String> {
-    let list = |key: &str| status[key].as_array().into_iter().flatten();
-    let describe = |node: &Value| {
+pub(super) fn not_in_sync(status: &ClusterStatus) -> Vec<String> {
+    let describe = |node: &Node| {
         let mut counts = BTreeMap::<&str, usize>::new();
-        for state in
-            list("partitions").filter_map(|partition| partition["states"][node["name"].as_str()?].as_str())
-        {
+        for state in status.partitions.iter().filter_map(|partition| partition.states.get(&node.name)) {
             *counts.entry(state).or_default() += 1;
         }
         counts.remove("in_sync");
-        let count =
-            |(state, count): (&&str, &usize)| format!("{count} {}", text(&state.replace('_', " ").into()));
-        let mut facts: Vec<String> = counts.iter().map(count).collect();
-        let received = node["sync_received_bytes"].as_f64().filter(|bytes| *bytes > 0.0 && !facts.is_empty());
-        facts.extend(received.map(|bytes| format!("{} received", human::bytes(bytes))));
-        facts.extend(Some(&node["disk_error"]).filter(|error| !error.is_null()).map(text));
-        (!facts.is_empty()).then(|| format!("replicas on {}: {}", text(&node["name"]), facts.join(", ")))
+        let mut facts: Vec<_> =
+            counts.iter().map(|(state, count)| format!("{count} {}", state.replace('_', " "))).collect();
+        if node.sync_received_bytes > 0 && !facts.is_empty() {
+            facts.push(format!("{} received", human::bytes(node.sync_received_bytes as f64)));
+        }
+        facts.extend(node.disk_error.clone());
+        (!facts.is_empty()).then(|| format!("replicas on {}: {}", node.name, facts.join(", ")))
     };
-    list("nodes").filter_map(describe).collect()
+    status.nodes.iter().filter_map(describe).collect()
 }
 
 #[cfg(test)]
@@ -34,6 +29,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::sample::sample;
 
     #[test]
     fn only_nodes_with_something_to_wait_for_are_listed() {
@@ -53,7 +49,7 @@ mod tests {
         });
         let syncing = format!("replicas on b: 2 catching up, 1 syncing, {} received", human::bytes(5.0));
         assert_eq!(
-            not_in_sync(&status),
+            not_in_sync(&sample(status)),
             [&syncing, "replicas on c: 1 failing, no space", "replicas on d: 1 down"]
         );
     }

@@ -1,11 +1,10 @@
 //! Draws time series as inline SVG, with findings and changes marked.
 
-use hypercache_config::human;
-use hypercache_report_text::format::{millis, utc};
-use hypercache_report_text::{describe_change, kind_and_culprit};
-use serde_json::Value;
+use hypercache_config::human::{self, utc};
+use hypercache_report_text::history::{History, Series, Unit};
+use hypercache_report_text::timeline::Timeline;
 
-use crate::json::{list, text};
+use crate::json::printable;
 
 /// The left edge of the plot, in an SVG image of 560 by 190 units.
 const LEFT: f64 = 62.0;
@@ -22,29 +21,30 @@ const MARKS_MAX: usize = 60;
 const TICKS_MAX: u64 = 6;
 
 pub(super) fn escape(text: &str) -> String {
-    text.replace('&', "&amp;")
+    printable(text)
+        .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
         .replace('"', "&quot;")
         .replace('\'', "&#39;")
 }
 
-fn amount(value: f64, unit: &str) -> String {
+fn amount(value: f64, unit: Unit) -> String {
     match unit {
         _ if value == 0.0 => "0".to_owned(),
-        "bytes" => human::bytes(value),
-        "seconds" => human::duration(value),
-        "cores" => format!("{} %", human::count(value * 100.0)),
+        Unit::Bytes => human::bytes(value),
+        Unit::Seconds => human::duration(value),
+        Unit::Cores => format!("{} %", human::count(value * 100.0)),
         _ => human::count(value),
     }
 }
 
 /// The top of the value axis: the lowest round number that is at least `peak` and whose half is round too.
-fn ceiling(peak: f64, unit: &str) -> f64 {
+fn ceiling(peak: f64, unit: Unit) -> f64 {
     if peak <= 0.0 {
         return 1.0;
     }
-    let base = if unit == "bytes" { 1024_f64.powf(peak.log(1024.0).floor().max(0.0)) } else { 1.0 };
+    let base = if unit == Unit::Bytes { 1024_f64.powf(peak.log(1024.0).floor().max(0.0)) } else { 1.0 };
     let power = 10_f64.powf((peak / base).log10().floor()) * base;
     [1.0, 2.0, 3.0, 4.0, 6.0, 8.0]
         .map(|it| it * power)
@@ -55,7 +55,7 @@ fn ceiling(peak: f64, unit: &str) -> f64 {
 
 /// What all charts of a report have in common.
 pub(super) struct Charts<'a> {
-    history: &'a Value,
+    history: &'a History,
     from: u64,
     to: u64,
     /// The time axis, the findings and the changes.
@@ -63,9 +63,9 @@ pub(super) struct Charts<'a> {
 }
 
 impl<'a> Charts<'a> {
-    pub(super) fn new(history: &'a Value, timeline: &Value) -> Self {
-        let from = millis(&history["from"]);
-        let to = millis(&history["to"]).max(millis(&timeline["to"])).max(from + 1);
+    pub(super) fn new(history: &'a History, timeline: &Timeline) -> Self {
+        let from = history.from;
+        let to = history.to.max(timeline.to).max(from + 1);
         let mut charts = Self { history, from, to, background: String::new() };
         charts.background = charts.axis() + &charts.marks(timeline);
         charts
@@ -93,12 +93,12 @@ impl<'a> Charts<'a> {
     }
 
     /// Draws each finding as a numbered band, and each change as a dashed line.
-    fn marks(&self, timeline: &Value) -> String {
-        let (findings, mut marks, mut label_x) = (list(&timeline["findings"]), String::new(), 0_f64);
+    fn marks(&self, timeline: &Timeline) -> String {
+        let (findings, mut marks, mut label_x) = (&timeline.findings, String::new(), 0_f64);
         for (at, finding) in findings.iter().enumerate().skip(findings.len().saturating_sub(MARKS_MAX)) {
-            let (x, number) = (self.x(millis(&finding["started"])), at + 1);
-            let width = (self.x(finding["ended"].as_u64().unwrap_or(self.to)) - x).max(2.0);
-            let (class, title) = (escape(&text(&finding["severity"])), escape(&kind_and_culprit(finding)));
+            let (x, number) = (self.x(finding.started), at + 1);
+            let width = (self.x(finding.ended.unwrap_or(self.to)) - x).max(2.0);
+            let (class, title) = (finding.problem.severity.word(), escape(&finding.problem.title()));
             label_x = label_x.max(x);
             marks += &format!(
                 r##"<a href="#finding-{number}" class="{class}"><title>{title}</title><rect x="{x:.1}" y="{TOP}" width="{width:.1}" height="{}"/><text x="{label_x:.1}" y="14">{number}</text></a>"##,
@@ -106,8 +106,8 @@ impl<'a> Charts<'a> {
             );
             label_x += 4.0 + 7.0 * number.to_string().len() as f64;
         }
-        for it in list(&timeline["changes"]).iter().rev().take(MARKS_MAX) {
-            let (x, title) = (self.x(millis(&it["time"])), escape(&describe_change(it)));
+        for it in timeline.changes.iter().rev().take(MARKS_MAX) {
+            let (x, title) = (self.x(it.time), escape(&it.describe()));
             marks +=
                 &format!(r#"<path class="change" d="M{x:.1} {TOP}V{BOTTOM}"><title>{title}</title></path>"#);
         }
@@ -115,48 +115,43 @@ impl<'a> Charts<'a> {
     }
 
     /// Draws a series as a step line. A missing value leaves a gap.
-    fn path(&self, values: &[Value], top: f64) -> String {
-        let (step, mut path, mut is_drawing) =
-            (millis(&self.history["step_seconds"]) * 1000, String::new(), false);
-        for (time, value) in list(&self.history["times"]).iter().map(millis).zip(values) {
-            if let Some(value) = value.as_f64() {
+    fn path(&self, values: &[Option<f64>], top: f64) -> String {
+        let (step, mut path, mut is_drawing) = (self.history.step_seconds * 1000, String::new(), false);
+        for (time, value) in self.history.times.iter().copied().zip(values) {
+            if let Some(value) = value {
                 let y = BOTTOM - (BOTTOM - TOP) * value / top;
                 let start = if is_drawing { "V".to_owned() } else { format!("M{:.1} ", self.x(time)) };
                 path += &format!("{start}{y:.1}H{:.1}", self.x(time + step));
             }
-            is_drawing = value.is_number();
+            is_drawing = value.is_some();
         }
         path
     }
 
     /// A chart of the series with these names. It is empty if they have no values.
     pub(super) fn figure(&self, title: &str, names: &[&str]) -> String {
-        let peak = |series: &Value| list(&series["values"]).iter().filter_map(Value::as_f64).reduce(f64::max);
-        let all =
-            list(&self.history["series"]).iter().filter(|it| names.iter().any(|name| it["name"] == *name));
+        let peak = |series: &Series| series.values.iter().flatten().copied().reduce(f64::max);
+        let all = self.history.series.iter().filter(|it| names.contains(&it.name.as_str()));
         let lines: Vec<_> = all.filter_map(|series| Some((series, peak(series)?))).take(LINES_MAX).collect();
         let Some((first, first_peak)) = lines.first() else { return String::new() };
         // A distant limit would flatten the usage, so it appears only in the legend.
-        let is_drawn = |series: &Value, peak: f64| {
-            !["memory_limit", "disk_free"].iter().any(|name| series["name"] == *name)
-                || peak <= 5.0 * first_peak
+        let is_drawn = |series: &Series, peak: f64| {
+            !["memory_limit", "disk_free"].contains(&series.name.as_str()) || peak <= 5.0 * first_peak
         };
-        let (unit, drawn) =
-            (text(&first["unit"]), lines.iter().filter(|(series, peak)| is_drawn(series, *peak)));
-        let top = ceiling(drawn.map(|(_, peak)| *peak).fold(0.0, f64::max), &unit);
+        let (unit, drawn) = (first.unit, lines.iter().filter(|(series, peak)| is_drawn(series, *peak)));
+        let top = ceiling(drawn.map(|(_, peak)| *peak).fold(0.0, f64::max), unit);
         let (mut svg, mut legend) = (self.background.clone(), String::new());
         for share in [0.0, 0.5, 1.0] {
-            let (y, label) = (BOTTOM - (BOTTOM - TOP) * share, amount(top * share, &unit));
+            let (y, label) = (BOTTOM - (BOTTOM - TOP) * share, amount(top * share, unit));
             svg += &format!(
                 r#"<path class="grid" d="M{LEFT} {y}H{RIGHT}"/><text x="56" y="{}" text-anchor="end">{label}</text>"#,
                 y + 4.0
             );
         }
         for (at, (series, peak)) in lines.iter().enumerate() {
-            let mut note = format!("peak {}", amount(*peak, &unit));
+            let mut note = format!("peak {}", amount(*peak, unit));
             if is_drawn(series, *peak) {
-                svg +=
-                    &format!(r#"<path class="line c{at}" d="{}"/>"#, self.path(list(&series["values"]), top));
+                svg += &format!(r#"<path class="line c{at}" d="{}"/>"#, self.path(&series.values, top));
             } else {
                 note += ", not drawn";
             }
@@ -169,10 +164,10 @@ impl<'a> Charts<'a> {
     }
 }
 
-fn label(series: &Value) -> String {
-    match (&series["subject"], &series["store"]) {
-        (Value::Null, _) => text(&series["name"]).replace('_', " "),
-        (subject, store) if store.is_null() || store == "default" => text(subject),
-        (subject, store) => format!("{} (store {})", text(subject), text(store)),
+fn label(series: &Series) -> String {
+    match (&series.subject, series.store.as_deref()) {
+        (None, _) => series.name.replace('_', " "),
+        (Some(subject), None | Some("default")) => subject.clone(),
+        (Some(subject), Some(store)) => format!("{subject} (store {store})"),
     }
 }

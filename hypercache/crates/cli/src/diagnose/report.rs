@@ -1,11 +1,13 @@
 //! The post-mortem report: one HTML page without scripts or links to anything else.
 
-use hypercache_report_text::format::{millis, span, utc};
-use hypercache_report_text::{describe_change, describe_flow, kind_and_culprit};
-use serde_json::Value;
+use hypercache_config::human::utc;
+use hypercache_report_text::comparison::{Comparison, Flow, Shift};
+use hypercache_report_text::coverage::Coverage;
+use hypercache_report_text::findings::{Change, Forecast};
+use hypercache_report_text::history::History;
+use hypercache_report_text::timeline::{PastFinding, Timeline};
 
 use crate::diagnose::chart::{Charts, escape};
-use crate::json::{list, text};
 
 const STYLE: &str = include_str!("report.css");
 
@@ -28,13 +30,10 @@ const CHARTS: [(&str, &[&str]); 14] = [
 ];
 
 /// The start of the charts. They omit the time before the history begins.
-pub(super) fn start(timeline: &Value) -> u64 {
-    let (from, gap) = (millis(&timeline["from"]), &timeline["gaps"][0]);
-    if gap["from"] != timeline["from"] || gap["to"] == timeline["to"] {
-        return from;
-    }
-    let firsts = [&gap["to"], &timeline["findings"][0]["started"], &timeline["changes"][0]["time"]];
-    firsts.into_iter().filter_map(Value::as_u64).min().map_or(from, |first| first.max(from))
+pub(super) fn start(Timeline { from, to, gaps, findings, changes, .. }: &Timeline) -> u64 {
+    let Some(gap) = gaps.first().filter(|gap| gap.from == *from && gap.to != *to) else { return *from };
+    let firsts = [findings.first().map(|it| it.started), changes.first().map(|it| it.time)];
+    firsts.into_iter().flatten().fold(gap.to, u64::min).max(*from)
 }
 
 /// A section is left out if it has no content.
@@ -43,35 +42,28 @@ fn section(title: &str, (open, close): (&str, &str), content: impl Iterator<Item
     if content.is_empty() { content } else { format!("<h2>{title}</h2>\n{open}{content}{close}\n") }
 }
 
-/// How long a finding lasted.
-fn length(finding: &Value) -> String {
-    let Some(ended) = finding["ended"].as_u64() else { return "ongoing".to_owned() };
-    format!("{}, until {}", span(ended.saturating_sub(millis(&finding["started"])).max(1000)), utc(ended))
-}
-
 /// The titles and texts that explain a finding.
-fn details(finding: &Value) -> Vec<(&'static str, String)> {
-    let headline = finding["headline"].is_string().then(|| ("Summary", text(&finding["headline"])));
-    let mut details: Vec<_> =
-        headline.into_iter().chain([("Evidence", text(&finding["evidence"]))]).collect();
-    let cause = &finding["cause"];
-    if cause.is_object() {
-        details.push(("Cause", format!("{} at {}", describe_change(cause), utc(millis(&cause["time"])))));
-    }
-    let symptom = |it: &Value| ("Symptom", format!("{}. {}", kind_and_culprit(it), text(&it["evidence"])));
-    details.extend(list(&finding["symptoms"]).iter().map(symptom));
-    details.push(("Action", text(&finding["action"])));
-    details.extend(list(&finding["remedies"]).iter().map(|it| ("Remedy", text(&it["summary"]))));
+fn details(finding: &PastFinding) -> Vec<(&'static str, String)> {
+    let length = match finding.length().zip(finding.ended) {
+        Some((length, ended)) => format!("{length}, until {}", utc(ended)),
+        None => "ongoing".to_owned(),
+    };
+    let mut details = vec![("Time", format!("{} ({length})", utc(finding.started)))];
+    details.extend(finding.headline.iter().map(|headline| ("Summary", headline.clone())));
+    details.push(("Evidence", finding.problem.evidence.clone()));
+    details
+        .extend(finding.cause.iter().map(|it| ("Cause", format!("{} at {}", it.describe(), utc(it.time)))));
+    details.extend(finding.symptoms.iter().map(|it| ("Symptom", format!("{}. {}", it.title(), it.evidence))));
+    details.push(("Action", finding.action.clone()));
+    details.extend(finding.remedies.iter().map(|it| ("Remedy", it.summary.clone())));
     details
 }
 
-fn finding((at, finding): (usize, &Value)) -> String {
-    let (number, severity) = (at + 1, escape(&text(&finding["severity"])));
-    let time = ("Time", format!("{} ({})", utc(millis(&finding["started"])), length(finding)));
-    let rows = [time].into_iter().chain(details(finding));
-    let rows: String =
-        rows.map(|(title, text)| format!("<dt>{title}</dt><dd>{}</dd>", escape(&text))).collect();
-    let title = escape(&kind_and_culprit(finding));
+fn finding((at, finding): (usize, &PastFinding)) -> String {
+    let (number, severity) = (at + 1, finding.problem.severity.word());
+    let row = |(title, text): (&str, String)| format!("<dt>{title}</dt><dd>{}</dd>", escape(&text));
+    let rows: String = details(finding).into_iter().map(row).collect();
+    let title = escape(&finding.problem.title());
     format!(
         "<article id=\"finding-{number}\" class=\"{severity}\"><h3>{number}. <b>{severity}</b> {title}</h3>\
          <dl>{rows}</dl></article>\n"
@@ -79,57 +71,49 @@ fn finding((at, finding): (usize, &Value)) -> String {
 }
 
 /// A shift's summary, and a line for each of its flows.
-fn shift(shift: &Value) -> String {
-    let flow = |it: &Value| {
-        format!("{:.0} %: {}", it["share"].as_f64().unwrap_or_default() * 100.0, describe_flow(it))
-    };
-    let mark = if shift["harmful"] == true { "[harmful] " } else { "" };
-    let mut lines = vec![mark.to_owned() + &text(&shift["summary"])];
-    lines.extend(list(&shift["flows"]).iter().map(flow));
-    lines.extend(
-        (shift["hidden_subjects"] != 0).then(|| "Your ACL rules hide some patterns or stores.".to_owned()),
-    );
-    format!("<li>{}</li>", escape(&lines.join("\n")).replace('\n', "<br>"))
+fn shift(shift: &Shift) -> String {
+    let flow = |it: &Flow| format!("<br>{:.0} %: {}", it.part.share * 100.0, escape(&it.describe()));
+    let flows: String = shift.flows.iter().map(flow).collect();
+    let mark = if shift.harmful { "[harmful] " } else { "" };
+    let hidden =
+        if shift.hidden_subjects > 0 { "<br>Your ACL rules hide some patterns or stores." } else { "" };
+    format!("<li>{mark}{}{flows}{hidden}</li>", escape(&shift.summary))
 }
 
-fn compared(reply: &Value) -> String {
-    let [period, baseline] = [&reply["period"], &reply["baseline"]]
-        .map(|period| format!("{} to {}", utc(millis(&period["from"])), utc(millis(&period["to"]))));
-    let (summary, shifts) = (escape(&text(&reply["summary"])), list(&reply["shifts"]).iter().map(shift));
-    let shifts: String = shifts.collect();
-    format!("<h3>{period}, compared with {baseline} UTC</h3><p>{summary}</p><ul>{shifts}</ul>\n")
+fn compared(Comparison { period, baseline, summary, shifts, .. }: &Comparison) -> String {
+    let [period, baseline] = [period, baseline].map(|it| format!("{} to {}", utc(it.from), utc(it.to)));
+    let shifts: String = shifts.iter().map(shift).collect();
+    format!("<h3>{period}, compared with {baseline} UTC</h3><p>{}</p><ul>{shifts}</ul>\n", escape(summary))
 }
 
-/// Makes the page from the replies of `/api/diagnose?since=`, `/api/history`, `/api/diagnose` and its `compare`.
-pub(super) fn page(timeline: &Value, history: &Value, present: &Value, comparisons: &[Value]) -> String {
+/// `coverage` is that of `history`.
+pub(super) fn page(
+    timeline: &Timeline,
+    history: &History,
+    coverage: &Coverage,
+    forecasts: &[Forecast],
+    comparisons: &[Comparison],
+) -> String {
     let item = |text: String| format!("<li>{}</li>", escape(&text));
-    let time = |value: &Value| utc(millis(value));
-    let period = format!("{} to {} UTC", time(&timeline["from"]), time(&timeline["to"]));
-    let nodes: Vec<_> = list(&history["nodes"]).iter().map(text).collect();
-    let nodes = if nodes.is_empty() { String::new() } else { format!(", on {}", escape(&nodes.join(", "))) };
+    let period = format!("{} to {} UTC", utc(timeline.from), utc(timeline.to));
+    let nodes =
+        coverage.nodes.as_ref().map(|it| format!(", on {}", escape(&it.join(", ")))).unwrap_or_default();
     let charts = Charts::new(history, timeline);
-    let gaps = list(&timeline["gaps"])
-        .iter()
-        .map(|it| format!("No history from {} to {}.", time(&it["from"]), time(&it["to"])));
-    let missing = list(&history["missing_nodes"]).iter();
+    let gaps = timeline.gaps.iter().map(|it| format!("No history from {} to {}.", utc(it.from), utc(it.to)));
     let missing =
-        missing.map(|it| format!("The charts leave out {} ({}).", text(&it["node"]), text(&it["reason"])));
-    let forecast = |it: &Value| format!("{}: {}", text(&it["culprit"]), text(&it["evidence"]));
-    let row = |it: &Value| {
-        let (kind, detail) = (escape(&text(&it["kind"])), escape(&describe_change(it)));
-        format!("<tr><td>{}</td><td>{kind}</td><td>{detail}</td></tr>\n", time(&it["time"]))
+        coverage.missing().iter().map(|it| format!("The charts leave out {} ({}).", it.node, it.reason));
+    let forecasts = forecasts.iter().map(|it| item(format!("{}: {}", it.culprit, it.evidence)));
+    let row = |it: &Change| {
+        let (kind, detail) = (escape(&it.kind), escape(&it.describe()));
+        format!("<tr><td>{}</td><td>{kind}</td><td>{detail}</td></tr>\n", utc(it.time))
     };
     let key = "<p class=\"note\">Numbered bands are findings, and dashed lines are changes.</p><div class=\"charts\">";
     let sections = [
-        section("Findings", ("", ""), list(&timeline["findings"]).iter().enumerate().map(finding)),
-        section(
-            "Current forecasts",
-            ("<ul>", "</ul>"),
-            list(&present["forecasts"]).iter().map(forecast).map(item),
-        ),
+        section("Findings", ("", ""), timeline.findings.iter().enumerate().map(finding)),
+        section("Current forecasts", ("<ul>", "</ul>"), forecasts),
         section("Charts", (key, "</div>"), CHARTS.iter().map(|(title, names)| charts.figure(title, names))),
         section("What changed", ("", ""), comparisons.iter().map(compared)),
-        section("Changes", ("<table>", "</table>"), list(&timeline["changes"]).iter().map(row)),
+        section("Changes", ("<table>", "</table>"), timeline.changes.iter().map(row)),
         section("Missing data", ("<ul>", "</ul>"), gaps.chain(missing).map(item)),
     ];
     format!(
@@ -138,7 +122,7 @@ pub(super) fn page(timeline: &Value, history: &Value, present: &Value, compariso
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>HyperCache report, {period}</title>\n<style>\n{STYLE}</style>\n\
          <h1>HyperCache report</h1>\n<p class=\"note\">{period}{nodes}</p>\n<p>{}</p>\n{}</html>\n",
-        escape(&text(&timeline["summary"])),
+        escape(&timeline.summary),
         sections.concat()
     )
 }
@@ -148,27 +132,32 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::sample::sample;
 
     #[test]
     fn all_text_is_escaped_and_findings_and_changes_are_marked() {
         let bad = "\"'><x-injected>";
         let change = json!({ "time": 5000, "kind": bad, "store": bad, "client": bad, "detail": bad });
-        let symptom = json!({ "kind": bad, "severity": bad, "store": bad, "culprit": bad, "evidence": bad });
+        let symptom = json!({ "kind": bad, "store": bad, "culprit": bad, "evidence": bad });
         let mut finding = symptom.clone();
         (finding["action"], finding["cause"], finding["started"]) = (bad.into(), change.clone(), 5000.into());
         (finding["symptoms"], finding["remedies"]) = (json!([symptom]), json!([{ "summary": bad }]));
         let timeline =
             json!({ "from": 0, "to": 20_000, "summary": bad, "findings": [finding], "changes": [change] });
-        let series = json!({ "name": "pattern_keys", "unit": bad, "store": bad, "subject": bad, "values": [1, 2, null, 2] });
+        let series =
+            json!({ "name": "pattern_keys", "store": bad, "subject": bad, "values": [1, 2, null, 2] });
         let history = json!({
             "from": 0, "to": 20_000, "step_seconds": 5, "times": [0, 5000, 10_000, 15_000], "series": [series],
             "nodes": [bad], "missing_nodes": [{ "node": bad, "reason": bad }],
         });
+        let compared =
+            json!({ "summary": bad, "shifts": [{ "summary": bad, "flows": [{ "pattern": bad }] }] });
         let page = page(
-            &timeline,
-            &history,
-            &json!({ "forecasts": [{ "culprit": bad, "evidence": bad }] }),
-            &[json!({ "summary": bad, "shifts": [{ "summary": bad, "flows": [{ "pattern": bad }] }] })],
+            &sample(timeline),
+            &sample(history.clone()),
+            &sample(history),
+            &[sample(json!({ "culprit": bad, "evidence": bad }))],
+            &[sample(compared)],
         );
         assert!(!page.contains("<x-") && !page.contains("\"'") && !page.contains("://"), "{page}");
         assert_eq!(page.matches("<svg").count(), 1, "charts without values are left out");

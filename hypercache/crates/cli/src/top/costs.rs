@@ -1,21 +1,22 @@
 //! Draws the tables of key patterns and of clients.
 
 use hypercache_config::human::{NOTHING, bytes, count, percent};
+use hypercache_report_text::clients::Client;
+use hypercache_report_text::prefixes::Prefix;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
-use serde_json::Value;
 
 use super::page::report;
-use crate::json::text;
+use crate::json::printable;
 
 /// The rows of a report, or why there are none.
-pub type Rows = Result<Vec<Value>, String>;
+pub type Rows<T> = Result<Vec<T>, String>;
 
-/// A column's title, the JSON pointer to its number, and its format.
-type Column = (&'static str, &'static str, fn(f64) -> String);
+/// A column's title and its cell.
+type Column<T> = (&'static str, fn(&T) -> String);
 
 /// The preferred height of a table, including its title.
-pub fn height(rows: &Rows) -> u16 {
+pub fn height<T>(rows: &Rows<T>) -> u16 {
     match rows {
         Ok(rows) if rows.is_empty() => 0,
         Ok(rows) => rows.len().min(5) as u16 + 1,
@@ -23,56 +24,43 @@ pub fn height(rows: &Rows) -> u16 {
     }
 }
 
-pub fn draw_prefixes(rows: &Rows, area: Rect, buffer: &mut Buffer) {
-    let columns: [Column; 7] = [
-        ("keys", "/keys", count),
-        ("memory", "/memory_bytes", bytes),
-        ("no TTL", "/no_ttl_ratio", percent),
-        ("reads/s", "/recent/reads_per_second", count),
-        ("writes/s", "/recent/writes_per_second", count),
-        ("hits", "/recent/hit_ratio", percent),
-        ("CPU", "/recent/cpu_ratio", percent),
+pub fn draw_prefixes(rows: &Rows<Prefix>, area: Rect, buffer: &mut Buffer) {
+    let mut columns: Vec<Column<Prefix>> = vec![
+        ("prefix (estimated)", |row| printable(&format!("{} ({})", row.prefix, row.store))),
+        ("keys", |row| count(row.keys as f64)),
+        ("memory", |row| bytes(row.memory_bytes as f64)),
+        ("no TTL", |row| row.no_ttl_ratio.map_or(NOTHING.to_owned(), percent)),
+        ("reads/s", |row| count(row.recent.reads_per_second)),
+        ("writes/s", |row| count(row.recent.writes_per_second)),
+        ("hits", |row| row.recent.hit_ratio.map_or(NOTHING.to_owned(), percent)),
+        ("CPU", |row| percent(row.recent.cpu_ratio)),
     ];
-    let is_shown = |(_, pointer, _): &Column| {
-        rows.iter().flatten().any(|row| row.pointer(pointer).and_then(Value::as_u64) > Some(0))
-    };
-    let savings: [Column; 2] =
-        [("saved", "/saved_bytes", bytes), ("can save", "/estimated_saved_bytes", bytes)];
-    let columns: Vec<_> = columns.into_iter().chain(savings.into_iter().filter(is_shown)).collect();
-    let name = |row: &Value| format!("{} ({})", text(&row["prefix"]), text(&row["store"]));
-    draw(("prefix (estimated)", name), &columns, rows, area, buffer);
+    if rows.iter().flatten().any(|row| row.saved_bytes > 0) {
+        columns.push(("saved", |row| bytes(row.saved_bytes as f64)));
+    }
+    if rows.iter().flatten().any(|row| row.estimated_saved_bytes > 0) {
+        columns.push(("can save", |row| bytes(row.estimated_saved_bytes as f64)));
+    }
+    draw(&columns, rows, area, buffer);
 }
 
-pub fn draw_clients(rows: &Rows, area: Rect, buffer: &mut Buffer) {
-    let columns: [Column; 6] = [
-        ("calls/s", "/recent/commands_per_second", count),
-        ("bytes/s", "/recent/bytes_per_second", bytes),
-        ("opens/s", "/recent/connections_per_second", count),
-        ("errors", "/errors", count),
-        ("slow", "/slow_commands", count),
-        ("CPU", "/recent/cpu_ratio", percent),
+pub fn draw_clients(rows: &Rows<Client>, area: Rect, buffer: &mut Buffer) {
+    let columns: [Column<Client>; 7] = [
+        ("client / user / library", |row| {
+            let parts = [&row.name, &row.user, &row.library].map(Option::as_deref);
+            printable(&parts.map(|part| part.filter(|it| !it.is_empty()).unwrap_or(NOTHING)).join(" / "))
+        }),
+        ("calls/s", |row| count(row.recent.commands_per_second)),
+        ("bytes/s", |row| bytes(row.recent.bytes_per_second)),
+        ("opens/s", |row| count(row.recent.connections_per_second)),
+        ("errors", |row| count(row.errors as f64)),
+        ("slow", |row| count(row.slow_commands as f64)),
+        ("CPU", |row| percent(row.recent.cpu_ratio)),
     ];
-    let name = |row: &Value| {
-        let parts = ["name", "user", "library"].map(|part| text(&row[part]));
-        parts.map(|part| if part.is_empty() { NOTHING.to_owned() } else { part }).join(" / ")
-    };
-    draw(("client / user / library", name), &columns, rows, area, buffer);
+    draw(&columns, rows, area, buffer);
 }
 
-fn draw(
-    (title, name): (&str, fn(&Value) -> String),
-    columns: &[Column],
-    rows: &Rows,
-    area: Rect,
-    buffer: &mut Buffer,
-) {
-    let titles: Vec<_> =
-        [title].into_iter().chain(columns.iter().map(|column| column.0)).map(str::to_owned).collect();
-    let cells = |row: &Value| {
-        let figure = |(_, pointer, format): &Column| {
-            row.pointer(pointer).and_then(Value::as_f64).map_or(NOTHING.to_owned(), format)
-        };
-        [name(row)].into_iter().chain(columns.iter().map(figure)).collect()
-    };
-    report(&titles, rows, cells, area, buffer);
+fn draw<T>(columns: &[Column<T>], rows: &Rows<T>, area: Rect, buffer: &mut Buffer) {
+    let titles: Vec<_> = columns.iter().map(|(title, _)| (*title).to_owned()).collect();
+    report(&titles, rows, |row| columns.iter().map(|(_, cell)| cell(row)).collect(), area, buffer);
 }

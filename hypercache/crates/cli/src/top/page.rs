@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Row, Sparkline, Table, Widget as _};
 
 use super::costs;
-use super::readings::Recent;
+use super::readings::{Recent, nodes};
 use super::view::View;
 
 /// The width and height of the text page.
@@ -106,9 +106,9 @@ fn headline(view: &View, is_healthy: bool, width: u16) -> Line<'static> {
     let (up, clients) = (duration(stats.uptime_seconds), stats.connections);
     let verdict = if is_healthy { "healthy".green() } else { "unhealthy".red() };
     let paused = if view.paused { "  paused".yellow() } else { Span::default() };
-    let title = match stats.nodes.len() + stats.missing_nodes.len() {
+    let title = match nodes(stats).len() + stats.missing_nodes.iter().flatten().count() {
         0 | 1 => stats.node.clone(),
-        all => format!("{} of {all} nodes via {}", stats.nodes.len(), stats.node),
+        all => format!("{} of {all} nodes via {}", nodes(stats).len(), stats.node),
     };
     let details = [
         format!("HyperCache {}", stats.version),
@@ -132,7 +132,7 @@ fn draw_panels(view: &View, area: Rect, buffer: &mut Buffer) {
     let known = |value: Option<f64>, written: fn(f64) -> String| value.map_or(NOTHING.to_owned(), written);
     let size = |number: u64| bytes(number as f64);
     let limit = |limit: u64| if limit > 0 { format!(" of {}", size(limit)) } else { String::new() };
-    let (memory, (used, usable)) = (&stats.memory, stats.memory.usage());
+    let memory = &stats.memory;
     let figures: [Panel; 4] = [
         (
             "commands/s",
@@ -154,7 +154,7 @@ fn draw_panels(view: &View, area: Rect, buffer: &mut Buffer) {
         ),
         (
             "memory",
-            format!("{}{}", size(used), limit(usable)),
+            format!("{}{}", size(memory.dataset_bytes), limit(memory.usable_bytes)),
             format!("process {}{}", size(memory.process.resident_bytes), limit(memory.process.limit_bytes)),
             |recent| recent.data_bytes,
         ),
@@ -223,17 +223,14 @@ fn draw_stores(view: &View, area: Rect, buffer: &mut Buffer) {
     let titles =
         ["store", "keys", "replica keys", "memory", "per key", "limit", "hits", "evicted"].map(str::to_owned);
     let rows = stats.stores.iter().map(|store| {
-        let (lookups, (used, usable)) = (store.cache.hits + store.cache.misses, store.usage());
-        let hits =
-            if lookups > 0 { percent(store.cache.hits as f64 / lookups as f64) } else { NOTHING.to_owned() };
         vec![
             store.name.clone(),
             count(store.keys as f64),
             count(store.replica_keys as f64),
-            bytes(used as f64),
+            bytes(store.dataset_bytes as f64),
             store.bytes_per_key.map_or(NOTHING.to_owned(), |size| bytes(size as f64)),
-            if usable > 0 { bytes(usable as f64) } else { NOTHING.to_owned() },
-            hits,
+            if store.usable_bytes > 0 { bytes(store.usable_bytes as f64) } else { NOTHING.to_owned() },
+            store.cache.hit_ratio.map_or(NOTHING.to_owned(), percent),
             count(store.evicted as f64),
         ]
     });

@@ -3,11 +3,20 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
+use hypercache_api::cluster::ClusterStatus;
+use hypercache_api::health::Health;
+use hypercache_api::hot_keys::HotKeys;
+use hypercache_api::slow_log::SlowCommands;
+use hypercache_api::stats::report::Stats;
+use hypercache_report_text::clients::Clients;
+use hypercache_report_text::coverage::Coverage;
+use hypercache_report_text::findings::Diagnosis;
+use hypercache_report_text::prefixes::Prefixes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
-use super::readings::Stats;
 use crate::cluster::Connection;
+use crate::json::Reply;
 
 /// Data that changes slowly is fetched once per this many rounds.
 const SLOW_ROUNDS: u32 = 5;
@@ -29,41 +38,37 @@ pub struct PollSettings {
 }
 
 /// The result of one request.
-#[derive(Debug)]
 pub enum Update {
-    /// `/stats`.
     Stats(Result<Box<Stats>, String>),
     /// `/health`, whatever its status.
-    Health(Value),
-    /// `/api/hotkeys`.
-    HotKeys(Result<Value, String>),
-    /// `/api/slowlog`.
-    Slow(Result<Value, String>),
-    /// `/api/diagnose`.
-    Diagnosis(Result<Value, String>),
-    /// `/api/prefixes`.
-    Prefixes(Result<Value, String>),
-    /// `/api/clients`.
-    Clients(Result<Value, String>),
-    /// `/api/cluster`.
-    Cluster(Result<Value, String>),
+    Health(Box<Health>),
+    HotKeys(Result<(HotKeys, Coverage), String>),
+    Slow(Result<(SlowCommands, Coverage), String>),
+    Diagnosis(Result<Diagnosis, String>),
+    Prefixes(Result<Prefixes, String>),
+    Clients(Result<Clients, String>),
+    Cluster(Option<Box<ClusterStatus>>),
 }
 
 impl PollSettings {
     /// Requests a path, which has a query string, for the selected nodes.
-    fn get(&self, path: &str) -> Result<Value, String> {
+    fn get(&self, path: &str) -> Result<Reply, String> {
         let filter =
             self.node.as_ref().map(|node| format!("&node={}", utf8_percent_encode(node, NON_ALPHANUMERIC)));
         self.connection.ask("GET", &format!("{path}{}", filter.unwrap_or_default()))
     }
 
+    fn report<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        self.get(path)?.read()
+    }
+
+    fn covered<T: DeserializeOwned>(&self, path: &str) -> Result<(T, Coverage), String> {
+        self.get(path).and_then(|reply| Ok((reply.read()?, reply.read()?)))
+    }
+
     /// Fetches `/stats`, which is polled in every round.
     pub fn stats(&self) -> Update {
-        let stats = self.get("/stats?scope=cluster").and_then(|response| {
-            serde_json::from_value(response)
-                .map_err(|error| format!("unexpected response from /stats: {error}"))
-        });
-        Update::Stats(stats)
+        Update::Stats(self.report("/stats?scope=cluster"))
     }
 
     /// Fetches the other data sequentially, until `emit` returns false.
@@ -71,17 +76,17 @@ impl PollSettings {
         let Self { connection, store, hot_by, .. } = self;
         let store = utf8_percent_encode(store, NON_ALPHANUMERIC);
         let hot_keys = format!("/api/hotkeys?store={store}&by={hot_by}&count={LISTED}");
-        if let Ok((_, health)) = connection.fetch("GET", "/health")
+        if let Ok(health) = connection.fetch("GET", "/health").and_then(|(_, reply)| reply.read())
             && !emit(Update::Health(health))
         {
             return;
         }
-        let _all_sent = emit(Update::HotKeys(self.get(&hot_keys)))
-            && emit(Update::Slow(self.get(&format!("/api/slowlog?count={LISTED}"))))
-            && emit(Update::Diagnosis(self.get("/api/diagnose?")))
-            && emit(Update::Prefixes(self.get(&format!("/api/prefixes?count={LISTED}"))))
-            && emit(Update::Clients(self.get(&format!("/api/clients?count={LISTED}"))))
-            && emit(Update::Cluster(connection.ask("GET", "/api/cluster")));
+        let _all_sent = emit(Update::HotKeys(self.covered(&hot_keys)))
+            && emit(Update::Slow(self.covered(&format!("/api/slowlog?count={LISTED}"))))
+            && emit(Update::Diagnosis(self.report("/api/diagnose?")))
+            && emit(Update::Prefixes(self.report(&format!("/api/prefixes?count={LISTED}"))))
+            && emit(Update::Clients(self.report(&format!("/api/clients?count={LISTED}"))))
+            && emit(Update::Cluster(connection.status().ok().map(Box::new)));
     }
 }
 

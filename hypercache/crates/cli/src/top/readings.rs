@@ -1,9 +1,6 @@
 //! Computes rates from successive readings of `/stats`, whose counters are cumulative.
 
-use std::collections::BTreeMap;
-
-use serde::Deserialize;
-use serde_json::Value;
+use hypercache_api::stats::report::{Command, NodeSummary, Stats};
 
 /// Rates are averaged over this window, so that one outlier does not make them jump.
 const WINDOW_SECONDS: f64 = 10.0;
@@ -11,114 +8,18 @@ const WINDOW_SECONDS: f64 = 10.0;
 /// The number of readings that the sparklines show.
 const HISTORY_LEN: usize = 120;
 
-/// The fields of `/stats` that `top` uses.
-#[derive(Debug, Clone, Deserialize)]
-pub struct Stats {
-    pub node: String,
-    pub version: String,
-    pub uptime_seconds: f64,
-    pub processor_seconds: f64,
-    pub commands: Commands,
-    pub cache: Lookups,
-    pub connections: Connections,
-    pub memory: Memory,
-    pub stores: Vec<Store>,
-    /// The nodes that were added up; empty for a standalone node.
-    #[serde(default)]
-    pub nodes: Vec<Node>,
-    #[serde(default)]
-    pub missing_nodes: Vec<Value>,
+/// The nodes that a reading adds up; none for a standalone node.
+pub fn nodes(stats: &Stats) -> &[NodeSummary] {
+    stats.nodes.as_deref().unwrap_or_default()
 }
 
-#[derive(Debug, Clone, Deserialize)]
-pub struct Node {
-    pub node: String,
-    pub uptime_seconds: f64,
-    pub process: Process,
-    pub health: Value,
-}
-
-impl Stats {
-    /// Whether both readings add up the same processes, so that their difference is meaningful.
-    fn continues(&self, before: &Self) -> bool {
-        let is_same =
-            |(now, then): (&Node, &Node)| now.node == then.node && now.uptime_seconds > then.uptime_seconds;
-        self.nodes.len() == before.nodes.len() && self.nodes.iter().zip(&before.nodes).all(is_same)
-    }
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct Commands {
-    pub total: u64,
-    pub failed: u64,
-    pub latency_bounds_seconds: Vec<f64>,
-    pub by_name: BTreeMap<String, Command>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-pub struct Command {
-    pub calls: u64,
-    pub failed: u64,
-    pub latency: Vec<u64>,
-}
-
-#[derive(Debug, Clone, Copy, Deserialize)]
-pub struct Lookups {
-    pub hits: u64,
-    pub misses: u64,
-}
-
-#[derive(Debug, Clone, Copy, Deserialize)]
-pub struct Connections {
-    pub resp: u64,
-    pub http: u64,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct Memory {
-    pub data_bytes: u64,
-    pub limit_bytes: u64,
-    /// Without replicas. An older version reports neither this nor `usable_bytes`.
-    pub dataset_bytes: Option<u64>,
-    pub usable_bytes: Option<u64>,
-    pub process: Process,
-}
-
-impl Memory {
-    /// The size of the data and its limit.
-    pub fn usage(&self) -> (u64, u64) {
-        self.dataset_bytes.zip(self.usable_bytes).unwrap_or((self.data_bytes, self.limit_bytes))
-    }
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct Process {
-    pub resident_bytes: u64,
-    pub limit_bytes: u64,
-    pub pressure: String,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub struct Store {
-    pub name: String,
-    pub keys: u64,
-    #[serde(default)]
-    pub replica_keys: u64,
-    pub bytes_per_key: Option<u64>,
-    pub memory_bytes: u64,
-    pub limit_bytes: u64,
-    /// As in `Memory`.
-    pub dataset_bytes: Option<u64>,
-    pub usable_bytes: Option<u64>,
-    pub evicted: u64,
-    pub cache: Lookups,
-}
-
-impl Store {
-    /// The size of the data and its limit.
-    pub fn usage(&self) -> (u64, u64) {
-        self.dataset_bytes.zip(self.usable_bytes).unwrap_or((self.memory_bytes, self.limit_bytes))
-    }
+/// Whether both readings add up the same processes, so that their difference is meaningful.
+fn continues(now: &[NodeSummary], then: &[NodeSummary]) -> bool {
+    now.len() == then.len()
+        && now
+            .iter()
+            .zip(then)
+            .all(|(now, then)| now.node == then.node && now.uptime_seconds > then.uptime_seconds)
 }
 
 /// Recent activity. Counts are per second.
@@ -152,7 +53,7 @@ pub struct CommandRates {
 }
 
 /// The latest readings, and the history for the sparklines.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Readings {
     latest: Vec<Stats>,
     /// The activity between consecutive readings, oldest first, without `by_command`.
@@ -164,7 +65,7 @@ impl Readings {
         match self.latest.last() {
             // The node has restarted, so its counters begin at 0.
             Some(before) if stats.uptime_seconds <= before.uptime_seconds => *self = Self::default(),
-            Some(before) if !stats.continues(before) => self.latest.clear(),
+            Some(before) if !continues(nodes(&stats), nodes(before)) => self.latest.clear(),
             Some(before) => {
                 self.history.push(Recent { by_command: Vec::new(), ..difference(before, &stats) });
             }
@@ -213,6 +114,7 @@ fn difference(before: &Stats, after: &Stats) -> Recent {
     let [hits, misses] = [(after.cache.hits, before.cache.hits), (after.cache.misses, before.cache.misses)]
         .map(|(now, then)| rate(now, then));
     let lookups = hits + misses;
+    let cpu = after.processor_seconds.zip(before.processor_seconds).map_or(0.0, |(now, then)| now - then);
     Recent {
         commands: rate(after.commands.total, before.commands.total),
         failed: rate(after.commands.failed, before.commands.failed),
@@ -220,8 +122,8 @@ fn difference(before: &Stats, after: &Stats) -> Recent {
         hit_ratio: (lookups > 0.0).then(|| hits / lookups),
         p50: quantile(bounds, &all, 0.5),
         p99: quantile(bounds, &all, 0.99),
-        data_bytes: after.memory.usage().0 as f64,
-        cores: (after.processor_seconds - before.processor_seconds).max(0.0) / seconds,
+        data_bytes: after.memory.dataset_bytes as f64,
+        cores: cpu.max(0.0) / seconds,
         by_command,
     }
 }
@@ -249,6 +151,7 @@ pub mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::sample::sample;
 
     /// A reading of a node that has served `gets` reads, 10% of them misses.
     pub fn stats(uptime: f64, gets: u64) -> Stats {
@@ -260,9 +163,9 @@ pub mod tests {
             "cache": lookups, "connections": { "resp": 3, "http": 1 },
             "memory": { "data_bytes": 6144, "limit_bytes": 12288, "dataset_bytes": 2048, "usable_bytes": 4096,
                 "process": { "resident_bytes": 1 << 20, "limit_bytes": 1 << 30, "pressure": "normal" } },
-            "stores": [{ "name": "default", "keys": 5, "memory_bytes": 2048, "limit_bytes": 0, "evicted": 7, "cache": lookups }],
+            "stores": [{ "name": "default", "keys": 5, "dataset_bytes": 2048, "limit_bytes": 0, "evicted": 7, "cache": lookups }],
         });
-        serde_json::from_value(response).unwrap()
+        sample(response)
     }
 
     #[test]
@@ -270,10 +173,8 @@ pub mod tests {
         let mut readings = Readings::default();
         let rates = [(1.0, 10, 1), (2.0, 20, 1), (3.0, 9000, 2), (4.0, 9020, 2)].map(
             |(uptime_seconds, gets, nodes)| {
-                let stats = stats(uptime_seconds, gets);
-                let process = stats.memory.process.clone();
-                let node = Node { node: String::new(), uptime_seconds, process, health: Value::Null };
-                readings.add(Stats { nodes: vec![node; nodes], ..stats });
+                let node = sample(json!({ "uptime_seconds": uptime_seconds }));
+                readings.add(Stats { nodes: Some(vec![node; nodes]), ..stats(uptime_seconds, gets) });
                 readings.recent().map(|recent| recent.commands)
             },
         );

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_api::cluster::Node;
+use hypercache_api::health::Health;
+use hypercache_api::hot_keys::{Amount, HotKey, Key};
+use hypercache_api::slow_log::SlowCommand;
 use hypercache_protocol::named_enum;
-use serde_json::Value;
+use hypercache_report_text::clients::Client;
+use hypercache_report_text::coverage::{Coverage, MissingNode};
+use hypercache_report_text::prefixes::Prefix;
 
 use super::costs::Rows;
 use super::poller::Update;
-use super::readings::{CommandRates, Readings};
-use crate::json::{list, text};
+use super::readings::{CommandRates, Readings, nodes};
+use crate::json::printable;
 
 /// The store that every node has.
 pub const FIRST_STORE: &str = "default";
@@ -48,11 +54,9 @@ pub struct Member {
 }
 
 /// All that a page shows.
-#[derive(Debug)]
 pub struct View {
     pub readings: Readings,
-    /// `/health`; null until it is known.
-    pub health: Value,
+    pub health: Option<Box<Health>>,
     /// Hot keys: name and share.
     pub hot_keys: Result<Vec<(String, f64)>, String>,
     /// Slow commands: duration in seconds and command line.
@@ -60,13 +64,13 @@ pub struct View {
     /// The findings of the diagnosis, as sentences.
     pub diagnosed: Vec<String>,
     /// The key patterns with the most memory.
-    pub prefixes: Rows,
+    pub prefixes: Rows<Prefix>,
     /// The clients with the most CPU time.
-    pub clients: Rows,
+    pub clients: Rows<Client>,
     /// The nodes that `hot_keys` leaves out.
-    pub missing_from_hot_keys: Vec<Value>,
+    pub missing_from_hot_keys: Vec<MissingNode>,
     /// The nodes that `slow` leaves out.
-    pub missing_from_slow: Vec<Value>,
+    pub missing_from_slow: Vec<MissingNode>,
     /// Empty for a standalone node.
     pub members: Vec<Member>,
     /// Why the last `/stats` request failed.
@@ -83,7 +87,7 @@ impl Default for View {
     fn default() -> Self {
         Self {
             readings: Readings::default(),
-            health: Value::Null,
+            health: None,
             hot_keys: Ok(Vec::new()),
             slow: Ok(Vec::new()),
             diagnosed: Vec::new(),
@@ -109,28 +113,25 @@ impl View {
                 self.readings.add(*stats);
             }
             Update::Stats(Err(reason)) => self.failure = Some(reason),
-            Update::Health(health) => self.health = health,
+            Update::Health(health) => self.health = Some(health),
             Update::HotKeys(response) => {
-                self.missing_from_hot_keys = rows(&response, "missing_nodes").unwrap_or_default();
-                self.hot_keys = response.map(|response| listed(&response["keys"], hot_key));
+                self.missing_from_hot_keys = missing(&response);
+                self.hot_keys = response.map(|(report, _)| report.keys.iter().map(hot_key).collect());
             }
             Update::Slow(response) => {
-                self.missing_from_slow = rows(&response, "missing_nodes").unwrap_or_default();
-                self.slow = response.map(|response| listed(&response["commands"], slow_command));
+                self.missing_from_slow = missing(&response);
+                self.slow = response.map(|(report, _)| report.commands.iter().map(slow_command).collect());
             }
             Update::Diagnosis(response) => {
-                let findings = rows(&response, "findings").unwrap_or_default();
-                let new = findings.iter().filter(|it| !REPORTED.iter().any(|kind| it["kind"] == *kind));
-                let sentence = |it: &Value| {
-                    format!("{}. {}", hypercache_report_text::kind_and_culprit(it), text(&it["evidence"]))
-                };
-                self.diagnosed = new.take(DIAGNOSED_MAX).map(sentence).collect();
+                let problems = response.into_iter().flat_map(|report| report.findings).map(|it| it.problem);
+                let new = problems.filter(|it| !REPORTED.contains(&it.kind.as_str())).take(DIAGNOSED_MAX);
+                self.diagnosed =
+                    new.map(|it| format!("{}. {}", it.title(), printable(&it.evidence))).collect();
             }
-            Update::Prefixes(response) => self.prefixes = rows(&response, "prefixes"),
-            Update::Clients(response) => self.clients = rows(&response, "clients"),
-            Update::Cluster(response) => {
-                self.members =
-                    response.map(|response| listed(&response["nodes"], member)).unwrap_or_default();
+            Update::Prefixes(response) => self.prefixes = response.map(|report| report.prefixes),
+            Update::Clients(response) => self.clients = response.map(|report| report.clients),
+            Update::Cluster(status) => {
+                self.members = status.iter().flat_map(|it| &it.nodes).map(member).collect()
             }
         }
     }
@@ -139,13 +140,16 @@ impl View {
     pub fn findings(&self) -> Vec<String> {
         let stats = self.readings.last();
         let mut found = self.missing();
-        let nodes = stats.map_or(&[][..], |stats| &stats.nodes);
+        let nodes = stats.map(nodes).unwrap_or_default();
         if nodes.is_empty() {
-            found.extend(findings(&self.health, stats.map(|stats| stats.memory.process.pressure.as_str())));
+            found.extend(findings(
+                self.health.as_deref(),
+                stats.map(|stats| stats.memory.process.pressure.as_str()),
+            ));
         }
         let mut affected = BTreeMap::<String, Vec<&str>>::new();
         for node in nodes {
-            for finding in findings(&node.health, Some(&node.process.pressure)) {
+            for finding in findings(Some(&node.health), Some(&node.process.pressure)) {
                 affected.entry(finding).or_default().push(&node.node);
             }
         }
@@ -156,9 +160,9 @@ impl View {
 
     /// A sentence for each node that some part of the page leaves out.
     pub fn missing(&self) -> Vec<String> {
-        let of_stats = self.readings.last().into_iter().flat_map(|stats| &stats.missing_nodes);
+        let of_stats = self.readings.last().into_iter().flat_map(|stats| &stats.missing_nodes).flatten();
         let all = self.missing_from_hot_keys.iter().chain(&self.missing_from_slow).chain(of_stats);
-        let reasons: BTreeMap<_, _> = all.map(|it| (text(&it["node"]), text(&it["reason"]))).collect();
+        let reasons: BTreeMap<_, _> = all.map(|it| (printable(&it.node), printable(&it.reason))).collect();
         reasons
             .iter()
             .map(|(node, reason)| format!("{node} is missing from these figures: {reason}."))
@@ -181,20 +185,18 @@ impl View {
 }
 
 /// The problems of one node.
-fn findings(health: &Value, pressure: Option<&str>) -> Vec<String> {
+fn findings(health: Option<&Health>, pressure: Option<&str>) -> Vec<String> {
     let mut found = Vec::new();
-    let status = health["status"].as_str().unwrap_or("ok");
-    if !matches!(status, "ok" | "degraded" | "syncing") {
-        found.push(format!("The node is not serving requests: {}.", text(&health["status"])));
-    }
-    if health["checks"]["disk_error"].is_string() {
-        found.push(format!("The disk is failing: {}.", text(&health["checks"]["disk_error"])));
-    }
-    for store in list(&health["checks"]["stores_at_their_limit"]) {
-        found.push(format!("Store {} is at its memory limit and is rejecting writes.", text(store)));
-    }
-    if health["cluster"]["state"] == "fail" {
-        found.push(format!("Some keys are unavailable: {}.", text(&health["cluster"]["reason"])));
+    if let Some(Health { status, checks, cluster, .. }) = health {
+        if !matches!(status.as_str(), "ok" | "degraded" | "syncing") {
+            found.push(format!("The node is not serving requests: {status}."));
+        }
+        found.extend(checks.disk_error.iter().map(|error| format!("The disk is failing: {error}.")));
+        for store in &checks.stores_at_their_limit {
+            found.push(format!("Store {store} is at its memory limit and is rejecting writes."));
+        }
+        let fault = cluster.as_ref().and_then(|cluster| cluster.reason.as_ref());
+        found.extend(fault.map(|reason| format!("Some keys are unavailable: {reason}.")));
     }
     match pressure {
         Some("elevated") => {
@@ -204,37 +206,32 @@ fn findings(health: &Value, pressure: Option<&str>) -> Vec<String> {
         Some("critical") => found.push("Memory pressure is critical: writes are rejected.".to_owned()),
         _ => {}
     }
-    found
+    found.iter().map(|sentence| printable(sentence)).collect()
 }
 
-fn rows(response: &Result<Value, String>, member: &str) -> Rows {
-    response.as_ref().map(|response| list(&response[member]).to_vec()).map_err(String::clone)
+fn missing<T>(response: &Result<(T, Coverage), String>) -> Vec<MissingNode> {
+    response.as_ref().map(|(_, coverage)| coverage.missing().to_vec()).unwrap_or_default()
 }
 
-fn listed<T>(response: &Value, read: impl Fn(&Value) -> T) -> Vec<T> {
-    list(response).iter().map(read).collect()
+fn hot_key(HotKey { key: Key::Text(name) | Key::Binary { base64: name }, amount }: &HotKey) -> (String, f64) {
+    let share = match amount {
+        Amount::Count { share, .. } | Amount::Bytes { share, .. } => *share,
+        Amount::Size { .. } => 0.0,
+    };
+    (printable(name), share)
 }
 
-fn hot_key(key: &Value) -> (String, f64) {
-    // A key that is not UTF-8 arrives as an object with a `base64` member.
-    let name = if key["key"].is_string() { &key["key"] } else { &key["key"]["base64"] };
-    (text(name), key["share"].as_f64().unwrap_or_default())
+fn slow_command(SlowCommand { seconds, command, node, .. }: &SlowCommand) -> (f64, String) {
+    let node = node.as_ref().map(|node| format!("[{node}] ")).unwrap_or_default();
+    (*seconds, printable(&(node + &command.join(" "))))
 }
 
-fn slow_command(command: &Value) -> (f64, String) {
-    let mut words = listed(&command["command"], text);
-    if let Some(node) = command.get("node") {
-        words.insert(0, format!("[{}]", text(node)));
-    }
-    (command["seconds"].as_f64().unwrap_or_default(), words.join(" "))
-}
-
-fn member(node: &Value) -> Member {
-    let leads = if node["leads"] == true { ", leader" } else { "" };
+fn member(node: &Node) -> Member {
+    let leads = if node.leads { ", leader" } else { "" };
     Member {
-        name: text(&node["name"]),
-        state: format!("{}{leads}", text(&node["standing"])),
-        partitions: text(&node["partitions"]),
+        name: printable(&node.name),
+        state: printable(&node.standing) + leads,
+        partitions: node.partitions.to_string(),
     }
 }
 
@@ -244,6 +241,7 @@ pub mod tests {
 
     use super::super::readings::tests::stats;
     use super::*;
+    use crate::sample::sample;
 
     /// A view of a busy node of a cluster.
     pub fn busy() -> View {
@@ -251,18 +249,24 @@ pub mod tests {
         for second in 1..=5_u32 {
             view.take(Update::Stats(Ok(Box::new(stats(f64::from(second), 1000 * u64::from(second))))));
         }
-        view.take(Update::Health(json!({ "status": "ok", "checks": { "stores_at_their_limit": ["web"] } })));
-        view.take(Update::HotKeys(Ok(json!({ "keys": [{ "key": "user:1\u{1b}", "share": 0.5 }, { "key": { "base64": "/w==" }, "share": 0.25 }] }))));
-        view.take(Update::Slow(Ok(json!({ "commands": [{ "seconds": 0.02, "command": ["KEYS", "*"] }] }))));
+        let health = json!({ "status": "ok", "checks": { "stores_at_their_limit": ["web"] } });
+        view.take(Update::Health(Box::new(sample(health))));
+        let keys = json!([
+            { "key": "user:1\u{1b}", "count": 2, "share": 0.5 }, { "key": { "base64": "/w==" }, "count": 1, "share": 0.25 },
+        ]);
+        view.take(Update::HotKeys(Ok((sample(json!({ "keys": keys })), Coverage::default()))));
+        let slow = json!({ "commands": [{ "seconds": 0.02, "command": ["KEYS", "*"] }] });
+        view.take(Update::Slow(Ok((sample(slow), Coverage::default()))));
         let hot =
             json!({ "kind": "hot-key", "store": "web", "culprit": "user:1", "evidence": "The key is hot." });
-        view.take(Update::Diagnosis(Ok(json!({ "findings": [{ "kind": "store-full" }, hot] }))));
+        view.take(Update::Diagnosis(Ok(sample(json!({ "findings": [{ "kind": "store-full" }, hot] })))));
         let prefix = json!({ "store": "web", "prefix": "user:*:cart", "memory_bytes": 1536 });
-        view.take(Update::Prefixes(Ok(json!({ "prefixes": [prefix] }))));
+        view.take(Update::Prefixes(Ok(sample(json!({ "prefixes": [prefix] })))));
         let client = json!({ "name": "billing", "user": "", "library": "redis-py" });
-        view.take(Update::Clients(Ok(json!({ "clients": [client] }))));
-        let node = |name: &str, leads: bool| json!({ "name": name, "standing": "up", "leads": leads, "partitions": 8, "addresses": { "http": format!("{name}:9080") } });
-        view.take(Update::Cluster(Ok(json!({ "nodes": [node("node-1", true), node("node-2", false)] }))));
+        view.take(Update::Clients(Ok(sample(json!({ "clients": [client] })))));
+        let node = |name: &str, leads: bool| json!({ "name": name, "standing": "up", "leads": leads, "partitions": 8 });
+        let status = sample(json!({ "nodes": [node("node-1", true), node("node-2", false)] }));
+        view.take(Update::Cluster(Some(Box::new(status))));
         view
     }
 
@@ -291,8 +295,12 @@ pub mod tests {
         let mut reading = |second: f64, counts: [(&str, u64, u64); 3]| {
             let mut stats = stats(second, 0);
             for (name, calls, failed) in counts {
-                let command =
-                    super::super::readings::Command { calls, failed, latency: vec![calls, 0, failed] };
+                let command = hypercache_api::stats::report::Command {
+                    calls,
+                    failed,
+                    slow: 0,
+                    latency: vec![calls, 0, failed],
+                };
                 stats.commands.by_name.insert(name.to_owned(), command);
             }
             view.readings.add(stats);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use hypercache_config::{PlacementGroup, shadow};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::ClusterMap;
 use crate::map::PartitionId;
@@ -78,9 +79,9 @@ pub struct Resharded {
 }
 
 /// A resharding that ended without a switch.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cancelled {
-    /// As `Resharding::store`.
+    /// The store that the operator has altered.
     pub store: String,
     pub reason: String,
 }

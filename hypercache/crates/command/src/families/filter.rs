@@ -2,6 +2,8 @@
 //! `bloom`.
 
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_report_text::filter::KeyFilter;
+use hypercache_report_text::resp::{Fields, Spelling};
 
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec};
 use crate::{Context, Outcome, ReplyError};
@@ -69,36 +71,26 @@ fn mexists(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 fn info(cx: &mut Context<'_>, _args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let filter = cx.store().keyspace().filter_stats().ok_or(NO_FILTER)?;
     let tally = filter.tally;
-    let counts = [
-        ("items", filter.items),
-        ("slots", filter.slots),
-        ("bytes", filter.bytes),
-        ("fingerprint_bits", filter.fingerprint_bits.into()),
-        ("negatives", tally.negatives),
-        ("true_positives", tally.true_positives),
-        ("false_positives", tally.false_positives),
-        ("moves", tally.kicks),
-        ("splits", tally.splits),
-        ("joins", tally.joins),
-        ("segments_built", tally.built),
-        ("segments_unbuilt", filter.unbuilt),
-        ("segments_overflown", filter.overflown),
-    ];
-    let shares = [
-        ("built", filter.covered),
-        ("wanted_rate", filter.wanted_rate),
-        ("expected_rate", filter.expected_rate),
-    ];
-    reply.map(counts.len() + shares.len() + 1);
-    for (name, count) in counts {
-        reply.bulk(name);
-        reply.integer(count.cast_signed());
-    }
-    for (name, share) in shares {
-        reply.bulk(name);
-        reply.double(share);
-    }
-    reply.field("measured_rate").optional(filter.measured_rate(), ReplyWriter::double);
+    let report = KeyFilter {
+        items: filter.items,
+        slots: filter.slots,
+        bytes: filter.bytes,
+        fingerprint_bits: filter.fingerprint_bits.into(),
+        negatives: tally.negatives,
+        true_positives: tally.true_positives,
+        false_positives: tally.false_positives,
+        moves: tally.kicks,
+        splits: tally.splits,
+        joins: tally.joins,
+        segments_built: tally.built,
+        segments_unbuilt: filter.unbuilt,
+        segments_overflown: filter.overflown,
+        built: filter.covered,
+        wanted_rate: filter.wanted_rate,
+        expected_rate: filter.expected_rate,
+        measured_rate: filter.measured_rate(),
+    };
+    Fields::of(&report).write(Spelling::Underscores, 0, reply);
     Ok(())
 }
 

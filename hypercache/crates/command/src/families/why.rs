@@ -1,16 +1,16 @@
 //! `WHY`: a key's history, and the reason why it is missing.
 
-use hypercache_data::keyspace::entry::{Entry, UnixMillis};
-use hypercache_data::keyspace::journal::{Author, Flush, KeyEvent};
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_data::keyspace::journal;
+use hypercache_data::keyspace::journal::KeyEvent;
+use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_report_text::resp::{Fields, Spelling};
+use hypercache_report_text::why::{Author, Event, Flush, Identity, Life, Usage};
 use hypercache_store::names::{CLIENTS, USERS};
-use serde_json::Value;
 
 use crate::args::Cursor;
 use crate::context::Past;
 use crate::spec::{Flags, Group, ReadKind, Spec};
-use crate::{Context, Outcome, ReplyError};
+use crate::{Context, Outcome};
 
 /// The command table entries.
 pub const COMMANDS: &[Spec] =
@@ -35,32 +35,6 @@ fn job_of(name: &str) -> Option<(&str, u64, Option<&str>)> {
     Some((words.next()?, words.next()?.parse().ok()?, words.next()))
 }
 
-/// The state of an existing key.
-struct Present {
-    kind: &'static str,
-    encoding: &'static str,
-    bytes: usize,
-    /// None unless the value is compressed.
-    uncompressed_bytes: Option<usize>,
-    age: u64,
-    idle: u64,
-    hits: u16,
-}
-
-impl Present {
-    fn of(entry: &Entry, now: UnixMillis) -> Self {
-        Self {
-            kind: entry.type_name(),
-            encoding: entry.encoding(),
-            bytes: entry.footprint(),
-            uncompressed_bytes: entry.is_compressed().then(|| entry.plain_footprint()),
-            age: entry.age_seconds(now),
-            idle: entry.idle_seconds(now),
-            hits: entry.hits(),
-        }
-    }
-}
-
 /// Writes the reply to the `TEXT` option. Its lines are simple strings, which `redis-cli` neither quotes nor escapes.
 pub fn write_lines(lines: &[String], reply: &mut ReplyWriter) {
     reply.array(lines.len());
@@ -71,139 +45,78 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let mut cursor = Cursor::at(args, 2);
     let as_text = cursor.word("TEXT");
     cursor.end()?;
-    if !as_text {
-        write_report(cx, &args[1], reply);
-        return Ok(());
+    let report = report(cx, &args[1]);
+    if as_text {
+        write_lines(&report.lines(&args[1], cx.now()), reply);
+    } else {
+        Fields::of(&report).write(Spelling::Underscores, 0, reply);
     }
-    let mut report = ReplyWriter::new(Protocol::Resp3);
-    write_report(cx, &args[1], &mut report);
-    let Ok(Some((report, _))) = decode(report.bytes(), &FrameLimits::default()) else {
-        return Err(ReplyError::err("the key's history cannot be written as text"));
-    };
-    write_lines(&hypercache_report_text::why(&args[1], &json(&report), cx.now()), reply);
     Ok(())
 }
 
-/// The report as `/api/why` returns it.
-fn json(frame: &Frame) -> Value {
-    match frame {
-        Frame::Bulk(text) => String::from_utf8_lossy(text).into(),
-        Frame::Integer(number) => (*number).into(),
-        Frame::Array(items) => items.iter().map(json).collect(),
-        Frame::Map(pairs) => pairs
-            .iter()
-            .filter_map(|(name, value)| Some((json(name).as_str()?.to_owned(), json(value))))
-            .collect(),
-        _ => Value::Null,
-    }
-}
-
-fn write_report(cx: &mut Context<'_>, key: &[u8], reply: &mut ReplyWriter) {
-    let (now, authors) = (cx.now(), cx.shows_authors());
-    let present = cx.peek(key).map(|entry| Present::of(&entry, now));
+fn report(cx: &mut Context<'_>, key: &[u8]) -> Life {
+    let now = cx.now();
+    let shows_identity = cx.shows_authors();
+    let by = |by: Option<journal::Author>| by.map(|by| author(by, shows_identity));
     let deadline = cx.deadline(key);
     let Past { departure, facts, flush } = cx.past(key);
-    let state = match (&present, departure) {
-        (Some(_), _) => "present",
-        (None, Some(why)) => why.word(),
-        (None, None) => "never_seen",
-    };
-    let page = &mut Page { reply, authors };
-    page.reply.map(16);
-    page.word("state", Some(state));
-    page.word("type", present.as_ref().map(|present| present.kind));
-    page.word("encoding", present.as_ref().map(|present| present.encoding));
-    page.number("size_bytes", present.as_ref().map(|present| present.bytes as u64));
-    page.number("ttl_ms", deadline.map(|deadline| deadline.saturating_sub(now)));
-    page.number("age_seconds", present.as_ref().map(|present| present.age));
-    page.number("idle_seconds", present.as_ref().map(|present| present.idle));
-    page.number("hits", present.as_ref().map(|present| present.hits.into()));
+    let (policy, limit_bytes) = (cx.store().policy_word().to_owned(), cx.store().limit_bytes());
+    let entry = cx.peek(key);
+    let state = if entry.is_some() { "present" } else { departure.map_or("never_seen", |why| why.word()) };
+    let age_seconds = entry.map(|entry| entry.age_seconds(now));
     let written = facts.iter().find(|fact| fact.what.is_write());
     // The entry itself records when its value was last replaced, to the second.
-    let about = present.as_ref().map(|present| now.saturating_sub(1000 * present.age) / 1000 * 1000);
-    page.number("written_at", written.map(|fact| fact.at).or(about));
-    page.by("written_by", written.and_then(|fact| fact.author));
-    let left = facts.iter().find(|fact| fact.departure().is_some()).filter(|_| present.is_none());
-    page.number("left_at", left.map(|fact| fact.at));
-    page.word("policy", Some(cx.store().policy_word()));
-    page.number("limit_bytes", Some(cx.store().limit_bytes()));
-    page.flush(flush);
-    page.reply.bulk("events");
-    page.reply.array(facts.len());
-    facts.iter().for_each(|fact| page.event(fact));
-    page.number("uncompressed_bytes", present.and_then(|present| Some(present.uncompressed_bytes? as u64)));
+    let about = age_seconds.map(|age| now.saturating_sub(1000 * age) / 1000 * 1000);
+    let left = facts.iter().find(|fact| fact.departure().is_some()).filter(|_| entry.is_none());
+    let event = |fact: &KeyEvent| Event {
+        event: fact.what.word().to_owned(),
+        at: fact.at,
+        by: by(fact.author),
+        size_bytes: fact.bytes,
+        ttl_ms: fact.deadline().map(|deadline| deadline.saturating_sub(fact.at)),
+        usage: fact.life().map(|it| Usage {
+            age_seconds: it.age.into(),
+            idle_seconds: it.idle.into(),
+            hits: it.hits,
+        }),
+    };
+    Life {
+        state: state.to_owned(),
+        kind: entry.map(|entry| entry.type_name().to_owned()),
+        encoding: entry.map(|entry| entry.encoding().to_owned()),
+        size_bytes: entry.map(|entry| entry.footprint() as u64),
+        ttl_ms: deadline.map(|deadline| deadline.saturating_sub(now)),
+        age_seconds,
+        idle_seconds: entry.map(|entry| entry.idle_seconds(now)),
+        hits: entry.map(|entry| entry.hits()),
+        written_at: written.map(|fact| fact.at).or(about),
+        written_by: by(written.and_then(|fact| fact.author)),
+        left_at: left.map(|fact| fact.at),
+        policy,
+        limit_bytes,
+        flushed: flush.map(|flush| Flush { at: flush.at, by: by(flush.author) }),
+        events: facts.iter().map(event).collect(),
+        uncompressed_bytes: entry.filter(|it| it.is_compressed()).map(|it| it.plain_footprint() as u64),
+    }
 }
 
-/// The reply being written.
-struct Page<'a> {
-    reply: &'a mut ReplyWriter,
-    /// Whether the reply may identify other clients.
-    authors: bool,
-}
-
-impl Page<'_> {
-    fn word(&mut self, name: &str, word: Option<&str>) {
-        self.reply.bulk(name);
-        self.reply.optional(word, ReplyWriter::bulk);
-    }
-
-    fn number(&mut self, name: &str, number: Option<u64>) {
-        self.reply.bulk(name);
-        self.reply.optional(number, ReplyWriter::number);
-    }
-
-    /// Writes the author of a change, or null if it is unknown.
-    fn by(&mut self, name: &str, author: Option<Author>) {
-        self.reply.bulk(name);
-        let Some(author) = author else {
-            self.reply.null();
-            return;
-        };
-        let name = CLIENTS.name(author.name);
-        let job = name.as_deref().and_then(job_of);
-        let (via, client, name) = match job {
-            Some((_, client, name)) => ("bulk", client, name),
-            None => (author.via.word(), author.client, name.as_deref()),
-        };
-        self.reply.map(usize::from(job.is_some()) + if self.authors { 6 } else { 2 });
-        self.word("via", Some(via));
-        if let Some((id, ..)) = job {
-            self.word("job", Some(id));
-        }
-        self.word("trace_id", author.trace().map(|trace| format!("{trace:032x}")).as_deref());
-        if self.authors {
-            self.number("client", Some(client));
-            self.word("name", name);
-            self.word("address", Some(&author.address().to_string()));
-            self.word("user", USERS.name(author.user).as_deref());
-        }
-    }
-
-    fn flush(&mut self, flush: Option<Flush>) {
-        self.reply.bulk("flushed");
-        let Some(Flush { at, author }) = flush else {
-            self.reply.null();
-            return;
-        };
-        self.reply.map(2);
-        self.number("at", Some(at));
-        self.by("by", author);
-    }
-
-    fn event(&mut self, fact: &KeyEvent) {
-        let life = fact.life();
-        self.reply.map(if life.is_some() { 8 } else { 5 });
-        self.word("event", Some(fact.what.word()));
-        self.number("at", Some(fact.at));
-        self.by("by", fact.author);
-        self.number("size_bytes", Some(fact.bytes));
-        // For a removal, this is the TTL that the key had left.
-        self.number("ttl_ms", fact.deadline().map(|deadline| deadline.saturating_sub(fact.at)));
-        if let Some(life) = life {
-            self.number("age_seconds", Some(life.age.into()));
-            self.number("idle_seconds", Some(life.idle.into()));
-            self.number("hits", Some(life.hits.into()));
-        }
+fn author(author: journal::Author, shows_identity: bool) -> Author {
+    let name = CLIENTS.name(author.name);
+    let job = name.as_deref().and_then(job_of);
+    let (via, client, name) = match job {
+        Some((_, client, name)) => ("bulk", client, name),
+        None => (author.via.word(), author.client, name.as_deref()),
+    };
+    Author {
+        via: via.to_owned(),
+        job: job.map(|(id, ..)| id.to_owned()),
+        trace_id: author.trace().map(|trace| format!("{trace:032x}")),
+        identity: shows_identity.then(|| Identity {
+            client,
+            name: name.map(str::to_owned),
+            address: author.address().to_string(),
+            user: USERS.name(author.user).map(|user| user.to_string()),
+        }),
     }
 }
 

@@ -3,13 +3,14 @@
 use hypercache_client::rules::{Counts, Report as RuleReport, Rule};
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::client_rules as report;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Collector;
 use hypercache_telemetry::catalogue::costs;
 use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
-use crate::{Diagnoser, Document, Report, Viewer};
+use crate::rounding::decimal;
+use crate::{Diagnoser, Report, Viewer};
 
 /// Selects one of the counts.
 type Figure = fn(Counts) -> f64;
@@ -37,10 +38,12 @@ impl Query for Request {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Self::Reply>, _: &Viewer) -> Document {
+    type Merged = report::Rules;
+
+    fn report(&self, survey: &Survey<Self::Reply>, _: &Viewer) -> report::Rules {
         let now = unix_millis();
         let rules = merge(survey.replies.iter().flat_map(|(_, reports)| reports));
-        Document(vec![("rules", Field::List(rules.iter().map(|report| document(report, now)).collect()))])
+        report::Rules { rules: rules.iter().map(|rule| row(rule, now)).collect() }
     }
 }
 
@@ -60,36 +63,33 @@ pub(crate) fn merge<'a>(reports: impl Iterator<Item = &'a RuleReport>) -> Vec<Ru
     rules
 }
 
-/// The fields that an offered rule has in common with a rule in force.
-pub(crate) fn definition(rule: &Rule) -> Document {
-    let conditions = &rule.conditions;
-    Document(vec![
-        ("name", Field::Text(rule.name.clone())),
-        ("user", Field::text(conditions.user.as_ref())),
-        ("client_name", Field::text(conditions.client_name.as_ref())),
-        ("host", Field::text(conditions.host.as_ref())),
-        ("commands", Field::Texts(conditions.commands.clone())),
-        ("prefix", Field::text(conditions.prefix.as_deref().map(String::from_utf8_lossy))),
-        ("action", Field::Text(rule.action.word().to_owned())),
-        ("limit", rule.action.limit().map_or(Field::Null, Field::Number)),
-    ])
+pub(crate) fn definition(Rule { name, conditions, action, .. }: &Rule) -> report::Definition {
+    report::Definition {
+        name: name.clone(),
+        user: conditions.user.clone(),
+        client_name: conditions.client_name.clone(),
+        host: conditions.host.clone(),
+        commands: conditions.commands.clone(),
+        prefix: conditions.prefix.as_deref().map(|prefix| String::from_utf8_lossy(prefix).into_owned()),
+        action: action.word().to_owned(),
+        limit: action.limit(),
+    }
 }
 
-pub(crate) fn document(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> Document {
-    let mut document = definition(rule);
-    document.0.extend([
-        ("dry_run", Field::Flag(rule.dry_run)),
-        ("since", Field::Count(rule.since)),
-        ("until", Field::Count(rule.until)),
-        ("seconds_left", Field::Count(rule.until.saturating_sub(now).div_ceil(1000))),
-        ("connections", Field::Count(counts.connections)),
-        ("matched", Field::Count(counts.matched)),
-        ("refused", Field::Count(counts.refused)),
-        ("delayed", Field::Count(counts.delayed)),
-        ("delay_seconds", Field::decimal(counts.delay_micros as f64 / 1e6, 3)),
-        ("over_limit", Field::Count(counts.over_limit)),
-    ]);
-    document
+pub(crate) fn row(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> report::Rule {
+    report::Rule {
+        definition: definition(rule),
+        dry_run: rule.dry_run,
+        since: rule.since,
+        until: rule.until,
+        seconds_left: rule.until.saturating_sub(now).div_ceil(1000),
+        connections: counts.connections,
+        matched: counts.matched,
+        refused: counts.refused,
+        delayed: counts.delayed,
+        delay_seconds: decimal(counts.delay_micros as f64 / 1e6, 3),
+        over_limit: counts.over_limit,
+    }
 }
 
 pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {

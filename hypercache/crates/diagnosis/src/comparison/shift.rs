@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use hypercache_client::activity::Measure;
 use hypercache_protocol::slot::{hash_tag, slot_of};
+use hypercache_report_text::comparison::Split;
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::harm;
@@ -92,17 +93,6 @@ impl Contribution {
 /// The hash slot of all keys of a pattern, if their hash tag is fixed.
 pub(crate) fn fixed_slot(pattern: &str) -> Option<u16> {
     hash_tag(pattern.as_bytes()).filter(|tag| !tag.contains(&b'*')).map(|_| slot_of(pattern.as_bytes()))
-}
-
-/// The shares of a difference in a measure that depends on the amount of traffic. They add up to 1.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Split {
-    /// There is more or less traffic.
-    pub volume: f64,
-    /// Traffic has moved between patterns.
-    pub mix: f64,
-    /// The same patterns have another cost per command, or another hit ratio.
-    pub within: f64,
 }
 
 impl Shift {

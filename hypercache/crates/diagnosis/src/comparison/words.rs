@@ -1,30 +1,33 @@
-//! Describes a shift, in sentences and as a document.
+//! Describes a shift, in sentences and as a report.
 
 use hypercache_client::activity::Measure;
 use hypercache_config::human::{bytes, count, duration, percent};
+use hypercache_report_text::comparison::{self as report, Flow, Part, Split, Subject};
+use hypercache_report_text::history::Unit;
 
+use crate::Viewer;
+use crate::actor::known;
 use crate::comparison::rows::Row;
-use crate::comparison::shift::{Contribution, Shift, Split};
-use crate::document::Field;
+use crate::comparison::shift::{Contribution, Shift};
 use crate::history::totals::{Bounds, Dimension, Labels};
-use crate::{Document, Viewer};
+use crate::rounding::decimal;
 
 /// A summary names at most this many subjects.
 const NAMED_MAX: usize = 4;
 /// A subject with this share of a difference explains it alone.
 const MAIN_SHARE: f64 = 0.7;
 
-/// A measure's name in a sentence, the text after its numbers in a sentence, and its unit in a document.
-fn words(measure: Measure) -> (&'static str, &'static str, &'static str) {
+/// A measure's name in a sentence, the text after its numbers in a sentence, and its unit in a report.
+fn words(measure: Measure) -> (&'static str, &'static str, Unit) {
     match measure {
-        Measure::Cpu => ("CPU time", " of a core", "cores"),
-        Measure::Waited => ("time waited", " per second", "seconds_per_second"),
-        Measure::Paused => ("time paused", " per second", "seconds_per_second"),
-        Measure::Bytes => ("network traffic", " per second", "bytes_per_second"),
-        Measure::Memory => ("memory", "", "bytes"),
-        Measure::Aborts => ("aborted transactions", " per second", "per_second"),
-        Measure::Connections => ("new connections", " per second", "per_second"),
-        _ => (measure.name(), " per second", "per_second"),
+        Measure::Cpu => ("CPU time", " of a core", Unit::Cores),
+        Measure::Waited => ("time waited", " per second", Unit::SecondsPerSecond),
+        Measure::Paused => ("time paused", " per second", Unit::SecondsPerSecond),
+        Measure::Bytes => ("network traffic", " per second", Unit::BytesPerSecond),
+        Measure::Memory => ("memory", "", Unit::Bytes),
+        Measure::Aborts => ("aborted transactions", " per second", Unit::PerSecond),
+        Measure::Connections => ("new connections", " per second", Unit::PerSecond),
+        _ => (measure.name(), " per second", Unit::PerSecond),
     }
 }
 
@@ -44,7 +47,7 @@ pub(crate) fn sender(Labels { host, command, .. }: Labels<'_>) -> String {
 }
 
 impl Contribution {
-    fn is_visible(&self, viewer: &Viewer) -> bool {
+    pub(crate) fn is_visible(&self, viewer: &Viewer) -> bool {
         match self.labels() {
             Labels { store: "", .. } => true,
             Labels { store, pattern: "", .. } => viewer.sees_store(store),
@@ -64,26 +67,24 @@ impl Contribution {
         format!("{dimension} {name} ({} to {})", rate(self.before), rate(self.after))
     }
 
-    fn document(&self) -> Document {
-        let (labels, text) =
-            (self.labels(), |text: &str| Field::text(Some(text).filter(|it| !it.is_empty())));
-        let mut fields = match self.dimension {
-            Dimension::Flow => vec![
-                ("host", text(labels.host)),
-                ("command", text(labels.command)),
-                ("pattern", text(labels.pattern)),
-            ],
-            dimension => vec![("dimension", text(dimension.name())), ("name", text(&self.label()))],
-        };
-        fields.extend([
-            ("store", text(labels.store)),
-            ("before", Field::decimal(self.before.least, 4)),
-            ("before_max", Field::decimal(self.before.most, 4)),
-            ("after", Field::decimal(self.after.least, 4)),
-            ("after_max", Field::decimal(self.after.most, 4)),
-            ("share", Field::decimal(self.share.min(1.0), 2)),
-        ]);
-        Document(fields)
+    fn subject(&self) -> Subject {
+        Subject { dimension: self.dimension.name().to_owned(), name: known(&self.label()), part: self.part() }
+    }
+
+    fn flow(&self) -> Flow {
+        let Labels { host, command, pattern, .. } = self.labels();
+        Flow { host: known(host), command: known(command), pattern: known(pattern), part: self.part() }
+    }
+
+    fn part(&self) -> Part {
+        Part {
+            store: known(self.labels().store),
+            before: decimal(self.before.least, 4),
+            before_max: decimal(self.before.most, 4),
+            after: decimal(self.after.least, 4),
+            after_max: decimal(self.after.most, 4),
+            share: decimal(self.share.min(1.0), 2),
+        }
     }
 }
 
@@ -154,50 +155,43 @@ impl Shift {
     }
 
     /// `earlier` holds the shifts that precede this one in the reply.
-    pub(crate) fn document(&self, earlier: &[Self], viewer: &Viewer) -> Document {
+    pub(crate) fn report(&self, earlier: &[Self], viewer: &Viewer) -> report::Shift {
         let node = self.subject(Dimension::Node).filter(|it| it.share >= MAIN_SHARE).map(|it| &*it.name);
-        let rows = self.telling_rows().iter().map(|row| row.document(node, viewer)).collect();
-        let repeated = earlier.iter().find(|other| self.repeats(other));
-        let [subjects, flows] = [&self.subjects, &self.flows].map(|all| {
-            all.iter().filter(|it| it.is_visible(viewer)).map(Contribution::document).collect::<Vec<_>>()
-        });
-        let hidden = self.subjects.len() + self.flows.len() - subjects.len() - flows.len();
-        let split = |Split { volume, mix, within }| {
-            Field::map(
-                [("volume", volume), ("mix", mix), ("within", within)]
-                    .map(|(name, it)| (name, Field::decimal(it, 2))),
-            )
+        let is_visible = |it: &&Contribution| it.is_visible(viewer);
+        let split = |Split { volume, mix, within }| Split {
+            volume: decimal(volume, 2),
+            mix: decimal(mix, 2),
+            within: decimal(within, 2),
         };
-        Document(vec![
-            ("measure", Field::text(Some(self.measure.name()))),
-            ("summary", Field::Text(self.summary(|it| it.is_visible(viewer)))),
-            ("harmful", Field::Flag(self.is_harmful)),
-            ("unit", Field::text(Some(words(self.measure).2))),
-            ("before", Field::decimal(self.before, 4)),
-            ("after", Field::decimal(self.after, 4)),
-            ("noise", Field::decimal(self.noise, 4)),
-            ("split", self.split.map_or(Field::Null, split)),
-            ("subjects", Field::List(subjects)),
-            ("flows", Field::List(flows)),
-            ("hidden_subjects", Field::Count(hidden as u64)),
-            ("rows", Field::List(rows)),
-            ("repeats", Field::text(repeated.map(|it| it.measure.name()))),
-        ])
+        report::Shift {
+            measure: self.measure.name().to_owned(),
+            summary: self.summary(|it| it.is_visible(viewer)),
+            harmful: self.is_harmful,
+            unit: words(self.measure).2,
+            before: decimal(self.before, 4),
+            after: decimal(self.after, 4),
+            noise: decimal(self.noise, 4),
+            split: self.split.map(split),
+            subjects: self.subjects.iter().filter(is_visible).map(Contribution::subject).collect(),
+            flows: self.flows.iter().filter(is_visible).map(Contribution::flow).collect(),
+            hidden_subjects: self.subjects.iter().chain(&self.flows).filter(|it| !is_visible(it)).count(),
+            rows: self.telling_rows().iter().map(|row| row.report(node, viewer)).collect(),
+            repeats: earlier.iter().find(|other| self.repeats(other)).map(|it| it.measure.name().to_owned()),
+        }
     }
 }
 
 impl Row {
-    fn document(&self, node: Option<&str>, viewer: &Viewer) -> Document {
+    fn report(&self, node: Option<&str>, viewer: &Viewer) -> report::Row {
         let actor = self.actor.visible(viewer);
-        let mut fields = vec![("label", Field::Text(actor.label()))];
-        fields.extend(actor.document().0);
-        fields.extend([
-            ("node", Field::text(node)),
-            ("before", Field::decimal(self.before, 4)),
-            ("after", Field::decimal(self.after, 4)),
-            ("share", Field::decimal(self.share.min(1.0), 2)),
-        ]);
-        Document(fields)
+        report::Row {
+            label: actor.label(),
+            actor: actor.report(),
+            node: node.map(str::to_owned),
+            before: decimal(self.before, 4),
+            after: decimal(self.after, 4),
+            share: decimal(self.share.min(1.0), 2),
+        }
     }
 }
 

@@ -1,32 +1,30 @@
 //! Chooses the time series of the history that show an incident's cause and its harm.
 
 use hypercache_client::activity::Measure;
+use hypercache_report_text::findings::SeriesName;
 
-use crate::document::Field;
+use crate::Viewer;
 use crate::history::entry::{Class, Subject};
 use crate::kind::Kind;
 use crate::recording::{is_visible, subject};
 use crate::rules::{Culprit, Finding};
-use crate::{Document, Viewer};
 
 /// A series's name in `/api/history`, and its subject unless it is a total.
 type Series = (&'static str, Option<Subject>);
 
-pub(crate) fn series(finding: &Finding, viewer: &Viewer) -> Vec<Document> {
+pub(crate) fn series(finding: &Finding, viewer: &Viewer) -> Vec<SeriesName> {
     let own = harm(finding.kind, finding.victim.as_ref().unwrap_or(&finding.culprit), finding.measure);
     let harm = own.or_else(|| finding.symptoms.iter().find_map(|it| harm(it.kind, &it.culprit, it.measure)));
     let all =
         [("cause", cause(finding)), ("harm", harm)].into_iter().filter_map(|(role, it)| Some((role, it?)));
     let visible = all.filter(|(_, (_, subject))| subject.as_ref().is_none_or(|it| is_visible(it, viewer)));
-    let document = |(role, (name, subject)): (&str, Series)| {
-        Document(vec![
-            ("role", Field::text(Some(role))),
-            ("name", Field::text(Some(name))),
-            ("store", Field::text(subject.as_ref().and_then(|it| it.store.as_deref()))),
-            ("subject", Field::text(subject.as_ref().map(|it| &*it.text))),
-        ])
+    let name = |(role, (name, subject)): (&str, Series)| SeriesName {
+        role: role.to_owned(),
+        name: name.to_owned(),
+        store: subject.as_ref().and_then(|it| it.store.as_deref()).map(str::to_owned),
+        subject: subject.map(|it| it.text.to_string()),
     };
-    visible.map(document).collect()
+    visible.map(name).collect()
 }
 
 fn cause(finding: &Finding) -> Option<Series> {

@@ -2,13 +2,14 @@
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::stream::id::Id;
+use hypercache_report_text::queues::Group;
 use hypercache_store::queues::GroupActivity;
 
 use crate::findings::printable;
+use crate::queues::Moment;
 use crate::queues::lane::{BACKLOG_MIN, Lane, Sample};
 use crate::queues::reading::{ABSENT_MS, GroupReading};
 use crate::queues::watch::Fault;
-use crate::queues::{Group, Moment};
 
 /// How long an entry may be pending, unless the group usually takes longer.
 const PENDING_PATIENCE: f64 = 45.0;

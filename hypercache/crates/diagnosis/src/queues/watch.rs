@@ -1,13 +1,14 @@
 //! Decides whether one key is a queue, and whether it has a problem.
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::queues::{Group, Queue};
 use hypercache_store::queues::{Hint, Name};
 use serde::{Deserialize, Serialize};
 
 use crate::queues::group::GroupWatch;
 use crate::queues::lane::{BACKLOG_MIN, Growth, Lane, PATIENCE, Sample, WINDOW_SECONDS};
 use crate::queues::reading::Reading;
-use crate::queues::{Group, Moment, OTHER_IDLE_MS, QUEUE_IDLE_MS, Queue, describe_client, family};
+use crate::queues::{Moment, OTHER_IDLE_MS, QUEUE_IDLE_MS, describe_client, family};
 
 /// One of many similar keys is a queue only after entries have moved in this many different seconds.
 const ESTABLISHED: u32 = 3;

@@ -1,16 +1,16 @@
 //! `/api/history`: the time series of a period, summed over the nodes.
 
 use hypercache_cluster::survey::{Query, Survey};
+use hypercache_report_text::history::{History, Series, Unit};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::buckets::LATENCY_SECONDS;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::history::entry::Subject;
 use crate::history::period;
 use crate::history::series::{Grid, Measure, Table};
 use crate::recording::{DISABLED, is_visible};
-use crate::{Diagnoser, Viewer};
+use crate::{Diagnoser, Report, Viewer};
 
 /// The subjects of each measure in a reply.
 const SUBJECTS: usize = 10;
@@ -19,25 +19,25 @@ const SUBJECTS: usize = 10;
 const OPTIONAL: [Measure; 3] = [Measure::MemoryLimit, Measure::DiskUsed, Measure::DiskFree];
 
 /// The name and unit of each measure. Those from `PatternMemory` on have a subject.
-const MEASURES: [(Measure, &str, &str); 18] = [
-    (Measure::Commands, "commands", "per_second"),
-    (Measure::Errors, "errors", "per_second"),
-    (Measure::Hits, "hits", "per_second"),
-    (Measure::Misses, "misses", "per_second"),
-    (Measure::Evictions, "evictions", "per_second"),
-    (Measure::Expirations, "expirations", "per_second"),
-    (Measure::MemoryUsed, "memory_used", "bytes"),
-    (Measure::MemoryLimit, "memory_limit", "bytes"),
-    (Measure::DiskUsed, "disk_used", "bytes"),
-    (Measure::DiskFree, "disk_free", "bytes"),
-    (Measure::Keys, "keys", "count"),
-    (Measure::Connections, "connections", "count"),
-    (Measure::PatternMemory, "pattern_memory", "bytes"),
-    (Measure::PatternKeys, "pattern_keys", "count"),
-    (Measure::PatternAccesses, "pattern_accesses", "per_second"),
-    (Measure::ClientCpu, "client_cpu", "cores"),
-    (Measure::ClientCommands, "client_commands", "per_second"),
-    (Measure::QueueDepth, "queue_depth", "count"),
+const MEASURES: [(Measure, &str, Unit); 18] = [
+    (Measure::Commands, "commands", Unit::PerSecond),
+    (Measure::Errors, "errors", Unit::PerSecond),
+    (Measure::Hits, "hits", Unit::PerSecond),
+    (Measure::Misses, "misses", Unit::PerSecond),
+    (Measure::Evictions, "evictions", Unit::PerSecond),
+    (Measure::Expirations, "expirations", Unit::PerSecond),
+    (Measure::MemoryUsed, "memory_used", Unit::Bytes),
+    (Measure::MemoryLimit, "memory_limit", Unit::Bytes),
+    (Measure::DiskUsed, "disk_used", Unit::Bytes),
+    (Measure::DiskFree, "disk_free", Unit::Bytes),
+    (Measure::Keys, "keys", Unit::Count),
+    (Measure::Connections, "connections", Unit::Count),
+    (Measure::PatternMemory, "pattern_memory", Unit::Bytes),
+    (Measure::PatternKeys, "pattern_keys", Unit::Count),
+    (Measure::PatternAccesses, "pattern_accesses", Unit::PerSecond),
+    (Measure::ClientCpu, "client_cpu", Unit::Cores),
+    (Measure::ClientCommands, "client_commands", Unit::PerSecond),
+    (Measure::QueueDepth, "queue_depth", Unit::Count),
 ];
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -66,20 +66,26 @@ impl Request {
         let now = unix_millis();
         period::parse(since, until, now).map(|period| Self { grid: Grid::new(period, points, now) })
     }
+}
 
-    /// A value is null where no node has a sample.
-    pub fn json(&self, survey: &Survey<Table>, viewer: &Viewer) -> Value {
+impl Report for Request {
+    type Merged = History;
+
+    fn report(&self, survey: &Survey<Table>, viewer: &Viewer) -> History {
         let (grid, tables) = (&self.grid, survey.replies.iter().map(|(_, table)| table));
         let table = Table::sum(tables, (grid, SUBJECTS), |subject| is_visible(subject, viewer));
-        let one = |name: &str,
-                   unit: &str,
-                   subject: Option<&Subject>,
-                   value: &dyn Fn(usize) -> Option<f64>| {
-            let values =
-                (0..grid.points).map(|point| value(point).filter(|_| table.has_samples[point]).map(round));
-            let (store, subject) = (subject.and_then(|it| it.store.as_deref()), subject.map(|it| &*it.text));
-            json!({ "name": name, "unit": unit, "store": store, "subject": subject, "values": values.collect::<Value>() })
-        };
+        let one =
+            |name: &str, unit: Unit, subject: Option<&Subject>, value: &dyn Fn(usize) -> Option<f64>| {
+                let values = (0..grid.points)
+                    .map(|point| value(point).filter(|_| table.has_samples[point]).map(round));
+                Series {
+                    name: name.to_owned(),
+                    unit,
+                    store: subject.and_then(|it| it.store.as_deref()).map(str::to_owned),
+                    subject: subject.map(|it| it.text.to_string()),
+                    values: values.collect(),
+                }
+            };
         let mut series = Vec::new();
         for (measure, name, unit) in MEASURES {
             let known =
@@ -93,15 +99,16 @@ impl Request {
             );
         }
         for (name, rank) in [("latency_p50", 0.5), ("latency_p99", 0.99)] {
-            series.push(one(name, "seconds", None, &|point| quantile(&table, point, rank)));
+            series.push(one(name, Unit::Seconds, None, &|point| quantile(&table, point, rank)));
         }
-        json!({
-            "from": grid.from,
-            "to": grid.time(grid.points),
-            "step_seconds": grid.step_ms / 1000,
-            "times": (0..grid.points).map(|point| grid.time(point)).collect::<Value>(),
-            "series": series,
-        })
+        let times = (0..grid.points).map(|point| grid.time(point)).collect();
+        History {
+            from: grid.from,
+            to: grid.time(grid.points),
+            step_seconds: grid.step_ms / 1000,
+            times,
+            series,
+        }
     }
 }
 

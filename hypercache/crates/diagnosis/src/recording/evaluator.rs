@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_cluster::survey::{Scope, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::Severity;
 use hypercache_store::clock::unix_millis;
 
 use crate::comparison::watch::{Recent, Watch};
@@ -20,7 +21,7 @@ use crate::kind::Kind;
 use crate::recording::exchange::Peers;
 use crate::recording::signals::{Seen, Signal};
 use crate::recording::{remedies, stored, subject};
-use crate::rules::{Finding, Severity, past};
+use crate::rules::{Finding, past};
 use crate::{Diagnoser, comparison, findings, headline};
 
 /// A node that has just started cannot reach its peers yet. For this long, it must not conclude that it is alone.

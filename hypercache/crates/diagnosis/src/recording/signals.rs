@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::Severity;
 use hypercache_telemetry::events::diagnosis::{FindingEnded, FindingStarted};
 use hypercache_telemetry::{CommandTelemetry, Event, catalogue, operation};
 
@@ -16,7 +17,7 @@ use crate::history::tracker::OPEN_MAX;
 use crate::recording::wording::{Texts, Wording};
 use crate::recording::{severity, subject};
 use crate::remedies::Advisor;
-use crate::rules::{Finding, Nodes, Severity};
+use crate::rules::{Finding, Nodes};
 
 /// Each new text starts a new time series, so the texts of a finding are renewed at most this often.
 const RENEWALS_MAX: u32 = 4;
@@ -129,7 +130,7 @@ impl Active {
         for it in signals {
             let [store, culprit] =
                 [it.store.as_deref(), it.culprit.as_deref()].map(Option::unwrap_or_default);
-            unique.entry([&*it.kind, severity(it.is_critical), store, culprit]).or_insert(it);
+            unique.entry([&*it.kind, severity(it.is_critical).word(), store, culprit]).or_insert(it);
         }
         let labels = unique.into_iter().map(|([kind, severity, store, culprit], it)| {
             let (Texts { headline, actor, remedy, .. }, incident) = (&it.texts, (!it.is_symptom).to_string());
@@ -165,7 +166,7 @@ impl Diagnoser {
     /// Logs that a finding has started or ended, in the span of its evaluation.
     pub(super) fn report(&self, incident: &Incident, signal: &Signal, took: Duration) {
         let (kind, severity, evidence) =
-            (&*incident.kind, severity(incident.is_critical), &*incident.evidence);
+            (&*incident.kind, severity(incident.is_critical).word(), &*incident.evidence);
         let (store, culprit) = (signal.store.as_deref(), signal.culprit.as_deref());
         let Texts { headline, actor, remedy, .. } = &signal.texts;
         let (actor, telemetry) = (Some(&**actor).filter(|it| !it.is_empty()), &self.sources.telemetry);

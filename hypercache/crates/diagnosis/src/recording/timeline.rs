@@ -4,17 +4,18 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hypercache_cluster::survey::{Query, Survey, describe};
 use hypercache_config::human::duration;
+use hypercache_report_text::findings::Problem;
+use hypercache_report_text::timeline::{self as report, AppliedRemedy, Gap, PastFinding};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 
-use crate::document::Field;
 use crate::findings::counts;
 use crate::history::applied::Applied;
 use crate::history::entry::{Headline, Incident, Subject};
 use crate::history::journal::{Page, Period, Timeline};
 use crate::history::{entry, period};
 use crate::recording::{DISABLED, is_visible, restored, severity};
-use crate::{Diagnoser, Document, Report, Viewer, changes};
+use crate::{Diagnoser, Report, Viewer, changes};
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Request {
@@ -50,7 +51,9 @@ impl Query for Request {
 }
 
 impl Report for Request {
-    fn document(&self, survey: &Survey<Page>, viewer: &Viewer) -> Document {
+    type Merged = report::Timeline;
+
+    fn report(&self, survey: &Survey<Page>, viewer: &Viewer) -> report::Timeline {
         let timeline =
             Timeline::merge(survey.replies.iter().map(|(_, page)| page), self.period, unix_millis());
         let sees = |change: &entry::Change| viewer.sees_change(change);
@@ -64,18 +67,16 @@ impl Report for Request {
         if !survey.missing.is_empty() {
             summary += &format!(" There was {}.", describe(&survey.missing));
         }
-        let period =
-            |(from, to): Period| Document(vec![("from", Field::Count(from)), ("to", Field::Count(to))]);
-        let mut document = period(self.period);
-        document.0.extend([
-            ("summary", Field::Text(summary)),
-            ("findings", Field::List(findings)),
-            ("changes", Field::List(changes.iter().map(changes::Change::document).collect())),
-            ("hidden_findings", Field::Count(hidden as u64)),
-            ("gaps", Field::List(timeline.gaps.iter().copied().map(period).collect())),
-            ("dropped_until", timeline.dropped_until.map_or(Field::Null, Field::Count)),
-        ]);
-        document
+        report::Timeline {
+            from: self.period.0,
+            to: self.period.1,
+            summary,
+            findings,
+            changes: changes.iter().map(changes::Change::report).collect(),
+            hidden_findings: hidden,
+            gaps: timeline.gaps.iter().map(|&(from, to)| Gap { from, to }).collect(),
+            dropped_until: timeline.dropped_until,
+        }
     }
 }
 
@@ -114,44 +115,34 @@ fn summary(timeline: &Timeline, (from, to): Period, changes: usize, hidden: usiz
     text
 }
 
-fn brief(kind: &str, is_critical: bool, culprit: &Subject, evidence: &str) -> Document {
-    Document(vec![
-        ("kind", Field::text(Some(kind))),
-        ("severity", Field::text(Some(severity(is_critical)))),
-        ("store", Field::text(culprit.store.as_deref())),
-        ("culprit", Field::text(Some(&*culprit.text))),
-        ("evidence", Field::text(Some(evidence))),
-    ])
+fn problem(kind: &str, is_critical: bool, culprit: &Subject, evidence: &str) -> Problem {
+    Problem {
+        kind: kind.to_owned(),
+        severity: severity(is_critical),
+        store: culprit.store.as_deref().map(str::to_owned),
+        culprit: culprit.text.to_string(),
+        evidence: evidence.to_owned(),
+    }
 }
 
-fn finding(incident: &Incident, viewer: &Viewer) -> Document {
+fn finding(incident: &Incident, viewer: &Viewer) -> PastFinding {
     let symptoms = incident.symptoms.iter().filter(|symptom| is_visible(&symptom.culprit, viewer));
-    let symptoms = symptoms.map(|it| brief(&it.kind, it.is_critical, &it.culprit, &it.evidence));
-    let mut document = brief(&incident.kind, incident.is_critical, &incident.culprit, &incident.evidence);
-    let remedies = incident.remedies.iter().filter(|_| viewer.is_unrestricted());
-    let headline = incident.headline.as_ref().map(|it| Headline::end(&it.words(|it| is_visible(it, viewer))));
-    document.0.extend([
-        ("headline", Field::text(headline)),
-        ("action", Field::text(Some(&*incident.action))),
-        (
-            "cause",
-            incident.cause.as_ref().map_or(Field::Null, |cause| Field::Map(restored(cause).document())),
-        ),
-        ("symptoms", Field::List(symptoms.collect())),
-        ("started", Field::Count(incident.started)),
-        ("ended", incident.ended().map_or(Field::Null, Field::Count)),
-        ("remedies", Field::List(remedies.map(|it| remedy(it, incident)).collect())),
-    ]);
-    document
-}
-
-fn remedy(remedy: &Applied, incident: &Incident) -> Document {
-    Document(vec![
-        ("kind", Field::text(Some(&*remedy.kind))),
-        ("name", Field::text(Some(&*remedy.name))),
-        ("applied", Field::Count(remedy.applied)),
-        ("removed", remedy.removed.map_or(Field::Null, Field::Count)),
-        ("outcome", Field::text(Some(remedy.outcome(incident).word()))),
-        ("summary", Field::Text(remedy.summary(incident))),
-    ])
+    let remedy = |remedy: &Applied| AppliedRemedy {
+        kind: remedy.kind.to_string(),
+        name: remedy.name.to_string(),
+        applied: remedy.applied,
+        removed: remedy.removed,
+        outcome: remedy.outcome(incident).word().to_owned(),
+        summary: remedy.summary(incident),
+    };
+    PastFinding {
+        problem: problem(&incident.kind, incident.is_critical, &incident.culprit, &incident.evidence),
+        headline: incident.headline.as_ref().map(|it| Headline::end(&it.words(|it| is_visible(it, viewer)))),
+        action: incident.action.to_string(),
+        cause: incident.cause.as_ref().map(|cause| restored(cause).report()),
+        symptoms: symptoms.map(|it| problem(&it.kind, it.is_critical, &it.culprit, &it.evidence)).collect(),
+        started: incident.started,
+        ended: incident.ended(),
+        remedies: incident.remedies.iter().filter(|_| viewer.is_unrestricted()).map(remedy).collect(),
+    }
 }

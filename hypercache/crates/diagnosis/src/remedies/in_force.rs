@@ -3,11 +3,11 @@
 use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_config::human::{count, duration};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_report_text::findings::RuleInForce;
 use hypercache_store::clock::unix_millis;
 
-use crate::document::Field;
+use crate::client_rules;
 use crate::findings::printable;
-use crate::{Document, client_rules};
 
 /// A limit counts as exceeded only after this many commands.
 const MATCHED_MIN: u64 = 20;
@@ -61,7 +61,7 @@ pub(crate) fn remark(report: &Report, now: UnixMillis) -> String {
     format!("A rule {verb} it for another {}.", time_left(&report.rule, now))
 }
 
-pub(crate) fn document(report: &Report, now: UnixMillis) -> Document {
+pub(crate) fn describe(report: &Report, now: UnixMillis) -> RuleInForce {
     let rule = &report.rule;
     let mut headline =
         format!("The rule {} {} for another {}.", rule.name, effect(rule), time_left(rule, now));
@@ -70,7 +70,5 @@ pub(crate) fn document(report: &Report, now: UnixMillis) -> Document {
     } else if is_exceeded(report) {
         headline += " Most commands still exceed the limit, because a pipeline is delayed by at most 250 ms.";
     }
-    let mut document = client_rules::document(report, now);
-    document.0.extend([("is_holding", Field::Flag(is_holding(report))), ("headline", Field::Text(headline))]);
-    document
+    RuleInForce { rule: client_rules::row(report, now), is_holding: is_holding(report), headline }
 }

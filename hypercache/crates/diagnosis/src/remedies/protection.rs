@@ -2,10 +2,9 @@
 
 use hypercache_client::activity::Measure;
 use hypercache_config::NoEvictPrefixes;
+use hypercache_report_text::findings;
 use hypercache_store::prefixes::Figure;
 
-use crate::Document;
-use crate::document::Field;
 use crate::findings::printable;
 use crate::history::totals::{Dimension, Labels};
 use crate::kind::Kind;
@@ -45,15 +44,13 @@ impl Protection {
         )
     }
 
-    pub(super) fn document(&self) -> Document {
-        let words = |it: &NoEvictPrefixes| {
-            Field::Texts(it.to_string().split_whitespace().map(str::to_owned).collect())
-        };
-        Document(vec![
-            ("store", Field::Text(self.store.clone())),
-            ("prefixes", words(&self.prefixes)),
-            ("previous", words(&self.previous)),
-        ])
+    pub(super) fn report(&self) -> findings::Protection {
+        let words = |it: &NoEvictPrefixes| it.to_string().split_whitespace().map(str::to_owned).collect();
+        findings::Protection {
+            store: self.store.clone(),
+            prefixes: words(&self.prefixes),
+            previous: words(&self.previous),
+        }
     }
 }
 

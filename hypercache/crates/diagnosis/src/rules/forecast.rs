@@ -1,15 +1,16 @@
 //! When memory or a disk will be full. Each node measures its trends in `recording::trends`.
 
 use hypercache_config::human::{bytes, duration};
+use hypercache_report_text::findings as report;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Size;
 
-use crate::document::Field;
+use crate::Viewer;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::recording::trends::Outlook;
+use crate::rounding::decimal;
 use crate::rules::{Culprit, Finding, Nodes};
-use crate::{Document, Viewer};
 
 /// A pattern is the culprit if it has this share of the growth.
 const DRIVER_SHARE_MIN: f64 = 0.5;
@@ -118,27 +119,27 @@ pub(super) fn judge(nodes: &Nodes, patterns: &[Pattern]) -> Vec<Finding> {
 }
 
 /// Every steady trend, however distant its limit. A pattern that the viewer may not see is replaced by its store.
-pub(crate) fn documents(nodes: &Nodes, patterns: &[Pattern], viewer: &Viewer) -> Vec<Document> {
+pub(crate) fn reports(nodes: &Nodes, patterns: &[Pattern], viewer: &Viewer) -> Vec<report::Forecast> {
     let mut forecasts = forecasts(nodes, patterns);
     forecasts.retain(|it| it.outlook.store.as_ref().is_none_or(|store| viewer.sees_store(store)));
-    let document = |forecast: &Forecast<'_>| {
+    let report = |forecast: &Forecast<'_>| {
         let Forecast { node, outlook, culprit, .. } = forecast;
         let culprit = match culprit {
             Culprit::Pattern(store, pattern) if !viewer.sees_pattern(store, pattern) => store.clone(),
             culprit => culprit.text(),
         };
-        Document(vec![
-            ("resource", Field::text(Some(if outlook.store.is_some() { "memory" } else { "disk" }))),
-            ("node", Field::text(Some(*node))),
-            ("store", Field::text(outlook.store.as_ref())),
-            ("culprit", Field::Text(culprit)),
-            ("evidence", Field::Text(forecast.evidence())),
-            ("bytes_per_second", Field::decimal(outlook.bytes_per_second, 1)),
-            ("free_bytes", Field::rounded(outlook.free_bytes)),
-            ("full_at", Field::rounded(unix_millis() as f64 + outlook.seconds_left() * 1e3)),
-        ])
+        report::Forecast {
+            resource: if outlook.store.is_some() { "memory" } else { "disk" }.to_owned(),
+            node: (*node).to_owned(),
+            store: outlook.store.clone(),
+            culprit,
+            evidence: forecast.evidence(),
+            bytes_per_second: decimal(outlook.bytes_per_second, 1),
+            free_bytes: outlook.free_bytes.round() as u64,
+            full_at: (unix_millis() as f64 + outlook.seconds_left() * 1e3).round() as u64,
+        }
     };
-    forecasts.iter().map(document).collect()
+    forecasts.iter().map(report).collect()
 }
 
 #[cfg(test)]

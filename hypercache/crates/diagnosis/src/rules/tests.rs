@@ -3,6 +3,7 @@
 use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::Missing;
+use hypercache_report_text::queues::Group;
 use hypercache_store::prefixes::{Figure, Trend};
 
 use super::*;
@@ -10,7 +11,7 @@ use crate::compression::Compression;
 use crate::evidence::{Conflict, Replica};
 use crate::prefixes::Pattern;
 use crate::profile::Episode;
-use crate::queues::{Group, Problem};
+use crate::queues::Problem;
 
 pub(super) fn findings(survey: &Survey<Evidence>) -> Vec<Finding> {
     super::findings(survey, &merged_patterns(&survey.replies))

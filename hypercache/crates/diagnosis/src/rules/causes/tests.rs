@@ -1,11 +1,12 @@
 use hypercache_client::usage::{Account, Owner};
+use hypercache_report_text::findings::Severity;
 use hypercache_store::prefixes::Figure;
 
 use super::*;
 use crate::evidence::Evidence;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
-use crate::rules::{Severity, merged_patterns};
+use crate::rules::merged_patterns;
 
 const NOW: UnixMillis = 1_000_000;
 

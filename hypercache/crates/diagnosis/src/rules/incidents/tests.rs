@@ -1,6 +1,7 @@
 //! Whole incidents, from one node's evidence to the first headline, and the healthy workloads that resemble them.
 
 use hypercache_cluster::survey::{Absence, Missing, Survey};
+use hypercache_report_text::queues::Queue;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Trend;
 
@@ -14,7 +15,7 @@ use crate::history::entry::Headline;
 use crate::history::frames::SUBJECTS;
 use crate::history::totals::Totals;
 use crate::profile::Episode;
-use crate::queues::{Fault, Problem, Queue};
+use crate::queues::{Fault, Problem};
 
 const HOUR: u64 = 3600;
 

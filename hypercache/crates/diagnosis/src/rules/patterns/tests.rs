@@ -14,11 +14,12 @@ use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::value::split_mix;
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_report_text::findings::Severity;
 use hypercache_store::{Registry, prefixes};
 
 use super::*;
 use crate::evidence::{Evidence, StoreEvidence};
-use crate::rules::{Severity, merged_patterns};
+use crate::rules::merged_patterns;
 
 const START: u64 = 1_800_000_000_000;
 

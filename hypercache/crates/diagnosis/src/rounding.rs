@@ -1,0 +1,12 @@
+//! Rounds the figures of reports to the digits that mean something.
+
+/// A number rounded to `places` decimal places.
+pub(super) fn decimal(number: f64, places: i32) -> f64 {
+    let scale = 10_f64.powi(places);
+    (number * scale).round() / scale
+}
+
+/// A share of a total, or none if the total is 0.
+pub(super) fn ratio(part: f64, total: f64) -> Option<f64> {
+    (total > 0.0).then(|| decimal(part / total, 4))
+}
