@@ -183,7 +183,7 @@ class Others(Service):
     def test_data_that_does_not_fit_is_refused_with_a_limit_that_suffices(self) -> None:
         keys = self.fill(90)
         self.define(command="--maxmemory-policy allkeys-lru", mem_limit="100m")
-        (needed,) = re.findall(r"it needs a limit of about (\d+)MB", self.refusal())
+        (needed,) = re.findall(r"the node needs about (\d+)MB", self.refusal())
         self.define(command="--maxmemory-policy allkeys-lru", mem_limit=f"{needed}m")
         self.assert_serves(keys)
 

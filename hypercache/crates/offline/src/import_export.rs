@@ -21,10 +21,10 @@ pub use export::export;
 pub use go_back::{GoBackError, GoneBack, go_back};
 use hypercache_command::ReplyError;
 use hypercache_config::ProcessLimit;
-use hypercache_config::units::Size;
 use hypercache_engine::replay::ReplayError;
 use hypercache_node::NodeError;
 use hypercache_persistence::redis_files;
+use hypercache_protocol::memory_policy::fit::{self, Needed};
 use hypercache_recovery::SnapshotError;
 use hypercache_store::lifecycle::Refusal;
 pub use import::{ImportOptions, import, import_with};
@@ -67,10 +67,8 @@ pub enum TransferError {
     /// An append-only file ends in the middle of a command.
     #[error("{0}; use --allow-partial to import the commands before it. Nothing was changed")]
     Truncated(redis_files::Torn),
-    #[error(
-        "the data does not fit in the memory limit of {limit}; it needs a limit of about {needed}. Nothing was changed"
-    )]
-    Memory { limit: ProcessLimit, needed: Size },
+    #[error("{}. Nothing was changed", fit::shortfall("the node", .needed, &format!("the memory limit is {}", .limit)))]
+    Memory { limit: ProcessLimit, needed: Needed },
     #[error("cannot write a key: {0}")]
     Keyspace(ReplyError),
     #[error("cannot create a store for database {database}: {refusal}")]

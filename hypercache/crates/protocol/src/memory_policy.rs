@@ -3,11 +3,10 @@
 //! A threshold is a [`Share`] of a limit. Other modules apply these shares, and define none of their own.
 
 mod fill;
-mod restore;
+pub mod fit;
 mod share;
 
 pub use fill::{Fill, SERVING_BYTES, recommended_limit};
-pub use restore::{Load, Measured, SMALL_BATCH_BYTES, restore_ceiling};
 pub use share::Share;
 
 // The size of the process, as a share of `node.memory_limit`, in ascending order.
@@ -50,6 +49,15 @@ const RECOVERY_BLOCKS_BYTES: u64 = 3 << 20;
 /// The size that the process may reach during recovery.
 pub fn recovery_ceiling(limit: u64) -> u64 {
     limit.saturating_sub(RECOVERY_BLOCKS_BYTES).clamp(RECOVERY_MIN.of(limit), RECOVERY_MAX.of(limit))
+}
+
+/// The share of the process's code that a running restore may displace. The restore does not run that code, so the kernel
+/// can page it out.
+const DISPLACED_CODE: Share = Share::new(3, 4);
+
+/// The size that the process may reach during a restore, or during a recovery that cannot evict.
+pub fn restore_ceiling(limit: u64, code_bytes: u64) -> u64 {
+    recovery_ceiling(limit) + DISPLACED_CODE.of(code_bytes)
 }
 
 /// The smallest `node.memory_limit`.

@@ -80,11 +80,7 @@ fn data_beyond_the_memory_limit_is_refused() {
         fs::write(&file, bytes).unwrap();
         let mut command = import_command(directory.path(), &file);
         command.arg("--persistence=aof+snapshot").env("HYPERCACHE_MEMORY_LIMIT", "100MB");
-        assert_exit(
-            &Outcome::of(&mut command),
-            1,
-            "does not fit in the memory limit of 100MB (node.memory_limit)",
-        );
+        assert_exit(&Outcome::of(&mut command), 1, "but the memory limit is 100MB (node.memory_limit)");
         assert_eq!(names(directory.path()), ["file"]);
     }
 }

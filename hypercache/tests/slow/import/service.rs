@@ -370,8 +370,8 @@ fn data_that_does_not_fit_is_refused_with_a_limit_that_suffices() {
     let service = Service::new("--maxmemory-policy|allkeys-lru|--memory-limit|100MB");
     service.write("dump.rdb", &rdb("REDIS0009", &items, '1'), -10);
     let errors = service.refusal();
-    let (_, needed) = errors.split_once("it needs a limit of about ").expect(&errors);
-    let needed = needed.split('.').next().unwrap();
+    let (_, needed) = errors.split_once("the node needs about ").expect(&errors);
+    let needed = needed.split(',').next().unwrap();
     let service = Service { arguments: vec!["--maxmemory-policy", "allkeys-lru"], ..service };
     let node = TestNode::spawn(service.command().args(["--memory-limit", needed]));
     assert_eq!(node.query("SET new 1; DBSIZE"), (KEYS + 2).to_string());

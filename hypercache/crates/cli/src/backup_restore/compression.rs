@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 
+use hypercache_data::keyspace::compression::{LEVEL, dictionary_size, saves_enough};
 use hypercache_data::rdb::payload;
 use hypercache_persistence::backup::Key;
 use zstd::bulk::Compressor;
@@ -17,16 +18,6 @@ const BLOCKS_MAX: usize = 32;
 const ZSTD_LEVEL: i32 = 9;
 /// Allows for the sampling error, so that the estimate stays a lower bound.
 const MARGIN: f64 = 0.85;
-/// A node stores a value uncompressed if its compressed size exceeds this share of its original size.
-const RATIO_MAX: f64 = 0.875;
-/// A node's usual compression level.
-const NODE_ZSTD_LEVEL: i32 = 3;
-/// The size limit of a node's dictionary.
-const DICTIONARY_BYTES_MAX: u64 = 96 << 10;
-/// The dictionary is no larger than the data divided by this number.
-const DATA_DIVISOR: u64 = 64;
-/// The dictionary is no larger than the training samples divided by this number.
-const TRAINING_DIVISOR: usize = 8;
 /// One value in this many is left out of the training, and compressed to measure the ratio.
 const TRIED_STEP: usize = 3;
 /// The average overhead of the allocator's size classes, as a factor, with a margin.
@@ -98,9 +89,12 @@ impl Candidates {
     fn lower_ratio(&self) -> f64 {
         let memory: u64 = self.blocks.iter().flat_map(Block::pieces).map(|(memory, _)| memory).sum();
         let sample: Vec<u8> = self.blocks.iter().flat_map(|block| &block.serialized).copied().collect();
-        let ratio = zstd::bulk::compress(&sample, ZSTD_LEVEL)
-            .map_or(1.0, |compressed| compressed.len() as f64 / memory.max(1) as f64);
-        if ratio > RATIO_MAX { 1.0 } else { ratio * MARGIN }
+        let compressed = zstd::bulk::compress(&sample, ZSTD_LEVEL).map_or(usize::MAX, |it| it.len());
+        if saves_enough(memory as usize, compressed) {
+            compressed as f64 / memory as f64 * MARGIN
+        } else {
+            1.0
+        }
     }
 
     /// An upper bound on the ratio of compressed to uncompressed memory. As on a node, the values are compressed one by
@@ -109,11 +103,11 @@ impl Candidates {
         let pieces: Vec<_> = self.blocks.iter().flat_map(Block::pieces).collect();
         let trained = pieces.iter().enumerate().filter(|(at, _)| !at.is_multiple_of(TRIED_STEP));
         let trained: Vec<&[u8]> = trained.map(|(_, (_, bytes))| *bytes).collect();
-        let size = (trained.iter().map(|bytes| bytes.len()).sum::<usize>() / TRAINING_DIVISOR)
-            .min((self.usage.total_bytes() / DATA_DIVISOR).min(DICTIONARY_BYTES_MAX) as usize);
+        let size =
+            dictionary_size(self.usage.total_bytes() as usize, trained.iter().map(|it| it.len()).sum());
         // Training fails if there are few samples. All values are then compressed without a dictionary.
         let dictionary = zstd::dict::from_samples(&trained, size).unwrap_or_default();
-        let Ok(mut compressor) = Compressor::with_dictionary(NODE_ZSTD_LEVEL, &dictionary) else {
+        let Ok(mut compressor) = Compressor::with_dictionary(LEVEL, &dictionary) else {
             return 1.0;
         };
         let (mut before, mut after) = (0.0, 0.0);
@@ -122,7 +116,7 @@ impl Candidates {
             let memory = memory as f64;
             let compressed = compressor.compress(bytes).map_or(memory, |it| it.len() as f64 * ROUNDING);
             before += memory;
-            after += if compressed > memory * RATIO_MAX { memory } else { compressed };
+            after += if saves_enough(memory as usize, compressed as usize) { compressed } else { memory };
         }
         if before > 0.0 { after / before } else { 1.0 }
     }

@@ -12,6 +12,7 @@ use hypercache_persistence::backup::catalog::Functions;
 use hypercache_persistence::backup::inventory::{Inventory, Preparation};
 use hypercache_persistence::backup::{Dataset, Key, StoreInfo};
 use hypercache_protocol::memory_policy::TOLERATED_EXCESS;
+use hypercache_protocol::memory_policy::fit::{Fit, Loading};
 
 use crate::ProgressDisplay;
 use crate::backup_restore::client::{Client, Failure};
@@ -19,7 +20,7 @@ use crate::backup_restore::estimate::{Estimate, Selection};
 use crate::backup_restore::pipeline::Pipeline;
 use crate::backup_restore::plan::Plan;
 use crate::backup_restore::reservation::Reservation;
-use crate::backup_restore::room::{Loading, Room};
+use crate::backup_restore::room::Room;
 use crate::backup_restore::survey::{SLOT_BYTES, Survey, has_expired, is_large, parts};
 use crate::backup_restore::{Options, summary};
 
@@ -69,7 +70,7 @@ pub fn restore(
         let mut upload = Upload { client, clock, stores: BTreeMap::new(), expired: 0, batch_bytes };
         // Writing a large value needs temporary memory, so large values go first, before the small keys use that
         // memory.
-        let is_ordered = !room.is_ample && survey.large_bytes > 0;
+        let is_ordered = room.fit != Fit::Ample && survey.large_bytes > 0;
         upload.add_all((dataset, survey), &plan, is_ordered)?;
         Ok((upload.finish(&before)?, upload.expired))
     });

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypercache_config::PARTITIONS_MAX;
+use hypercache_config::units::Size;
 use hypercache_data::rdb::part::{Splitter, WHOLE_BYTES_MAX};
 use hypercache_data::rdb::{footprint, payload};
 use hypercache_data::value::hash::SharingEstimate;
 use hypercache_persistence::backup::inventory::Inventory;
 use hypercache_persistence::backup::{Contents, Dataset, Key};
-use hypercache_protocol::memory_policy::{Fill, SMALL_BATCH_BYTES};
+use hypercache_protocol::memory_policy::fit::{self, Demand, Load, SMALL_BATCH_BYTES};
 
 use crate::backup_restore::compression::Candidates;
 use crate::backup_restore::summary;
@@ -137,9 +138,12 @@ pub fn parts<'a>(key: &Key<'a>) -> Option<impl Iterator<Item = Vec<u8>> + use<'a
 
 /// Describes a value that is too large for the target.
 pub fn oversized(key: &Key<'_>, target: &Inventory) -> Option<String> {
-    let problem = exceeds_value_limit(key, target).or_else(|| exceeds_process_limit(key, target))?;
+    exceeds_value_limit(key, target).or_else(|| exceeds_process_limit(key, target))
+}
+
+fn describe(key: &Key<'_>) -> String {
     let name: String = key.name.escape_ascii().take(100).map(char::from).collect();
-    Some(format!("key \"{name}\" {problem}"))
+    format!("key \"{name}\"")
 }
 
 fn exceeds_value_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
@@ -149,7 +153,8 @@ fn exceeds_value_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     }
     let largest_part = parts(key).and_then(|parts| parts.map(|part| part.len()).max());
     let bytes = largest_part.unwrap_or_else(|| payload::of_value(key.value).len()) as u64;
-    (bytes > limit).then(|| format!("has {bytes} bytes, but the target accepts at most {limit}"))
+    (bytes > limit)
+        .then(|| format!("{} has {bytes} bytes, but the target accepts at most {limit}", describe(key)))
 }
 
 /// A value that is decoded in one step needs memory for its payload and for itself.
@@ -159,14 +164,9 @@ fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     }
     let limit = target.nodes.values().map(|node| node.memory_limit).filter(|limit| *limit != 0).min()?;
     let payload = payload::of_value(key.value);
-    let bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
-    let needed = Fill::loaded(false).limit_for(bytes).div_ceil(1 << 20);
-    (needed << 20 > limit).then(|| {
-        format!(
-            "needs a node.memory_limit of about {needed}MB to be restored, but the target has {}MB",
-            limit >> 20
-        )
-    })
+    let data_bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
+    let needed = fit::check(Demand::Running(Load { data_bytes, ..Load::default() }), limit).err()?;
+    Some(fit::shortfall(&describe(key), &needed, &format!("node.memory_limit is {}", Size(limit))))
 }
 
 impl Survey {

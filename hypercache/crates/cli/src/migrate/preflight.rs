@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use hypercache_config::Eviction;
 use hypercache_data::rdb::module::is_importable;
+use hypercache_protocol::memory_policy::fit::Loading;
 use hypercache_redis_replication::resp_client::Info;
 use indicatif::HumanBytes;
 
 use crate::backup_restore::estimate::Estimate;
 use crate::backup_restore::plan::Plan;
-use crate::backup_restore::room::Loading;
 use crate::backup_restore::survey::Survey;
 use crate::migrate::capacity::Census;
 use crate::migrate::error::{Error, Result, refuse};

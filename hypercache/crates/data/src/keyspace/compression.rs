@@ -17,11 +17,11 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 
 pub use batch::Batch;
 pub(super) use batch::Job;
-pub use codec::{Dictionary, Encoder, Stopwatch};
+pub use codec::{Dictionary, Encoder, LEVEL, Stopwatch};
 use parking_lot::Mutex;
 pub use stats::Figures;
 pub(super) use stats::Published;
-pub use training::{Method, Sample, Samples, Trial};
+pub use training::{Method, Sample, Samples, Trial, dictionary_size};
 
 use crate::keyspace::Keyspace;
 
@@ -214,7 +214,7 @@ impl Keyspace {
 }
 
 /// Whether a value is worth the time that reading it takes when it is compressed.
-fn saves_enough(plain_bytes: usize, compressed_bytes: usize) -> bool {
+pub fn saves_enough(plain_bytes: usize, compressed_bytes: usize) -> bool {
     compressed_bytes <= plain_bytes - plain_bytes / 8
 }
 

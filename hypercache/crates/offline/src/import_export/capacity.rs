@@ -1,7 +1,7 @@
 //! Estimates the memory limit that a node needs for imported data.
 
-use hypercache_config::units::Size;
-use hypercache_protocol::memory_policy::{Fill, RECOMMENDED_GROWTH, SERVING_BYTES, recommended_limit};
+use hypercache_protocol::memory_policy::fit::{self, Demand, Needed};
+use hypercache_protocol::memory_policy::{Fill, RECOMMENDED_GROWTH, recommended_limit};
 use hypercache_store::{Registry, Store};
 use hypercache_system::allocator;
 use hypercache_telemetry::process;
@@ -34,13 +34,12 @@ pub(super) fn exhausted(registry: &Registry, before: u64, (done, total): (u64, u
 /// derived from the process's memory limit.
 pub(super) fn check_room(registry: &Registry) -> Result<(), TransferError> {
     allocator::purge();
-    let (limit, loaded) = (registry.pressure().limit().bytes, resident_bytes());
-    let fill = Fill::loaded(registry.all().any(Store::evicts)).beside(SERVING_BYTES);
-    let exceeds_derived = (1..registry.used_bytes()).contains(&registry.limit_bytes());
-    if limit == 0 || fill.limit_for(loaded) <= limit && !exceeds_derived {
-        return Ok(());
-    }
-    Err(too_small(registry, loaded, registry.used_bytes()))
+    let (resident_bytes, data_bytes) = (resident_bytes(), registry.used_bytes());
+    let evicts = registry.all().any(Store::evicts);
+    fit::check(Demand::Loaded { resident_bytes, evicts }, registry.pressure().limit().bytes)
+        .and(fit::check(Demand::Exact(data_bytes), registry.limit_bytes()))
+        .map(drop)
+        .map_err(|_| too_small(registry, resident_bytes, data_bytes))
 }
 
 /// The error with the limit to recommend for a process and data of these sizes.
@@ -48,5 +47,5 @@ fn too_small(registry: &Registry, resident_bytes: u64, data_bytes: u64) -> Trans
     let grown = data_bytes + RECOMMENDED_GROWTH.of(data_bytes);
     let for_data = if registry.limit_bytes() == 0 { 0 } else { Fill::DEFAULT.limit_for(grown) };
     let needed = recommended_limit(resident_bytes).max(for_data).next_multiple_of(8 << 20);
-    TransferError::Memory { limit: registry.pressure().limit(), needed: Size(needed) }
+    TransferError::Memory { limit: registry.pressure().limit(), needed: Needed(needed) }
 }

@@ -224,9 +224,9 @@ fn replace_files(
         format!("{} has {} keys, in the format {}", loaded.display(), transfer.keys, format.name());
     summary += &match selection {
         Some(Selection { need, evicted, .. }) => {
-            format!(". {evicted} less recently used keys were left out. Redis needs {need}")
+            format!(". {evicted} less recently used keys were left out. Redis needs about {need}")
         }
-        None => format!(". Redis needs {need}"),
+        None => format!(". Redis needs about {need}"),
     };
     Ok(GoneBack { transfer: Some(transfer), summary })
 }

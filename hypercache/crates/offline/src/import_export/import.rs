@@ -21,6 +21,7 @@ use hypercache_persistence::DataDir;
 use hypercache_persistence::disk::RealDisk;
 use hypercache_persistence::redis_files::{Command, Progress, Record, RedisFiles, Torn};
 use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
+use hypercache_protocol::memory_policy::fit::{self, Demand};
 use hypercache_protocol::resp::{Protocol, ReplyWriter};
 use hypercache_recovery::{OpenParams, Reason, SnapshotError};
 use hypercache_store::admission::Arrival;
@@ -105,7 +106,8 @@ fn exceeded_limits(state: &NodeState) -> Vec<String> {
         (format!("max_memory of store {}", store.name()), store.approximate_bytes(limit), limit)
     });
     let total = ("cache.max_memory".to_owned(), registry.used_bytes(), registry.limit_bytes());
-    let exceeded = stores.chain([total]).filter(|(_, used, limit)| *limit != 0 && used > limit);
+    let exceeded =
+        stores.chain([total]).filter(|(_, used, limit)| fit::check(Demand::Exact(*used), *limit).is_err());
     let warning = |(setting, used, limit): (String, u64, u64)| {
         let (used, limit) = (Size(used.next_multiple_of(1 << 20)), Size(limit));
         format!(

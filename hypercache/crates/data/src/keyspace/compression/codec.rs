@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use zstd::zstd_safe;
 use zstd::zstd_safe::{CCtx, CDict, DCtx, DDict};
 
-pub(super) const LEVEL: i32 = 3;
+pub const LEVEL: i32 = 3;
 /// The level for data that does not fit otherwise. It is several times slower to compress, but not to decompress.
 const DENSE_LEVEL: i32 = 12;
 

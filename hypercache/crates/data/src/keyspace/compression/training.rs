@@ -148,8 +148,7 @@ impl Samples {
         let values = self.split().1.iter().map(|sampled| &*sampled.value.bytes);
         let (bytes, lengths): (Vec<&[u8]>, Vec<usize>) = values.map(|bytes| (bytes, bytes.len())).unzip();
         let bytes = bytes.concat();
-        let size =
-            DICTIONARY_BYTES_MAX.min(self.candidate_bytes / DATA_DIVISOR).min(bytes.len() / TRAINING_DIVISOR);
+        let size = dictionary_size(self.candidate_bytes, bytes.len());
         let trained = match method {
             _ if size < DICTIONARY_BYTES_MIN => None,
             // zstd would parse a sample that begins with the magic number of a dictionary.
@@ -183,6 +182,11 @@ impl Samples {
             dictionary_bytes: encoder.dictionary.bytes() as u64,
         }
     }
+}
+
+/// The size of a dictionary for values of `candidate_bytes`, if it is trained on `sample_bytes` of them.
+pub fn dictionary_size(candidate_bytes: usize, sample_bytes: usize) -> usize {
+    DICTIONARY_BYTES_MAX.min(candidate_bytes / DATA_DIVISOR).min(sample_bytes / TRAINING_DIVISOR)
 }
 
 /// Runs zstd's fastCover trainer on concatenated samples. Its default entry point tries several parameters and needs

@@ -10,6 +10,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::rdb::Format;
 use hypercache_data::value::view::ValueRef;
+use hypercache_protocol::memory_policy::fit::{self, Demand};
 use hypercache_store::clock::unix_millis;
 use thiserror::Error;
 
@@ -51,21 +52,14 @@ impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [used, resident] =
             [self.used_bytes(), self.resident_bytes()].map(|it| Size(it.next_multiple_of(1 << 20)));
-        write!(f, "about {used} of maxmemory and a memory limit of {resident}")
+        write!(f, "{used} of maxmemory and a memory limit of {resident}")
     }
 }
 
 /// Redis would run out of memory.
 #[derive(Debug, Error)]
-#[error(
-    "the data does not fit: Redis needs {need}, because it does not compress values, but {exceeded}. Raise that{offer}. \
-     To skip this check, add ignore-memory to {GO_BACK_VARIABLE}. Nothing was changed"
-)]
-pub struct TooLarge {
-    need: Need,
-    exceeded: String,
-    offer: String,
-}
+#[error("{0}. To skip this check, add ignore-memory to {GO_BACK_VARIABLE}. Nothing was changed")]
+pub struct TooLarge(String);
 
 /// The limits of Redis. 0 means none.
 struct Limits {
@@ -94,14 +88,13 @@ impl Limits {
 
     /// The limits that are too low, as a clause.
     fn exceeded(&self, need: Need) -> Option<String> {
-        let is_below = |limit: u64, needed: u64| (1..needed).contains(&limit);
-        let max_memory = is_below(self.max_memory, need.used_bytes());
-        let process = is_below(self.process, need.resident_bytes());
-        let clauses = [
-            max_memory.then(|| format!("maxmemory is {}", Size(self.max_memory))),
-            process.then(|| format!("the memory limit is {}", self.process_text)),
+        let limits = [
+            (need.used_bytes(), self.max_memory, format!("maxmemory is {}", Size(self.max_memory))),
+            (need.resident_bytes(), self.process, format!("the memory limit is {}", self.process_text)),
         ];
-        (max_memory || process).then(|| Vec::from_iter(clauses.into_iter().flatten()).join(" and "))
+        let exceeded =
+            limits.into_iter().filter(|(bytes, limit, _)| fit::check(Demand::Exact(*bytes), *limit).is_err());
+        exceeded.map(|(.., clause)| clause).reduce(|one, other| format!("{one} and {other}"))
     }
 
     /// The maximum number of bytes that the selected keys may take.
@@ -145,7 +138,7 @@ pub fn excess(config: &Config, data_bytes: u64) -> Option<String> {
     let need = Need { data_bytes, longest_string: 0 };
     let exceeded = Limits::of(config).exceeded(need)?;
     Some(format!(
-        "to load the RDB file, Redis needs {need}, but {exceeded}; raise that, or go back with {GO_BACK_VARIABLE}"
+        "to load the RDB file, Redis needs about {need}, but {exceeded}; raise that, or go back with {GO_BACK_VARIABLE}"
     ))
 }
 
@@ -254,7 +247,10 @@ impl Room {
         let offer = if self.gauge.policy == Eviction::None {
             format!("; with maxmemory-policy {policy}, no key may be left out")
         } else if self.limits.exceeded(self.permanent).is_some() {
-            format!("; the keys that maxmemory-policy {policy} never evicts already need {}", self.permanent)
+            format!(
+                "; the keys that maxmemory-policy {policy} never evicts already need about {}",
+                self.permanent
+            )
         } else if may_evict {
             return Ok(Some(self.select()));
         } else {
@@ -262,7 +258,8 @@ impl Room {
                 ", or add recent-keys to {GO_BACK_VARIABLE} to write only the most recently used keys that fit"
             )
         };
-        Err(TooLarge { need: self.need, exceeded, offer })
+        let shortfall = fit::shortfall("Redis", &self.need, &exceeded);
+        Err(TooLarge(format!("{shortfall}. Redis does not compress values. Raise that limit{offer}")))
     }
 
     fn select(self) -> Selection {
