@@ -165,118 +165,73 @@ fn constant<T: std::str::FromStr<Err = String>>(text: &str) -> T {
 
 /// The defaults of a scenario that has no services, or `None` for any other name.
 pub fn draft(name: &str) -> Option<Draft> {
+    let &(name, _) = ALL.iter().find(|(known, _)| *known == name)?;
+    let mix = |mix| Draft::new(name, mix);
     Some(match name {
-        "steady" => steady(),
-        "web-sessions" => web_sessions(),
-        "page-cache" => page_cache(),
-        "rate-limit" => rate_limit(),
-        "leaderboard" => leaderboard(),
-        "queue" => queue(),
-        "pubsub" => pubsub(),
-        "semantic-cache" => semantic_cache(),
-        "hot-key" => hot_key(),
-        "expiry-storm" => expiry_storm(),
-        "eviction-pressure" => eviction_pressure(),
-        "big-values" => big_values(),
-        "scan" => scan(),
-        "failover" => failover(),
-        "write-heavy" => write_heavy(),
-        "errors" => errors(),
+        "steady" => mix("get=80,set=20").over_http("get=80,set=20"),
+        "web-sessions" => mix("getex=60,get=15,setex=20,expire=2,del=3")
+            .keys("session:{#}:data", 20_000)
+            .values("lognormal:1KB,0.5,16KB")
+            .ttl("5m..30m")
+            .over_http("get=75,set=22,del=3"),
+        "page-cache" => mix("get=90,setex=8,mget=2")
+            .keys("page:#", 5_000)
+            .choice(KeyChoice::Zipf(1.0))
+            .misses(0.1)
+            .values("lognormal:8KB,0.8,256KB")
+            .ttl("exp:60s")
+            .over_http("get=90,set=8,mget=2"),
+        "rate-limit" => mix("incr=80,expire=15,ttl=5")
+            .keys("client:#", 2_000)
+            .ttl("60s")
+            .no_preload()
+            .over_http("get=50,set=50"),
+        "leaderboard" => mix("zincrby=60,zrevrank=25,zrevrange=15").keys("player:#", 100_000).no_preload(),
+        // Pushes outnumber pops, so consumers rarely block. `LTRIM` removes the surplus.
+        "queue" => mix("rpush=55,blpop=42,ltrim=3").keys("job:#", 8).choice(KeyChoice::Uniform).no_preload(),
+        "pubsub" => Draft { subscribers: 10, ..mix("publish").no_preload() },
+        "semantic-cache" => mix("knn=70,answer=30")
+            .keys("#", 1_000)
+            .values("1KB")
+            .misses(0.2)
+            .no_preload()
+            .in_store("loadgen-search", &[]),
+        "hot-key" => {
+            mix("get=95,set=5").choice(KeyChoice::Hot { keys: 1, share: 0.9 }).over_http("get=95,set=5")
+        }
+        "expiry-storm" => mix("set=60,get=35,ttl=5")
+            .keys("brief:#", 50_000)
+            .choice(KeyChoice::Uniform)
+            .ttl("until:10s")
+            .rate(10.0)
+            .over_http("set=60,get=40"),
+        "eviction-pressure" => mix("get=70,set=30")
+            .keys("item:#", 40_000)
+            .values("lognormal:4KB,0.5,64KB")
+            .choice(KeyChoice::Zipf(0.8))
+            .rate(5.0)
+            .no_preload()
+            .in_store("loadgen-pressure", PRESSURE),
+        "big-values" => mix("get=70,set=30")
+            .keys("blob:#", 200)
+            .choice(KeyChoice::Uniform)
+            .values("64KB..1MB")
+            .rate(0.1)
+            .over_http("get=70,set=30"),
+        "scan" => mix("scan=50,get=40,set=10").keys("key:#", 100_000),
+        "failover" => Draft {
+            duration: Duration::from_secs(60),
+            verify: Some(Strictness::All),
+            ..mix("get=50,set=45,del=5").choice(KeyChoice::Uniform)
+        },
+        "write-heavy" => mix("set=60,mset=10,append=5,incr=15,del=10")
+            .keys("row:#", 50_000)
+            .values("64..1KB")
+            .over_http("set=80,mset=10,del=10"),
+        "errors" => mix("get=60,set=20,wrongtype=5,notinteger=5,unknown=4,arity=4,noscript=1,wrongpass=1")
+            .over_http("get=80,set=20"),
         _ => return None,
     })
-}
-
-fn steady() -> Draft {
-    Draft::new("steady", "get=80,set=20").over_http("get=80,set=20")
-}
-
-fn web_sessions() -> Draft {
-    Draft::new("web-sessions", "getex=60,get=15,setex=20,expire=2,del=3")
-        .keys("session:{#}:data", 20_000)
-        .values("lognormal:1KB,0.5,16KB")
-        .ttl("5m..30m")
-        .over_http("get=75,set=22,del=3")
-}
-
-fn page_cache() -> Draft {
-    Draft::new("page-cache", "get=90,setex=8,mget=2")
-        .keys("page:#", 5_000)
-        .choice(KeyChoice::Zipf(1.0))
-        .misses(0.1)
-        .values("lognormal:8KB,0.8,256KB")
-        .ttl("exp:60s")
-        .over_http("get=90,set=8,mget=2")
-}
-
-fn rate_limit() -> Draft {
-    let draft = Draft::new("rate-limit", "incr=80,expire=15,ttl=5").keys("client:#", 2_000).ttl("60s");
-    draft.no_preload().over_http("get=50,set=50")
-}
-
-fn leaderboard() -> Draft {
-    Draft::new("leaderboard", "zincrby=60,zrevrank=25,zrevrange=15").keys("player:#", 100_000).no_preload()
-}
-
-fn queue() -> Draft {
-    // Pushes outnumber pops, so consumers rarely block. `LTRIM` removes the surplus.
-    Draft::new("queue", "rpush=55,blpop=42,ltrim=3").keys("job:#", 8).choice(KeyChoice::Uniform).no_preload()
-}
-
-fn pubsub() -> Draft {
-    let mut draft = Draft::new("pubsub", "publish").no_preload();
-    draft.subscribers = 10;
-    draft
-}
-
-fn semantic_cache() -> Draft {
-    let draft = Draft::new("semantic-cache", "knn=70,answer=30").keys("#", 1_000).values("1KB");
-    draft.misses(0.2).no_preload().in_store("loadgen-search", &[])
-}
-
-fn expiry_storm() -> Draft {
-    let draft = Draft::new("expiry-storm", "set=60,get=35,ttl=5").over_http("set=60,get=40");
-    draft.keys("brief:#", 50_000).choice(KeyChoice::Uniform).ttl("until:10s").rate(10.0)
-}
-
-fn eviction_pressure() -> Draft {
-    let draft = Draft::new("eviction-pressure", "get=70,set=30")
-        .keys("item:#", 40_000)
-        .values("lognormal:4KB,0.5,64KB");
-    draft.choice(KeyChoice::Zipf(0.8)).rate(5.0).no_preload().in_store("loadgen-pressure", PRESSURE)
-}
-
-fn scan() -> Draft {
-    Draft::new("scan", "scan=50,get=40,set=10").keys("key:#", 100_000)
-}
-
-fn failover() -> Draft {
-    let mut draft = Draft::new("failover", "get=50,set=45,del=5").choice(KeyChoice::Uniform);
-    draft.duration = Duration::from_secs(60);
-    draft.verify = Some(Strictness::All);
-    draft
-}
-
-fn hot_key() -> Draft {
-    Draft::new("hot-key", "get=95,set=5")
-        .choice(KeyChoice::Hot { keys: 1, share: 0.9 })
-        .over_http("get=95,set=5")
-}
-
-fn big_values() -> Draft {
-    let draft = Draft::new("big-values", "get=70,set=30").over_http("get=70,set=30");
-    draft.keys("blob:#", 200).choice(KeyChoice::Uniform).values("64KB..1MB").rate(0.1)
-}
-
-fn write_heavy() -> Draft {
-    Draft::new("write-heavy", "set=60,mset=10,append=5,incr=15,del=10")
-        .keys("row:#", 50_000)
-        .values("64..1KB")
-        .over_http("set=80,mset=10,del=10")
-}
-
-fn errors() -> Draft {
-    let fail = "wrongtype=5,notinteger=5,unknown=4,arity=4,noscript=1,wrongpass=1";
-    Draft::new("errors", &format!("get=60,set=20,{fail}")).over_http("get=80,set=20")
 }
 
 /// Settings of a store that evicts constantly.
