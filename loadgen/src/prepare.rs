@@ -90,23 +90,20 @@ pub async fn ensure_store(
     settings: &[&str],
     deadline: Instant,
 ) -> Result<bool, LinkError> {
-    let mut create: Vec<&str> = ["STORE", "CREATE", name].iter().chain(settings).copied().collect();
-    let required = create.len();
+    let words = ["STORE", "CREATE", name].into_iter().chain(settings.iter().copied());
+    let mut create: Vec<&[u8]> = words.map(str::as_bytes).collect();
     // A scenario that limits a store needs it to fill, and the generated values compress well.
     if settings.contains(&"MAXMEMORY") {
-        create.extend(["VALUECOMPRESSION", "no"]);
+        create.extend(["VALUECOMPRESSION", "no"].map(str::as_bytes));
     }
-    while lacks_store(connection, name, deadline).await?
-        || !accepts(connection, &["SELECT", name], deadline).await?
-    {
-        match query(connection, &create, deadline).await {
+    while lacks_store(connection, name, deadline).await? || !can_select(connection, name, deadline).await? {
+        match connection.require("STORE CREATE", &create, deadline).await {
             Ok(()) => break,
             // Another node created the store, and this node has not applied the change yet.
             Err(LinkError::Refused { reply, .. }) if reply.contains("exists already") => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
-            // An older node lacks that setting.
-            Err(LinkError::Refused { .. }) if create.len() > required => create.truncate(required),
+
             Err(LinkError::Refused { .. }) => return Ok(false),
             Err(error) => return Err(error),
         }
@@ -145,19 +142,14 @@ async fn lacks_store(
     Ok(matches!(reply, Frame::Array(stores) if !stores.iter().any(is_it)))
 }
 
-async fn accepts(
+async fn can_select(
     connection: &mut RespConnection,
-    words: &[&str],
+    name: &str,
     deadline: Instant,
 ) -> Result<bool, LinkError> {
-    match query(connection, words, deadline).await {
+    match connection.require("SELECT", &[b"SELECT", name.as_bytes()], deadline).await {
         Ok(()) => Ok(true),
         Err(LinkError::Refused { .. }) => Ok(false),
         Err(error) => Err(error),
     }
-}
-
-async fn query(connection: &mut RespConnection, words: &[&str], deadline: Instant) -> Result<(), LinkError> {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    connection.require("a setup command", &words, deadline).await
 }
