@@ -62,7 +62,7 @@ pub struct RespConnection {
     /// Bytes read since the last `take_received`.
     received: u64,
     /// True until the server rejects `CLIENT TRACECONTEXT`.
-    pub accepts_traces: bool,
+    accepts_traces: bool,
     timer: DeadlineTimer,
 }
 
@@ -205,6 +205,23 @@ impl RespConnection {
             answered = self.replies(answered, expected, &mut on_reply)?;
         }
         Ok(())
+    }
+
+    /// Sends `out`, and returns the first error among the `expected` replies.
+    pub async fn first_error(
+        &mut self,
+        out: &[u8],
+        expected: usize,
+        deadline: Instant,
+    ) -> Result<Option<String>, LinkError> {
+        let mut error = None;
+        let on_reply = |_, raw: &[u8], kind: Kind<'_>, _| {
+            if matches!(kind, Kind::Error(_)) {
+                error.get_or_insert_with(|| String::from_utf8_lossy(&raw[1..]).trim_end().to_owned());
+            }
+        };
+        self.exchange(out, expected, deadline, on_reply).await?;
+        Ok(error)
     }
 
     /// Appends the command that makes the next ones part of `trace`. Returns the number of commands, 0 or 1.

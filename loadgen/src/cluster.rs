@@ -90,7 +90,7 @@ impl ClusterClient {
             let start = out.len();
             generator.write_resp(*operation, out);
             let key = operation.key_position().and_then(|position| argument(&out[start..], position));
-            let node = key.and_then(|key| self.map.node(slot_of(key))).unwrap_or(&self.home).clone();
+            let node = key.map_or(&self.home, |key| self.owner(key)).clone();
             requests.push(RoutedRequest { number, bytes: start..out.len(), node, asking: false });
         }
         let mut responses = vec![None; requests.len()];
@@ -167,16 +167,9 @@ impl ClusterClient {
         redirected
     }
 
-    /// Sends one command to the owner of its first argument. Fails on an error reply.
-    pub async fn require(
-        &mut self,
-        command: &'static str,
-        arguments: &[&[u8]],
-        deadline: Instant,
-    ) -> Result<(), LinkError> {
-        let node = self.map.node(slot_of(arguments[1])).unwrap_or(&self.home);
-        let mut connection = RespConnection::open(node, &self.options, deadline).await?;
-        connection.require(command, arguments, deadline).await
+    /// The address of the node that owns a key.
+    pub fn owner(&self, key: &[u8]) -> &Address {
+        self.map.node(slot_of(key)).unwrap_or(&self.home)
     }
 
     /// Tries each node in turn until one returns the slot map.
@@ -237,13 +230,9 @@ async fn send_to_node(
     deadline: Instant,
 ) -> Result<(), LinkError> {
     let mut out = Vec::with_capacity(requests.iter().map(|request| request.bytes.len()).sum());
-    // The request for each reply. `None` stands for `CLIENT TRACECONTEXT` or `ASKING`.
-    let mut expected: Vec<Option<&RoutedRequest>> = Vec::with_capacity(requests.len() + 1);
-    let trace = trace.filter(|_| connection.accepts_traces);
-    if let Some(trace) = trace {
-        write_command(&mut out, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
-        expected.push(None);
-    }
+    let ahead = connection.write_trace(trace, &mut out);
+    // The request for each reply. `None` stands for `ASKING`.
+    let mut expected: Vec<Option<&RoutedRequest>> = Vec::with_capacity(requests.len());
     for request in requests {
         if request.asking {
             write_command(&mut out, &[b"ASKING"]);
@@ -252,15 +241,12 @@ async fn send_to_node(
         out.extend_from_slice(&bytes[request.bytes.clone()]);
         expected.push(Some(request));
     }
-    let mut refused = false;
-    let exchanged =
-        connection.exchange(&out, expected.len(), deadline, |reply, raw, kind, at| match expected[reply] {
-            Some(request) => round.lock().take(request, raw, kind, at),
-            None => refused |= reply == 0 && trace.is_some() && matches!(kind, Kind::Error(_)),
-        });
-    exchanged.await?;
-    connection.accepts_traces &= !refused;
-    Ok(())
+    let on_reply = |reply: usize, raw: &[u8], kind: Kind<'_>, at| {
+        if let Some(request) = expected[reply] {
+            round.lock().take(request, raw, kind, at);
+        }
+    };
+    connection.exchange_traced(&out, (ahead, expected.len()), deadline, on_reply).await
 }
 
 impl Round<'_> {

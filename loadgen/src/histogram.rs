@@ -44,7 +44,7 @@ impl Latency {
     }
 
     pub fn mean(&self) -> Duration {
-        Duration::from_nanos(0) + Duration::from_secs_f64(self.0.mean() / 1e9)
+        Duration::from_secs_f64(self.0.mean() / 1e9)
     }
 }
 

@@ -87,8 +87,9 @@ struct KeyState {
     may_expire: bool,
 }
 
+/// What a request does to one key.
 #[derive(Debug, Clone, Copy)]
-enum Step {
+pub enum Step {
     Read,
     /// A read that sets a new TTL.
     Renew(Duration),
@@ -151,14 +152,6 @@ impl Ledger {
         self.requests += 1;
     }
 
-    pub fn read(&mut self, number: u64) {
-        self.access(number, Step::Read);
-    }
-
-    pub fn renew(&mut self, number: u64, ttl: Duration) {
-        self.access(number, Step::Renew(ttl));
-    }
-
     /// Returns the version to write.
     pub fn write(&mut self, number: u64, ttl: Option<Duration>) -> u32 {
         let state = self.state(number);
@@ -168,15 +161,7 @@ impl Ledger {
         version
     }
 
-    pub fn delete(&mut self, number: u64) {
-        self.access(number, Step::Delete);
-    }
-
-    pub fn expire(&mut self, number: u64, ttl: Duration) {
-        self.access(number, Step::Expire(ttl));
-    }
-
-    fn access(&mut self, number: u64, step: Step) {
+    pub fn access(&mut self, number: u64, step: Step) {
         let request = self.requests.saturating_sub(1);
         self.accesses.push(Access { request, number, step, settled: false });
     }
@@ -350,10 +335,10 @@ mod tests {
         }
 
         fn read(&mut self, version: Option<u32>) -> Option<Fault> {
-            let Some(version) = version else { return self.one(|ledger| ledger.read(7), NULL) };
+            let Some(version) = version else { return self.one(|ledger| ledger.access(7, Step::Read), NULL) };
             let value = self.0.workload.values.of(7, version);
             let raw = [format!("${}\r\n", value.len()).as_bytes(), value, b"\r\n"].concat();
-            self.one(|ledger| ledger.read(7), (&raw, Kind::Value(value.len())))
+            self.one(|ledger| ledger.access(7, Step::Read), (&raw, Kind::Value(value.len())))
         }
 
         fn write(&mut self) {
@@ -382,7 +367,7 @@ mod tests {
         assert_eq!(fixture.read(Some(0)), None);
         fixture.write();
         assert_eq!((fixture.read(Some(1)), fixture.read(Some(1))), (None, None));
-        assert_eq!(fixture.one(|ledger| ledger.delete(7), ONE), None);
+        assert_eq!(fixture.one(|ledger| ledger.access(7, Step::Delete), ONE), None);
         assert_eq!(fixture.read(None), None);
         assert_eq!(fixture.0.take_results(), (4, Vec::new()));
     }
@@ -397,7 +382,7 @@ mod tests {
         assert_eq!(fixture.read(Some(2)), Some(Fault::Returned));
         fixture.write();
         let foreign = (&b"$3\r\nabc\r\n"[..], Kind::Value(3));
-        assert_eq!(fixture.one(|ledger| ledger.read(7), foreign), Some(Fault::Wrong));
+        assert_eq!(fixture.one(|ledger| ledger.access(7, Step::Read), foreign), Some(Fault::Wrong));
         let ttl = Duration::from_millis(1);
         fixture.one(
             |ledger| {
@@ -459,7 +444,8 @@ mod tests {
         let mut fixture = Fixture::new(Strictness::All, InitialState::Preloaded);
         let value = fixture.0.workload.values.of(1, 0).to_vec();
         let raw = [format!("*2\r\n${}\r\n", value.len()).as_bytes(), &value, b"\r\n$-1\r\n"].concat();
-        let both = |ledger: &mut Ledger| [1, 2].into_iter().for_each(|number| ledger.read(number));
+        let both =
+            |ledger: &mut Ledger| [1, 2].into_iter().for_each(|number| ledger.access(number, Step::Read));
         let items = Kind::Items { count: 2, nulls: 1, push: false };
         assert_eq!(fixture.one(both, (&raw, items)), Some(Fault::Lost));
         assert_eq!(fixture.0.take_results(), (2, vec!["k2 lost its last acknowledged write".to_owned()]));

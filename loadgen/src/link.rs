@@ -66,34 +66,13 @@ impl Link {
         options: &ClientOptions,
         deadline: Instant,
     ) -> Result<Self, LinkError> {
-        match transport {
+        Ok(match transport {
             Transport::Resp if options.cluster => {
-                Ok(Self::Cluster(Box::new(ClusterClient::open(target, options, deadline).await?)))
+                Self::Cluster(Box::new(ClusterClient::open(target, options, deadline).await?))
             }
-            Transport::Resp => {
-                Ok(Self::Resp(Box::new(RespConnection::open(target, options, deadline).await?)))
-            }
-            Transport::Http => {
-                Ok(Self::Http(Box::new(HttpConnection::open(target, options, deadline).await?)))
-            }
-        }
-    }
-
-    /// Sends one RESP command whose first argument is a key. Fails on an error reply, and always over HTTP.
-    pub async fn require(
-        &mut self,
-        command: &'static str,
-        arguments: &[&[u8]],
-        deadline: Instant,
-    ) -> Result<(), LinkError> {
-        match self {
-            Self::Resp(connection) => connection.require(command, arguments, deadline).await,
-            Self::Cluster(client) => client.require(command, arguments, deadline).await,
-            Self::Http(_) => Err(LinkError::Refused {
-                command,
-                reply: "the command is not available over HTTP".to_owned(),
-            }),
-        }
+            Transport::Resp => Self::Resp(Box::new(RespConnection::open(target, options, deadline).await?)),
+            Transport::Http => Self::Http(Box::new(HttpConnection::open(target, options, deadline).await?)),
+        })
     }
 
     /// Sends the pipeline and collects its responses. After a failure, `exchange` has those received so far.

@@ -52,6 +52,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, LazyLock};
 
 use anyhow::Context;
+use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use tokio::sync::watch;
 
@@ -87,8 +88,8 @@ fn main() -> ExitCode {
             println!("\n`loadgen replay FILE` replays MONITOR output or a command log.");
             return ExitCode::SUCCESS;
         }
-        Some(Command::History(args)) => return ExitCode::from(exit_status(check_history(args)) as u8),
-        Some(Command::Compare(args)) => return ExitCode::from(exit_status(compare::run(args)) as u8),
+        Some(Command::History(args)) => return exit_code(check_history(args)),
+        Some(Command::Compare(args)) => return exit_code(compare::run(args)),
         Some(Command::Replay(_)) | None => {}
     }
     let plan = match args.command {
@@ -98,19 +99,17 @@ fn main() -> ExitCode {
         },
         _ => plan::resolve(args.run),
     };
-    let plan = match plan {
-        Ok(plan) => plan,
-        Err(text) => Args::command().error(clap::error::ErrorKind::ValueValidation, text).exit(),
-    };
-    ExitCode::from(exit_status(execute(&plan)) as u8)
+    let plan = plan.unwrap_or_else(|text| Args::command().error(ErrorKind::ValueValidation, text).exit());
+    exit_code(execute(&plan))
 }
 
 /// Converts a result to an exit status, printing any error.
-fn exit_status(outcome: anyhow::Result<Status>) -> Status {
-    outcome.unwrap_or_else(|error| {
+fn exit_code(outcome: anyhow::Result<Status>) -> ExitCode {
+    let status = outcome.unwrap_or_else(|error| {
         eprintln!("loadgen: {error:#}");
         Status::Usage
-    })
+    });
+    ExitCode::from(status as u8)
 }
 
 /// Records a history and prints its analysis.
@@ -183,17 +182,15 @@ fn execute(plan: &Plan) -> anyhow::Result<Status> {
 /// Becomes true on the first SIGINT or SIGTERM. A second signal exits immediately.
 fn interruption() -> anyhow::Result<watch::Receiver<bool>> {
     let (interrupt, interrupted) = watch::channel(false);
-    #[cfg(unix)]
+
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     tokio::spawn(async move {
         loop {
-            #[cfg(unix)]
             tokio::select! {
                 _ = tokio::signal::ctrl_c() => {}
                 _ = terminate.recv() => {}
             }
-            #[cfg(not(unix))]
-            tokio::signal::ctrl_c().await.ok();
+
             if interrupt.send_replace(true) {
                 std::process::exit(130);
             }

@@ -3,7 +3,7 @@
 //! Each scrape renders the workers' counters. At high request rates, a metrics recorder on the hot path would cost more
 //! than the requests themselves.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,7 +15,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 
 use crate::operation::Operation;
-use crate::tally::{Lifetime, Stats};
+use crate::tally::Stats;
 
 /// Serves `/metrics` at `addr` until the process exits. Returns the bound address.
 pub async fn serve(addr: SocketAddr, stats: Arc<Stats>) -> std::io::Result<SocketAddr> {
@@ -27,18 +27,13 @@ pub async fn serve(addr: SocketAddr, stats: Arc<Stats>) -> std::io::Result<Socke
 }
 
 async fn page(State(stats): State<Arc<Stats>>) -> impl IntoResponse {
-    let mut text = render(&stats.lifetime(), stats.in_flight(), stats.target_rate.load(Ordering::Relaxed));
-    write_incident(&mut text, &stats).expect("writing to a String cannot fail");
+    let mut text = String::with_capacity(16 * 1024);
+    write_page(&mut text, &stats).expect("writing to a String cannot fail");
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }
 
-fn render(lifetime: &Lifetime, in_flight: i64, target_rate: u64) -> String {
-    let mut page = String::with_capacity(16 * 1024);
-    write_page(&mut page, lifetime, in_flight, target_rate).expect("writing to a String cannot fail");
-    page
-}
-
-fn write_page(page: &mut String, lifetime: &Lifetime, in_flight: i64, target_rate: u64) -> std::fmt::Result {
+fn write_page(page: &mut String, stats: &Stats) -> std::fmt::Result {
+    let lifetime = stats.lifetime();
     let used = || Operation::ALL.into_iter().zip(&lifetime.operations).filter(|(_, o)| o.buckets.count() > 0);
 
     let name = "loadgen_requests_total";
@@ -70,45 +65,27 @@ fn write_page(page: &mut String, lifetime: &Lifetime, in_flight: i64, target_rat
     writeln!(page, "{name}{{result=\"hit\"}} {}", lifetime.hits)?;
     writeln!(page, "{name}{{result=\"miss\"}} {}", lifetime.misses)?;
 
-    let name = "loadgen_verified_reads_total";
-    describe(
-        page,
-        name,
-        "counter",
-        "Reads verified against earlier writes. Mismatches are counted as errors.",
-    )?;
-    writeln!(page, "{name} {}", lifetime.checked)?;
+    let help = "Reads verified against earlier writes. Mismatches are counted as errors.";
+    single(page, "loadgen_verified_reads_total", "counter", help, lifetime.checked)?;
+    let help = "Published messages received by subscribers.";
+    single(page, "loadgen_messages_heard_total", "counter", help, lifetime.messages)?;
+    let help = "Target request rate per second; 0 in closed-loop mode and between rounds.";
+    single(page, "loadgen_target_rate", "gauge", help, stats.target_rate.load(Ordering::Relaxed))?;
+    single(page, "loadgen_in_flight", "gauge", "Requests in flight.", stats.in_flight())?;
 
-    let name = "loadgen_messages_heard_total";
-    describe(page, name, "counter", "Published messages received by subscribers.")?;
-    writeln!(page, "{name} {}", lifetime.messages)?;
-
-    let name = "loadgen_target_rate";
-    describe(
-        page,
-        name,
-        "gauge",
-        "Target request rate per second; 0 in closed-loop mode and between rounds.",
-    )?;
-    writeln!(page, "{name} {target_rate}")?;
-
-    let name = "loadgen_in_flight";
-    describe(page, name, "gauge", "Requests in flight.")?;
-    writeln!(page, "{name} {in_flight}")
-}
-
-fn write_incident(page: &mut String, stats: &Stats) -> std::fmt::Result {
     let name = "loadgen_incident";
-    describe(
-        page,
-        name,
-        "gauge",
-        "1 during a deliberate incident, its remedy and its recovery; absent otherwise.",
-    )?;
+    let help = "1 during a deliberate incident, its remedy and its recovery; absent otherwise.";
+    describe(page, name, "gauge", help)?;
     if let Some((phase, description)) = &*stats.incident.lock() {
         writeln!(page, "{name}{{phase=\"{phase}\",description=\"{description}\"}} 1")?;
     }
     Ok(())
+}
+
+/// Writes a metric that has no labels.
+fn single(page: &mut String, name: &str, kind: &str, help: &str, value: impl Display) -> std::fmt::Result {
+    describe(page, name, kind, help)?;
+    writeln!(page, "{name} {value}")
 }
 
 fn describe(page: &mut String, name: &str, kind: &str, help: &str) -> std::fmt::Result {
@@ -136,7 +113,10 @@ mod tests {
         stats.slot(0).record_connect_error();
         stats.slot(0).record_checks(7, Vec::new());
         stats.slot(0).record_message(Duration::from_micros(30));
-        let page = render(&stats.lifetime(), 3, 500);
+        stats.slot(0).move_in_flight(3);
+        stats.target_rate.store(500, Ordering::Relaxed);
+        let mut page = String::new();
+        write_page(&mut page, &stats).unwrap();
         for line in [
             "loadgen_requests_total{operation=\"GET\",outcome=\"ok\"} 1",
             "loadgen_requests_total{operation=\"CONNECT\",outcome=\"error\"} 1",

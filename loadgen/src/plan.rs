@@ -136,7 +136,13 @@ pub fn resolve(args: RunArgs) -> Result<Plan, String> {
 
 /// Builds the plan that replays a recording at `speed` times its original pace, unless `--rate` is given.
 pub fn replay(recording: Recording, speed: f64, args: RunArgs) -> Result<Plan, String> {
-    refuse(&recorded_flags(&args), "with a recording, which defines its own requests")?;
+    let mut flags = request_flags(&args);
+    flags.extend([
+        ("--scenario", args.scenario.is_some()),
+        ("--protocol http", args.protocol == ProtocolArg::Http),
+        ("--http-target", !args.http_target.is_empty()),
+    ]);
+    refuse(&flags, "with a recording, which defines its own requests")?;
     if args.pipeline.is_some() && args.rate.is_none() {
         return Err(
             "--pipeline requires --rate: with recorded timing, requests are sent one at a time".to_owned()
@@ -147,9 +153,12 @@ pub fn replay(recording: Recording, speed: f64, args: RunArgs) -> Result<Plan, S
         let clients = recording.clients();
         notes.push(format!("recording: {rate:.0} commands/s from {clients} clients"));
     }
-    let run = RunArgs { rate: args.rate.or(Some(Pace::Recorded(speed))), ..args };
-    let endless = run.duration.is_none() && run.requests.is_none();
-    let run = RunArgs { duration: if endless { Some(Length::Forever) } else { run.duration }, ..run };
+    let endless = args.requests.is_none().then_some(Length::Forever);
+    let run = RunArgs {
+        rate: args.rate.or(Some(Pace::Recorded(speed))),
+        duration: args.duration.or(endless),
+        ..args
+    };
     build_plan(Draft::replay(Arc::new(recording)), run, notes)
 }
 
@@ -195,17 +204,6 @@ pub fn refuse(flags: &[(&str, bool)], reason: &str) -> Result<(), String> {
     }
 }
 
-/// The flags that a replay rejects.
-fn recorded_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
-    let mut flags = request_flags(args);
-    flags.extend([
-        ("--scenario", args.scenario.is_some()),
-        ("--protocol http", args.protocol == ProtocolArg::Http),
-        ("--http-target", !args.http_target.is_empty()),
-    ]);
-    flags
-}
-
 /// The flags that shape individual requests.
 pub fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
     vec![
@@ -249,7 +247,10 @@ fn phase(draft: Draft, args: &RunArgs, notes: &mut Vec<String>) -> Result<Phase,
     if transport == Transport::Http {
         check_http(&mix, args)?;
     }
-    let values = values(&draft, args)?;
+    let values = match &args.value_file {
+        Some(file) => Values::from_file(file)?,
+        None => Values::new(args.value_size.unwrap_or(draft.value_size), args.seed()),
+    };
     let batch = args.batch.map_or(draft.batch, usize::from);
     let per_request = if mix.operations().any(|operation| operation == Operation::Mset) { batch } else { 1 };
     let group_bytes = values.size().max().saturating_mul(per_request).saturating_mul(pipeline);
@@ -292,13 +293,6 @@ fn phase(draft: Draft, args: &RunArgs, notes: &mut Vec<String>) -> Result<Phase,
     })
 }
 
-fn values(draft: &Draft, args: &RunArgs) -> Result<Values, String> {
-    match &args.value_file {
-        Some(file) => Values::from_file(file),
-        None => Ok(Values::new(args.value_size.unwrap_or(draft.value_size), args.seed())),
-    }
-}
-
 fn stop(draft: &Draft, args: &RunArgs) -> Stop {
     match (args.requests, args.duration) {
         (Some(requests), _) => Stop::Requests(requests),
@@ -333,7 +327,7 @@ fn mix(draft: &Draft, args: &RunArgs, transport: Transport, notes: &mut Vec<Stri
         format!("scenario {} is not available over HTTP; remove --protocol http", draft.name)
     })?;
     let cross_slot = |operation| matches!(operation, Operation::Mget | Operation::Mset);
-    if !args.cluster || transport == Transport::Http || !mix.operations().any(cross_slot) {
+    if !args.cluster || !mix.operations().any(cross_slot) {
         return Ok(mix.clone());
     }
     let reason = "mget and mset use keys on different nodes of a cluster";

@@ -6,13 +6,15 @@ use std::time::Instant;
 
 use tokio::sync::watch;
 
-use crate::client::LinkError;
+use crate::client::{LinkError, RespConnection};
+use crate::cluster::ClusterClient;
 use crate::keys::KeyChoice;
 use crate::link::{Exchange, Link};
 use crate::operation::Operation;
 use crate::plan::{ClientOptions, Phase, Transport};
 use crate::request::{Generator, TEXT_KEY, Workload};
 use crate::response::Verdict;
+use crate::slots::Address;
 use crate::worker::Job;
 
 /// The maximum size of a pipeline, unless a single value is larger.
@@ -68,8 +70,13 @@ pub async fn prepare_errors(job: &Job) -> Result<(), LinkError> {
         return Ok(());
     }
     for target in independent_targets(phase, options) {
-        let mut link = Link::open(phase.transport, target, options, Instant::now() + timeout).await?;
-        link.require("SET", &[b"SET", TEXT_KEY, b"text"], Instant::now() + timeout).await?;
+        let deadline = || Instant::now() + timeout;
+        let mut owner = Address::from(target.as_str());
+        if options.cluster {
+            owner = ClusterClient::open(target, options, deadline()).await?.owner(TEXT_KEY).clone();
+        }
+        let mut connection = RespConnection::open(&owner, options, deadline()).await?;
+        connection.require("SET", &[b"SET", TEXT_KEY, b"text"], deadline()).await?;
     }
     Ok(())
 }

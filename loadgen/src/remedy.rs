@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use hypercache_protocol::resp::frame::{Frame, Kind};
+use hypercache_protocol::resp::frame::Frame;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout_at};
 
@@ -74,7 +74,10 @@ impl Operator<'_> {
                 let (rule, _) = offer.rsplit_once(" FOR ").context("the rule has no duration")?;
                 let line =
                     format!("{rule} FOR {}s", end.saturating_duration_since(Instant::now()).as_secs() + 1);
-                return self.apply(&mut connection, &line).await.map(|()| line);
+                // The server unquotes an inline command as `redis-cli` does.
+                let inline = format!("{line}\r\n");
+                let rejection = connection.first_error(inline.as_bytes(), 1, self.deadline()).await?;
+                return rejection.map_or(Ok(line), |reply| bail!("the server rejected RULE SET: {reply}"));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -87,18 +90,6 @@ impl Operator<'_> {
             }
         }
         bail!("no target accepts a connection")
-    }
-
-    /// Sends `line` as an inline command, which the server unquotes as `redis-cli` does.
-    async fn apply(&self, connection: &mut RespConnection, line: &str) -> anyhow::Result<()> {
-        let mut rejection = None;
-        let on_reply = |_, raw: &[u8], kind: Kind<'_>, _| {
-            if matches!(kind, Kind::Error(_)) {
-                rejection = Some(String::from_utf8_lossy(&raw[1..]).trim_end().to_owned());
-            }
-        };
-        connection.exchange(format!("{line}\r\n").as_bytes(), 1, self.deadline(), on_reply).await?;
-        rejection.map_or(Ok(()), |reply| bail!("the server rejected RULE SET: {reply}"))
     }
 }
 

@@ -11,7 +11,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::keys::{KeyPicker, KeySpace};
-use crate::ledger::{Fault, InitialState, Ledger, Strictness};
+use crate::ledger::{Fault, InitialState, Ledger, Step, Strictness};
 use crate::operation::{Mix, Operation};
 use crate::recording::{Recording, Track};
 use crate::semantic;
@@ -162,11 +162,11 @@ impl Generator {
         match operation {
             Operation::Get => {
                 self.keyed(out, 2, b"GET", true);
-                self.record_access(Ledger::read);
+                self.record_access(Step::Read);
             }
             Operation::Del => {
                 self.keyed(out, 2, b"DEL", false);
-                self.record_access(Ledger::delete);
+                self.record_access(Step::Delete);
             }
             Operation::Exists => self.keyed(out, 2, b"EXISTS", true),
             Operation::Ttl => self.keyed(out, 2, b"TTL", true),
@@ -184,12 +184,12 @@ impl Generator {
                 self.keyed(out, 4, b"GETEX", true);
                 argument(out, b"EX");
                 let ttl = self.ttl_seconds(&workload, out);
-                self.record_access(|ledger, number| ledger.renew(number, ttl));
+                self.record_access(Step::Renew(ttl));
             }
             Operation::Expire => {
                 self.keyed(out, 3, b"EXPIRE", false);
                 let ttl = self.ttl_seconds(&workload, out);
-                self.record_access(|ledger, number| ledger.expire(number, ttl));
+                self.record_access(Step::Expire(ttl));
             }
             Operation::Incr => {
                 command(out, 2, b"INCR");
@@ -201,7 +201,7 @@ impl Generator {
                 for _ in 0..workload.batch {
                     self.read_key();
                     argument(out, &self.key);
-                    self.record_access(Ledger::read);
+                    self.record_access(Step::Read);
                 }
             }
             Operation::Mset => {
@@ -220,38 +220,26 @@ impl Generator {
     fn write_other(&mut self, operation: Operation, workload: &Workload, out: &mut Vec<u8>) {
         match operation {
             Operation::Scan => {
-                command(out, 4, b"SCAN");
-                number(out, self.cursor);
-                argument(out, b"COUNT");
-                argument(out, SCAN_COUNT);
+                write_command(
+                    out,
+                    &[b"SCAN", itoa::Buffer::new().format(self.cursor).as_bytes(), b"COUNT", SCAN_COUNT],
+                );
             }
-            Operation::Blpop => {
-                self.queue(out, 3, b"BLPOP");
-                argument(out, BLPOP_TIMEOUT);
-            }
+            Operation::Blpop => write_command(out, &[b"BLPOP", self.queue(), BLPOP_TIMEOUT]),
             Operation::Rpush => {
-                self.queue(out, 3, b"RPUSH");
-                argument(out, workload.values.pick(&mut self.rng));
+                self.queue();
+                write_command(out, &[b"RPUSH", &self.key, workload.values.pick(&mut self.rng)]);
             }
-            Operation::Ltrim => {
-                self.queue(out, 4, b"LTRIM");
-                argument(out, BACKLOG);
-                argument(out, b"-1");
-            }
+            Operation::Ltrim => write_command(out, &[b"LTRIM", self.queue(), BACKLOG, b"-1"]),
             Operation::Zincrby => {
-                let points = self.rng.random_range(1..=POINTS_MAX);
-                self.leaderboard(out, 4, b"ZINCRBY");
-                number(out, points);
-                argument(out, &self.key);
+                let mut buffer = itoa::Buffer::new();
+                let points = buffer.format(self.rng.random_range(1..=POINTS_MAX));
+                write_command(out, &[b"ZINCRBY", &self.leaderboard(), points.as_bytes(), &self.key]);
             }
             Operation::Zrevrange => {
-                self.leaderboard(out, 5, b"ZREVRANGE");
-                [&b"0"[..], b"9", b"WITHSCORES"].into_iter().for_each(|word| argument(out, word));
+                write_command(out, &[b"ZREVRANGE", &self.leaderboard(), b"0", b"9", b"WITHSCORES"])
             }
-            Operation::Zrevrank => {
-                self.leaderboard(out, 3, b"ZREVRANK");
-                argument(out, &self.key);
-            }
+            Operation::Zrevrank => write_command(out, &[b"ZREVRANK", &self.leaderboard(), &self.key]),
             Operation::Publish => {
                 write_publish(out, CHANNEL, workload.began.elapsed(), workload.values.pick(&mut self.rng));
             }
@@ -267,7 +255,14 @@ impl Generator {
                 self.read_key();
                 semantic::write_lookup(out, self.number, &mut self.rng);
             }
-            constant => write_command(out, words(constant)),
+            Operation::Slow => write_command(out, &[b"EVAL", ARITHMETIC, b"0"]),
+            Operation::WrongType => write_command(out, &[b"LPUSH", TEXT_KEY, b"1"]),
+            Operation::NotInteger => write_command(out, &[b"INCR", TEXT_KEY]),
+            Operation::Unknown => write_command(out, &[b"NOSUCHCOMMAND", b"1"]),
+            Operation::Arity => write_command(out, &[b"GET"]),
+            Operation::NoScript => write_command(out, &[b"EVALSHA", &[b'0'; 40], b"0"]),
+            Operation::WrongPass => write_command(out, &[b"AUTH", b"nobody", b"wrong"]),
+            _ => write_command(out, &[b"PING"]),
         }
     }
 
@@ -297,18 +292,15 @@ impl Generator {
         argument(out, &self.key);
     }
 
-    /// Appends the name and key of a queue command.
-    fn queue(&mut self, out: &mut Vec<u8>, arguments: usize, name: &[u8]) {
-        command(out, arguments, name);
+    /// Draws the key of a queue.
+    fn queue(&mut self) -> &[u8] {
         self.draw_key(b"queue:");
-        argument(out, &self.key);
+        &self.key
     }
 
-    /// Appends the name and key of a sorted set command. The drawn key serves as the member.
-    fn leaderboard(&mut self, out: &mut Vec<u8>, arguments: usize, name: &[u8]) {
-        command(out, arguments, name);
-        self.draw_key(b"");
-        argument(out, format!("board:{}", self.number.unwrap_or_default() % LEADERBOARDS).as_bytes());
+    /// Draws a key, which serves as a member, and returns the key of its sorted set.
+    fn leaderboard(&mut self) -> Vec<u8> {
+        format!("board:{}", self.draw_key(b"") % LEADERBOARDS).into_bytes()
     }
 
     /// The value to write to the current key.
@@ -324,9 +316,9 @@ impl Generator {
     }
 
     /// Records an access to the current key, if verification is on.
-    fn record_access(&mut self, record: impl FnOnce(&mut Ledger, u64)) {
+    fn record_access(&mut self, step: Step) {
         if let (Some(ledger), Some(number)) = (&mut self.ledger, self.number) {
-            record(ledger, number);
+            ledger.access(number, step);
         }
     }
 
@@ -354,20 +346,6 @@ impl Generator {
         let seconds = whole_seconds(workload.ttl.pick(&mut self.rng).unwrap_or(TTL_FALLBACK));
         number(out, seconds);
         Duration::from_secs(seconds)
-    }
-}
-
-/// The arguments of the operations that never vary.
-fn words(operation: Operation) -> &'static [&'static [u8]] {
-    match operation {
-        Operation::Slow => &[b"EVAL", ARITHMETIC, b"0"],
-        Operation::WrongType => &[b"LPUSH", TEXT_KEY, b"1"],
-        Operation::NotInteger => &[b"INCR", TEXT_KEY],
-        Operation::Unknown => &[b"NOSUCHCOMMAND", b"1"],
-        Operation::Arity => &[b"GET"],
-        Operation::NoScript => &[b"EVALSHA", &[b'0'; 40], b"0"],
-        Operation::WrongPass => &[b"AUTH", b"nobody", b"wrong"],
-        _ => &[b"PING"],
     }
 }
 

@@ -34,7 +34,7 @@ pub struct PhaseResult {
 }
 
 /// The results of a run, which are partial if it ended early.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Outcome {
     /// `None` if the first round never started.
     pub result: Option<PhaseResult>,
@@ -50,7 +50,7 @@ pub async fn run(
     interrupted: &watch::Receiver<bool>,
     tracer: &Tracer,
 ) -> Outcome {
-    let mut outcome = Outcome { result: None, error: None };
+    let mut outcome = Outcome::default();
     let mut round = 0_u32;
     let (repeat, timeout) = (plan.args.repeat, plan.args.timeout);
     if let Some(description) = plan.phase.incident {
@@ -182,9 +182,7 @@ async fn all_ready(
         match event {
             Some(Event::Ready) => ready += 1,
             Some(Event::Failed(text)) => return Some(text),
-            None => {
-                return Some("the connections closed before the run started".to_owned());
-            }
+            None => return Some("the connections closed before the run started".to_owned()),
         }
     }
     None

@@ -167,28 +167,19 @@ impl Schedule {
         Self { ramp: Some((ramp, first)), ..schedule }
     }
 
-    /// The next start time in seconds from `start`, if the rate is a ramp.
-    fn next_of_ramp(&mut self, rng: &mut impl Rng) -> Option<f64> {
-        let gap = self.gap_numerator as f64 / 1e9;
-        let (ramp, requests) = self.ramp.as_mut()?;
-        match self.arrivals {
-            Arrivals::Constant => {
-                let due = ramp.due(*requests);
-                *requests += gap;
-                Some(due)
-            }
-            Arrivals::Poisson => {
-                let drawn: f64 = Exp1.sample(rng);
-                *requests += drawn * gap;
-                Some(ramp.due(*requests))
-            }
-        }
-    }
-
     /// The next start time. It never precedes the previous one.
     pub fn next(&mut self, rng: &mut impl Rng) -> Instant {
-        if let Some(seconds) = self.next_of_ramp(rng) {
-            return self.start + Duration::from_secs_f64(seconds);
+        if let Some((ramp, requests)) = &mut self.ramp {
+            let gap = self.gap_numerator as f64 / 1e9;
+            let due = match self.arrivals {
+                Arrivals::Constant => std::mem::replace(requests, *requests + gap),
+                Arrivals::Poisson => {
+                    let drawn: f64 = Exp1.sample(rng);
+                    *requests += drawn * gap;
+                    *requests
+                }
+            };
+            return self.start + Duration::from_secs_f64(ramp.due(due));
         }
         let nanos = match self.arrivals {
             Arrivals::Constant => {

@@ -71,11 +71,6 @@ impl Tally {
         }
     }
 
-    /// Adds an error that belongs to no request.
-    pub fn record_error(&mut self, label: &str) {
-        count(&mut self.errors, label, 1);
-    }
-
     pub fn add(&mut self, other: &Self) {
         for (mine, theirs) in self.operations.iter_mut().zip(&other.operations) {
             let Some(theirs) = theirs else { continue };
@@ -226,7 +221,7 @@ impl Slot {
         let counts = &mut *self.counts.lock();
         counts.recent.errors += 1;
         counts.lifetime.connect_errors += 1;
-        counts.phase.record_error("CONNECT");
+        count(&mut counts.phase.errors, "CONNECT", 1);
     }
 
     /// Counts verified reads and stores descriptions of the mismatches.
@@ -363,7 +358,7 @@ mod tests {
     fn kinds_of_errors_are_bounded() {
         let mut tally = Tally::default();
         for number in 0..1000 {
-            tally.record_error(&format!("E{number}"));
+            count(&mut tally.errors, &format!("E{number}"), 1);
         }
         assert_eq!(tally.error_count(), 1000);
         assert!(tally.errors.len() <= ERROR_KINDS_MAX + 1);

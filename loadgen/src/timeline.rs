@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::tally::{Recent, Stats};
 
@@ -10,7 +10,7 @@ use crate::tally::{Recent, Stats};
 const POINTS_MAX: usize = 1200;
 
 /// The statistics of one interval. They include warm-up requests.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Point {
     /// Seconds from the start of the phase to the end of the interval.
     pub at_seconds: f64,

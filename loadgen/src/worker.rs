@@ -232,7 +232,7 @@ impl Clock {
                 Self::Schedule(Schedule::new(start, arrivals, rate, group, number, connections))
             }
             Pace::Ramp(from, to) => {
-                let over = if let Stop::After(time) = phase.stop { time.as_secs_f64() } else { 0.0 };
+                let over = phase.stop.duration().unwrap_or_default().as_secs_f64();
                 let ramp = Ramp { from: from as f64, to: to as f64, hold: phase.warmup.as_secs_f64(), over };
                 Self::Schedule(Schedule::ramping(start, arrivals, ramp, group, number, connections))
             }
@@ -304,15 +304,16 @@ impl Runner<'_> {
         let open_loop = !matches!(clock, Clock::ClosedLoop);
         self.wait_until(start).await?;
         loop {
-            if self.stopped() {
+            // The start signal was already seen, so any change means stop. Reading the value would take a lock that all
+            // threads share.
+            if !matches!(self.signal.has_changed(), Ok(false)) {
                 return ControlFlow::Break(None);
             }
-            let Some(intended) = clock.next(start, &mut self.generator) else {
+            let intended = clock.next(start, &mut self.generator);
+            let Some(intended) = intended.filter(|at| self.end.is_none_or(|end| *at < end)) else {
                 return ControlFlow::Break(None);
             };
-            if self.end.is_some_and(|end| intended >= end) {
-                return ControlFlow::Break(None);
-            }
+
             self.wait_until(intended).await?;
             let measured = intended >= self.measure_from;
             let size = if measured { self.job.take() } else { self.job.phase.pipeline };
@@ -328,8 +329,7 @@ impl Runner<'_> {
     }
 
     /// Sends one pipeline, reconnecting first if necessary, and records the results.
-    async fn group(&mut self, intended: Instant, measured: bool, open_loop: bool) -> Flow {
-        let mut intended = intended;
+    async fn group(&mut self, mut intended: Instant, measured: bool, open_loop: bool) -> Flow {
         let mut deadline = intended + self.job.timeout;
         if self.link.is_none() {
             self.reconnect(deadline).await?;
@@ -414,11 +414,5 @@ impl Runner<'_> {
             Ok(()) => ControlFlow::Continue(()),
             Err(error) => ControlFlow::Break(Some(format!("the timer failed: {error}"))),
         }
-    }
-
-    fn stopped(&self) -> bool {
-        // The start signal was already seen, so any change means stop. Reading the value would take a lock that all
-        // threads share.
-        !matches!(self.signal.has_changed(), Ok(false))
     }
 }

@@ -105,12 +105,12 @@ impl Caller {
 
     fn failed(&mut self, text: &str) -> Outcome<Frame> {
         self.count_error(text);
-        let refused = REFUSALS.contains(&text.split(' ').next().unwrap_or_default());
-        if refused {
-            // Another node may have a newer view of the cluster.
-            self.switch_server();
+        if !REFUSALS.contains(&text.split(' ').next().unwrap_or_default()) {
+            return Outcome::Unknown;
         }
-        if refused { Outcome::Refused } else { Outcome::Unknown }
+        // Another node may have a newer view of the cluster.
+        self.switch_server();
+        Outcome::Refused
     }
 
     fn count_error(&mut self, error: &str) {

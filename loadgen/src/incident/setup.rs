@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_protocol::resp::frame::Kind;
 use tokio::sync::watch;
 
 use super::services::Service;
@@ -68,13 +67,8 @@ pub async fn preload(job: &Job, interrupted: &watch::Receiver<bool>) -> Result<(
             let mut pipeline = Pipeline::default();
             (next..end.min(next + PRELOAD_PIPELINE)).for_each(|id| traffic.write(id, &mut pipeline));
             next += PRELOAD_PIPELINE;
-            let mut rejection = None;
-            let on_reply = |_, raw: &[u8], kind: Kind<'_>, _| {
-                if matches!(kind, Kind::Error(_)) {
-                    rejection.get_or_insert_with(|| String::from_utf8_lossy(&raw[1..]).trim_end().to_owned());
-                }
-            };
-            connection.exchange(&pipeline.bytes, pipeline.requests.len(), deadline(), on_reply).await?;
+            let rejection =
+                connection.first_error(&pipeline.bytes, pipeline.requests.len(), deadline()).await?;
             if let Some(reply) = rejection.filter(|_| job.phase.acts.is_empty()) {
                 return Err(LinkError::Refused { command: "a write", reply });
             }

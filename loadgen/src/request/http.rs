@@ -58,12 +58,11 @@ impl Generator {
                 self.draw_key(b"");
                 let key = String::from_utf8_lossy(&self.key);
                 let value = String::from_utf8_lossy(workload.values.pick(&mut self.rng));
-                match workload.ttl.pick(&mut self.rng) {
-                    Some(ttl) => {
-                        serde_json::json!({ "key": key, "value": value, "ttl_seconds": whole_seconds(ttl) })
-                    }
-                    None => serde_json::json!({ "key": key, "value": value }),
+                let mut item = serde_json::json!({ "key": key, "value": value });
+                if let Some(ttl) = workload.ttl.pick(&mut self.rng) {
+                    item["ttl_seconds"] = whole_seconds(ttl).into();
                 }
+                item
             })
             .collect();
         serde_json::json!({ "items": items }).to_string().into()
