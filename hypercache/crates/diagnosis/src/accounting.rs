@@ -137,7 +137,6 @@ impl Accounting {
         telemetry: Telemetry,
         scripts: impl Fn() -> u64 + Send + Sync + 'static,
     ) -> Self {
-        let (scripts, program) = (Box::new(scripts), OnceLock::new());
         Self {
             registry,
             clients,
@@ -145,10 +144,10 @@ impl Accounting {
             broker,
             durability,
             telemetry,
-            scripts,
+            scripts: Box::new(scripts),
             history: OnceLock::new(),
             uploads: OnceLock::new(),
-            program,
+            program: OnceLock::new(),
             recent: Mutex::default(),
         }
     }
@@ -201,6 +200,7 @@ impl Accounting {
         let keyspaces = self.registry.all().map(|store| store.keyspace());
         let tables =
             keyspaces.map(|keyspace| (keyspace.all_table_bytes() + keyspace.recall_bytes()) as u64).sum();
+        let replication = self.durability.replication();
         let bytes = Area::ALL.map(|area| match area {
             Area::Data => entries,
             Area::Tables => tables,
@@ -212,12 +212,8 @@ impl Accounting {
             Area::Scripts => (self.scripts)(),
             Area::Tracking => self.notifier.tracking().held_bytes() as u64,
             Area::Pubsub => (self.broker.held_bytes() + BUDGET.table_bytes(Table::RelayQueues)) as u64,
-            Area::Replication => {
-                self.durability.replication().map_or(0, |replication| replication.backlog_bytes() as u64)
-            }
-            Area::SyncBuffers => {
-                self.durability.replication().map_or(0, |replication| replication.buffers().bytes() as u64)
-            }
+            Area::Replication => replication.map_or(0, |it| it.backlog_bytes() as u64),
+            Area::SyncBuffers => replication.map_or(0, |it| it.buffers().bytes() as u64),
             Area::WalBuffers => self.durability.log().map_or(0, |wal| wal.buffer_bytes()),
             Area::Captures => {
                 self.registry.captures().retained_bytes() + self.uploads.get().map_or(0, |bytes| bytes())
@@ -229,12 +225,6 @@ impl Accounting {
             Area::Program => self.program.get().copied().unwrap_or(0),
         });
         Areas { bytes, allocated: None }
-    }
-}
-
-impl std::fmt::Debug for Accounting {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Accounting").field("program", &self.program).finish_non_exhaustive()
     }
 }
 

@@ -213,6 +213,11 @@ impl Profile {
         episode.filter(|it| self.now.abs_diff(it.last) as f64 <= seconds * 1e3)
     }
 
+    /// As `writers`, but for all writes if none of these is known.
+    pub(super) fn writers_or_all(&self, writes: Writes) -> Vec<(&Writer, f64)> {
+        Some(self.writers(writes)).filter(|it| !it.is_empty()).unwrap_or_else(|| self.writers(Writes::All))
+    }
+
     /// The main writers and their shares, the largest first.
     pub(super) fn writers(&self, writes: Writes) -> Vec<(&Writer, f64)> {
         let count = |writer: &Writer| writer.counts[writes as usize];

@@ -19,8 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::actor::Actor;
 use crate::client_rules;
-use crate::comparison::rows::sum;
-use crate::comparison::shift::Pair;
+use crate::comparison::rows::{Part, sum};
 use crate::history::applied::Applied;
 use crate::prefixes::Pattern;
 use crate::remedies::approach::Approach;
@@ -154,10 +153,10 @@ impl<'a> Advisor<'a> {
 
     /// The matching commands per second before a finding began, and now.
     fn rates(&self, finding: &Finding, conditions: &Conditions) -> (f64, f64) {
-        let rates = |pair: Pair<'_>| sum(&pair.parts(Measure::Commands), |it| scope::matches(conditions, it));
-        let latest = &self.past.latest;
-        let before = self.past.since(finding.since).map_or(0.0, |pair| rates(pair).0);
-        (before, rates(Pair { before: latest, after: latest }).1)
+        let rates = |parts: &[Part<'_>]| sum(parts, |it| scope::matches(conditions, it));
+        let before =
+            self.past.since(finding.since).map_or(0.0, |pair| rates(&pair.parts(Measure::Commands)).0);
+        (before, rates(&self.past.latest.parts(Measure::Commands)).1)
     }
 }
 

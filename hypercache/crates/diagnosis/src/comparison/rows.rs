@@ -48,6 +48,13 @@ fn has_sources(totals: &Totals) -> bool {
     has(Dimension::Source) || !has(Dimension::Flow)
 }
 
+impl Totals {
+    /// As `Pair::parts`, for one period.
+    pub(crate) fn parts(&self, measure: Measure) -> Vec<Part<'_>> {
+        Pair { before: self, after: self }.parts(measure)
+    }
+}
+
 impl<'a> Pair<'a> {
     /// The subjects of the finest dimension in which a measure was recorded.
     pub(crate) fn parts(self, measure: Measure) -> Vec<Part<'a>> {

@@ -171,11 +171,9 @@ impl Totals {
         for (sum, [amount, squares, variance]) in
             self.sums.iter_mut().zip(frame.sums.iter().map(|it| it.map(scaled)))
         {
-            *sum = Sum {
-                amount: sum.amount + amount,
-                squares: sum.squares + squares,
-                variance: sum.variance + variance,
-            };
+            sum.amount += amount;
+            sum.squares += squares;
+            sum.variance += variance;
         }
         let names: Vec<_> = frame.names.lines().collect();
         for &Cell(measure, dimension, name, amount, excess) in &frame.cells {

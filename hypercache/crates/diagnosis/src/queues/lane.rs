@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 
+use crate::monitor;
 use crate::queues::Moment;
 
 const SAMPLES_MAX: usize = 128;
@@ -73,10 +74,7 @@ impl Lane {
         if sample.backlog > 0 {
             self.waiting.get_or_insert(now);
         }
-        if self.samples.len() == SAMPLES_MAX {
-            self.samples.pop_front();
-        }
-        self.samples.push_back((now.seconds, sample));
+        monitor::push(&mut self.samples, (now.seconds, sample), SAMPLES_MAX);
     }
 
     /// Makes the wait, if none has begun, one that began `seconds` ago.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Diagnoser;
 use crate::compression::Compression;
+use crate::monitor;
 use crate::recording::disk::DiskReading;
 
 /// The time scales of the trends. The first element of a pair is the number of samples between two points. The second
@@ -95,8 +96,7 @@ impl Track {
     fn add(&mut self, point: Point) {
         for (points, (every, _)) in self.scales.iter_mut().zip(SCALES) {
             if self.samples.is_multiple_of(every) {
-                points.drain(..points.len().saturating_sub(STEPS));
-                points.push_back(point);
+                monitor::push(points, point, STEPS + 1);
             }
         }
         self.samples += 1;

@@ -10,8 +10,7 @@ use crate::prefixes::Pattern;
 use crate::remedies::{Advisor, CPU_PERCENT};
 use crate::role::Role;
 use crate::rules::attribution::produces;
-use crate::rules::shifts::listed;
-use crate::rules::{Culprit, Finding, parts_of};
+use crate::rules::{Finding, parts_of};
 
 /// The limit on the commands per second for a hot key, which is a fifth of that finding's threshold.
 const HOT_KEY_RATE: f64 = 100.0;
@@ -65,7 +64,7 @@ impl Advisor<'_> {
             }
             PoorHitRatio | Stampede => (Approach::RestoreRate, self.deletes(actor)),
             MemoryGrowth | MissingTtl | UnreadKeys | MemoryForecast => (Approach::SlowWrites, true),
-            BigValue => (Approach::SlowWrites, self.pattern(actor).is_some_and(grows)),
+            BigValue => (Approach::SlowWrites, actor.keys(self.patterns).is_some_and(grows)),
             DataEvicted | NeedsMemory if !parts_of(self.nodes, &actor.store).any(|it| it.rejects_writes) => {
                 (Approach::SlowWrites, finding.is_due_to_writes)
             }
@@ -124,15 +123,11 @@ impl Advisor<'_> {
         (fits && actor.has_sender() && (!holds_data || self.may_hold_writes(actor))).then_some(approach)
     }
 
-    fn pattern(&self, actor: &Actor) -> Option<&Pattern> {
-        listed(&Culprit::Pattern(actor.store.clone(), actor.pattern.clone()), self.patterns)
-    }
-
     /// Refusing a write of a job, a lock, a session or a counter does more harm than the memory that the write takes.
     fn may_hold_writes(&self, actor: &Actor) -> bool {
         let is_exempt =
             |role| matches!(role, Role::Queue | Role::Stream | Role::Lock | Role::Session | Role::Counter);
-        self.pattern(actor).is_some_and(|it| !is_exempt(it.role))
+        actor.keys(self.patterns).is_some_and(|it| !is_exempt(it.role))
     }
 
     /// Whether the actor writes outside of transactions. Rules never delay a transaction.

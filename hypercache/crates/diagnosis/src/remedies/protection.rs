@@ -6,7 +6,6 @@ use hypercache_report_text::findings;
 use hypercache_store::prefixes::Figure;
 
 use crate::findings::printable;
-use crate::history::totals::{Dimension, Labels};
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::remedies::Advisor;
@@ -147,10 +146,8 @@ impl Advisor<'_> {
         let all_keys = episode.map_or(keys, |it| {
             if pattern.profile.is_refilled { it.keys_before } else { it.keys_before.max(keys + it.events) }
         });
-        let labels = Labels { store: &pattern.store, pattern: &pattern.text, ..Labels::default() };
-        let name = labels.name(Dimension::Pattern);
         let earlier = self.past.baselines.iter().filter(|_| episode.is_some());
-        let earlier = earlier.map(|(_, it)| it.bounds((Measure::Memory, Dimension::Pattern), &name).least);
+        let earlier = earlier.map(|(_, it)| pattern.rate_in(it, Measure::Memory).least);
         earlier.fold(memory.max(memory / keys.max(1.0) * all_keys), f64::max)
     }
 }

@@ -19,9 +19,21 @@ const CHECK_PRODUCER: &str = "Check why that producer enqueues more than before,
 const CHECK_QUEUE_NAME: &str = "Check that the producer and the consumers use the same queue name and store.";
 const CHECK_DELETER: &str = "Check why that client removes these keys, and stop it if that is not intended.";
 
+impl Finding {
+    /// The pattern of the culprit, or else of the actor.
+    pub(super) fn keys<'a>(&self, patterns: &'a [Pattern]) -> Option<&'a Pattern> {
+        listed(&self.culprit, patterns).or_else(|| self.actor.keys(patterns))
+    }
+}
+
+impl Actor {
+    pub(crate) fn keys<'a>(&self, patterns: &'a [Pattern]) -> Option<&'a Pattern> {
+        patterns.iter().find(|it| it.store == self.store && it.text == self.pattern)
+    }
+}
+
 pub(super) fn attribute(finding: &mut Finding, patterns: &[Pattern], past: &Past) {
-    let named = Culprit::Pattern(finding.actor.store.clone(), finding.actor.pattern.clone());
-    match (listed(&finding.culprit, patterns).or_else(|| listed(&named, patterns)), &finding.culprit) {
+    match (finding.keys(patterns), &finding.culprit) {
         (Some(pattern), _) if finding.kind != Kind::WrongStore => of_keys(finding, pattern, past),
         (_, Culprit::Client(_)) => of_client(finding, past),
         _ => {}
@@ -30,8 +42,7 @@ pub(super) fn attribute(finding: &mut Finding, patterns: &[Pattern], past: &Past
 
 /// The clients that write a pattern most.
 pub(super) fn writers(pattern: &Pattern, writes: Writes, past: &Past) -> Actor {
-    let writers = Some(pattern.profile.writers(writes)).filter(|it| !it.is_empty());
-    let writers = writers.unwrap_or_else(|| pattern.profile.writers(Writes::All));
+    let writers = pattern.profile.writers_or_all(writes);
     let mut actor = Actor::common(writers.iter().map(|(writer, share)| {
         let client = writer.name.as_deref().unwrap_or_default();
         (Labels { client, host: &writer.host, ..Labels::default() }, *share)
@@ -63,8 +74,7 @@ fn of_keys(finding: &mut Finding, pattern: &Pattern, past: &Past) {
         || finding.measure == Some(Measure::Misses);
     let actor = match finding.kind {
         _ if is_about_misses && is_deleted(&past.lately, pattern) => {
-            let deleter = riser(Measure::Deletions).unwrap_or_else(|| past.main(Measure::Deletions, is_its));
-            return blame_deleter(finding, deleter);
+            return blame_deleter(finding, user(Measure::Deletions));
         }
         // The evicted pattern is a victim.
         Kind::DataEvicted => return,
@@ -75,9 +85,8 @@ fn of_keys(finding: &mut Finding, pattern: &Pattern, past: &Past) {
         Kind::StuckLock | Kind::UnacknowledgedEntries | Kind::EntriesRedelivered => {
             if finding.actor.has_sender() {
                 return;
-            } else {
-                past.main(Measure::Commands, |it| is_its(it) && consumes(it))
             }
+            consumers(pattern, past)
         }
         Kind::MissingTtl => writers(pattern, Writes::WithoutTtl, past),
         Kind::ImplausibleTtl => writers(pattern, Writes::WithOddTtl, past),
@@ -88,11 +97,8 @@ fn of_keys(finding: &mut Finding, pattern: &Pattern, past: &Past) {
         _ => changed_writer(pattern, pair, past),
     };
     finding.actor = actor;
-    finding.actor.complete(Actor {
-        store: pattern.store.clone(),
-        pattern: pattern.text.clone(),
-        ..Actor::default()
-    });
+    let keys = Actor { store: pattern.store.clone(), pattern: pattern.text.clone(), ..Actor::default() };
+    finding.actor.complete(keys);
 }
 
 fn blame_deleter(finding: &mut Finding, deleter: Actor) {
@@ -108,8 +114,10 @@ pub(crate) fn produces(it: Labels<'_>) -> bool {
     ["LPUSH", "RPUSH", "LPUSHX", "RPUSHX", "XADD", "ZADD"].contains(&it.command)
 }
 
-fn consumes(it: Labels<'_>) -> bool {
-    ["POP", "MOVE", "XREAD", "CLAIM"].iter().any(|part| it.command.contains(part))
+fn consumers(pattern: &Pattern, past: &Past) -> Actor {
+    let consumes =
+        |command: &str| ["POP", "MOVE", "XREAD", "CLAIM"].iter().any(|part| command.contains(part));
+    past.main(Measure::Commands, |it| is_pattern(it, pattern) && consumes(it.command))
 }
 
 /// The queue rule has set the actor to the last consumer, if any. A producer whose rate has risen replaces that actor.
@@ -141,7 +149,7 @@ fn of_queue(finding: &mut Finding, pattern: &Pattern, past: &Past) {
             finding.actor = actor;
         }
         _ if !is_stalled && finding.measure == Some(Measure::Writes) => {
-            let consumers = past.main(Measure::Commands, |it| is_pattern(it, pattern) && consumes(it));
+            let consumers = consumers(pattern, past);
             if consumers.has_sender() {
                 finding.actor = consumers;
             }
@@ -175,9 +183,7 @@ fn of_client(finding: &mut Finding, past: &Past) {
 /// If a client's commands used to succeed, blames the client that has begun to write the same keys in another way.
 fn blame_new_writer(finding: &mut Finding, past: &Past) {
     let (Some(Pair { before, .. }), victim) = (past.since(finding.since), &finding.actor) else { return };
-    let earlier = |measure, matches: &dyn Fn(Labels<'_>) -> bool| {
-        sum(&Pair { before, after: before }.parts(measure), matches).0
-    };
+    let earlier = |measure, matches: &dyn Fn(Labels<'_>) -> bool| sum(&before.parts(measure), matches).0;
     let [commands, errors] =
         [Measure::Commands, Measure::Errors].map(|measure| earlier(measure, &|it| victim.has(it)));
     if victim.pattern.is_empty() || victim.command.is_empty() || errors * 10.0 >= commands {

@@ -10,7 +10,7 @@ use hypercache_telemetry::ChangeKind;
 
 use crate::changes::Change;
 use crate::headline::{effect, share};
-use crate::history::totals::{Dimension, Labels};
+use crate::history::totals::Dimension;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::profile::Writes;
@@ -89,14 +89,13 @@ pub(super) fn filler<'a>(store: &str, patterns: &'a [Pattern], past: &Past) -> O
     let oldest = patterns.clone().map(|it| it.seconds).fold(0.0, f64::max);
     let judge = |pattern: &'a Pattern| {
         let (now, profile) = (memory(pattern), &pattern.profile);
-        let name = Labels { store, pattern: &pattern.text, ..Labels::default() }.name(Dimension::Pattern);
         let recorded = past.baselines.iter().map(|(_, totals)| {
-            let then = totals.bounds((Measure::Memory, Dimension::Pattern), &name).most;
+            let then = pattern.rate_in(totals, Measure::Memory).most;
             let all = totals.bounds((Measure::Memory, Dimension::Store), store).least;
             let is_known = all > 0.0 && totals.names((Measure::Memory, Dimension::Pattern)).next().is_some();
             if is_known { ((now - then) / total).min(now / total - then / all) } else { 0.0 }
         });
-        let appeared = (profile.now.saturating_sub((pattern.seconds * 1e3) as u64), 0.0);
+        let appeared = (pattern.appeared(), 0.0);
         let onset = [appeared, profile.onsets[Size::Memory as usize]].into_iter().find(|(time, then)| {
             let age = profile.seconds_since(*time);
             age + ESTABLISHED_SECONDS <= oldest && age <= NEW_SECONDS_MAX && now - then >= GAIN_MIN * total
@@ -172,8 +171,7 @@ fn short_store(finding: &Finding, nodes: &Nodes, patterns: &[Pattern]) -> Option
         return (is_data && largest.used_bytes >= 16 << 20).then(|| largest.name.clone());
     }
     if finding.kind == Kind::PoorHitRatio || finding.measure == Some(Measure::Misses) {
-        let named = Culprit::Pattern(finding.actor.store.clone(), finding.actor.pattern.clone());
-        let pattern = listed(&finding.culprit, patterns).or_else(|| listed(&named, patterns))?;
+        let pattern = finding.keys(patterns)?;
         return (pattern.miss_reason() == Figure::MissesEvicted).then(|| pattern.store.clone());
     }
     finding.culprit.store().filter(|_| SHORTAGES.contains(&finding.kind)).map(str::to_owned)
@@ -216,8 +214,8 @@ impl Shortage<'_> {
         let (mut own, mut symptoms): (Vec<_>, Vec<_>) =
             harms.into_iter().partition(|it| it.kind != lead.kind && NEVER_SYMPTOMS.contains(&it.kind));
         if let Some(filler) = filler.as_ref().filter(|it| self.displaces(it, &lead)) {
-            let culprit = Culprit::Pattern(self.store.to_owned(), filler.pattern.text.clone());
-            let growth = Finding { kind: Kind::MemoryGrowth, culprit, ..lead.clone() };
+            let growth =
+                Finding { kind: Kind::MemoryGrowth, culprit: filler.pattern.culprit(), ..lead.clone() };
             let mut is_cause = |it: &mut Finding| {
                 let grows = GROWTH.contains(&it.kind)
                     || it.measure == Some(Measure::Memory)
@@ -256,7 +254,7 @@ impl Shortage<'_> {
     /// Turns `lead` into an incident that blames the pattern in `filler`. `cause` is a finding about that pattern.
     fn blame(&self, lead: &mut Finding, filler: &Filler<'_>, cause: Option<&Finding>) {
         let (pattern, harm) = (filler.pattern, Finding { symptoms: Vec::new(), ..lead.clone() });
-        let culprit = Culprit::Pattern(self.store.to_owned(), pattern.text.clone());
+        let culprit = pattern.culprit();
         let since = [filler.since, cause.and_then(|it| it.since), lead.since].into_iter().flatten().min();
         let specific = cause.filter(|it| GROWTH[..5].contains(&it.kind) && it.actor.has_sender());
         lead.actor = specific.map_or_else(

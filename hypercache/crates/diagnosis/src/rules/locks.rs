@@ -7,7 +7,6 @@ use hypercache_config::human::{count, duration, percent};
 use hypercache_store::prefixes::Figure;
 
 use crate::actor::Actor;
-use crate::history::totals::{Dimension, Labels};
 use crate::kind::Kind;
 use crate::locks::StuckLock;
 use crate::prefixes::Pattern;
@@ -46,25 +45,21 @@ fn describe(lock: &StuckLock) -> Finding {
                   guards a periodic job and is meant to expire, mute the finding.";
     let (culprit, impact) =
         (Culprit::Key(lock.store.clone(), lock.key.clone()), 0.3 + *waiters as f64 / 200.0);
-    Finding::warning(Kind::StuckLock, culprit, impact, evidence, action).since(lock.since).by(lock
-        .holder
-        .as_deref()
-        .map(Actor::parse)
-        .unwrap_or_default())
+    let actor = lock.holder.as_deref().map(Actor::parse).unwrap_or_default();
+    Finding::warning(Kind::StuckLock, culprit, impact, evidence, action).since(lock.since).by(actor)
 }
 
 /// Locks expire while their holders work. Keys that are meant to expire, as in a throttle, are never released.
 pub(super) fn expiring(pattern: &Pattern, past: &Past) -> Option<Finding> {
-    let (rates, Pattern { store, text, .. }) = (&pattern.rates, pattern);
+    let rates = &pattern.rates;
     let expired = rates[Figure::Expirations];
     let share = expired / (expired + rates[Figure::Deletes]);
     let is_frequent = pattern.value(Figure::Expirations) >= EXPIRED_MIN && expired >= EXPIRED_RATE_MIN;
     if pattern.role != Role::Lock || !is_frequent || share < EXPIRED_SHARE_MIN {
         return None;
     }
-    let name = Labels { store, pattern: text, ..Labels::default() }.name(Dimension::Pattern);
     let were_released = past.baselines.iter().any(|(_, totals)| {
-        let rate = |measure| totals.bounds((measure, Dimension::Pattern), &name).least;
+        let rate = |measure| pattern.rate_in(totals, measure).least;
         rate(Measure::Expirations) <= expired / 3.0 && rate(Measure::Deletions) >= expired / 4.0
     });
     let are_released_late =
@@ -78,7 +73,7 @@ pub(super) fn expiring(pattern: &Pattern, past: &Past) -> Option<Finding> {
     );
     let action = "Find out why the jobs hold their locks longer, because two clients may now run the same job. Make the \
                   holder renew its lock, or take the lock for longer.";
-    let culprit = Culprit::Pattern(store.clone(), text.clone());
+
     (were_released || are_released_late)
-        .then(|| Finding::warning(Kind::LocksExpiring, culprit, 0.7, evidence, action))
+        .then(|| Finding::warning(Kind::LocksExpiring, pattern.culprit(), 0.7, evidence, action))
 }

@@ -71,8 +71,7 @@ fn new_pattern(
     let ages = || patterns.clone().map(|it| it.seconds);
     let total: f64 = patterns.clone().map(|it| it.value(Figure::Memory)).sum();
     let share = |pattern: &Pattern| pattern.value(Figure::Memory) / total.max(1.0);
-    let is_culprit =
-        |pattern: &Pattern| matches!(&finding.culprit, Culprit::Pattern(_, it) if *it == pattern.text);
+    let is_culprit = |pattern: &Pattern| finding.culprit == pattern.culprit();
     let lacks_memory = MEMORY.contains(&finding.kind);
     let is_involved =
         |it: &&Pattern| if lacks_memory { share(it) >= MEMORY_SHARE_MIN } else { is_culprit(it) };

@@ -64,7 +64,7 @@ impl Past {
     /// The actor of most of the matching activity: in the last seconds, or else in the last minutes.
     pub(crate) fn main(&self, measure: Measure, matches: impl Fn(Labels<'_>) -> bool) -> Actor {
         let of = |totals: &Totals| {
-            let parts = Pair { before: totals, after: totals }.parts(measure);
+            let parts = totals.parts(measure);
             Actor::common(parts.iter().filter(|it| matches(it.labels)).map(|it| (it.labels, it.after.least)))
         };
         Some(of(&self.latest)).filter(Actor::has_sender).unwrap_or_else(|| of(&self.lately))

@@ -7,13 +7,16 @@ mod hit_ratio;
 mod tests;
 mod ttls;
 
+use hypercache_client::activity::Measure;
 use std::collections::BTreeMap;
 
 use hypercache_config::human::{bytes, count, percent};
+use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::glob;
 use hypercache_store::prefixes::{Figure, Rates};
 
 use crate::evidence::Evidence;
+use crate::history::totals::{Bounds, Dimension, Labels, Totals};
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::profile::{Writer, Writes};
@@ -36,6 +39,23 @@ struct Store<'a> {
     nodes: &'a Nodes,
     name: &'a str,
     patterns: &'a [Pattern],
+}
+
+impl Pattern {
+    pub(super) fn culprit(&self) -> Culprit {
+        Culprit::Pattern(self.store.clone(), self.text.clone())
+    }
+
+    /// When the pattern was first listed.
+    pub(super) fn appeared(&self) -> UnixMillis {
+        self.profile.now.saturating_sub((self.seconds * 1e3) as u64)
+    }
+
+    /// The pattern's rate of a measure in a period.
+    pub(crate) fn rate_in(&self, totals: &Totals, measure: Measure) -> Bounds {
+        let labels = Labels { store: &self.store, pattern: &self.text, ..Labels::default() };
+        totals.bounds((measure, Dimension::Pattern), &labels.name(Dimension::Pattern))
+    }
 }
 
 pub(super) fn judge(nodes: &Nodes, all: &[Pattern]) -> Vec<Finding> {
@@ -93,11 +113,7 @@ pub(super) fn written_by(pattern: &Pattern, writes: Writes) -> String {
         Some(name) => format!("{name} at {host} ({})", percent(*share)),
         None => format!("{host} ({})", percent(*share)),
     };
-    let mut writers = pattern.profile.writers(writes);
-    if writers.is_empty() {
-        writers = pattern.profile.writers(Writes::All);
-    }
-    let writers: Vec<_> = writers.iter().map(describe).collect();
+    let writers: Vec<_> = pattern.profile.writers_or_all(writes).iter().map(describe).collect();
     if writers.is_empty() { String::new() } else { format!(" Written by {}.", writers.join(", ")) }
 }
 
@@ -145,9 +161,9 @@ impl Store<'_> {
             Kind::ImplausibleTtl => Writes::WithOddTtl,
             _ => Writes::All,
         };
-        let culprit = Culprit::Pattern(self.name.to_owned(), pattern.text.clone());
+
         let evidence = format!("{evidence}{}", written_by(pattern, writes));
-        let finding = Finding::warning(kind, culprit, impact, evidence, action);
+        let finding = Finding::warning(kind, pattern.culprit(), impact, evidence, action);
         finding.traced(self.nodes, |trace| glob::matches(pattern.text.as_bytes(), &trace.first_argument))
     }
 
@@ -168,11 +184,8 @@ impl Store<'_> {
             bytes(shift.before),
             bytes(shift.now)
         );
-        Some(
-            self.finding(Kind::ValueSizeGrew, pattern, impact, &evidence, action)
-                .since(shift.since)
-                .claim(claim),
-        )
+        let finding = self.finding(Kind::ValueSizeGrew, pattern, impact, &evidence, action);
+        Some(finding.since(shift.since).claim(claim))
     }
 
     fn surge(&self, pattern: &Pattern) -> Option<Finding> {
@@ -197,10 +210,7 @@ impl Store<'_> {
         let claim = format!(
             "@who has raised the accesses of @culprit from {before} to {now} per second @with @since"
         );
-        Some(
-            self.finding(Kind::TrafficSurge, pattern, impact, &evidence, action)
-                .since(shift.since)
-                .claim(claim),
-        )
+        let finding = self.finding(Kind::TrafficSurge, pattern, impact, &evidence, action);
+        Some(finding.since(shift.since).claim(claim))
     }
 }

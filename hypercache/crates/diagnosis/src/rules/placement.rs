@@ -117,12 +117,14 @@ fn slot_imbalance(nodes: &Nodes, patterns: &[Pattern], (noun, amount, least): &L
         percent(node_share),
     );
     let action = "Remove the hash tag, or let it name an entity, as in {user:1}. A slot cannot be divided among nodes.";
-    let culprit = Culprit::Pattern(store.clone(), pattern.text.clone());
+
     let claim = format!(
         "@who has put {} of the {noun} on {node} with the hash tag of @culprit @since",
         share(node_share)
     );
-    let finding = Finding::warning(Kind::SlotImbalance, culprit, node_share, evidence, action).claim(claim);
-    let appeared = pattern.profile.now.saturating_sub((pattern.seconds * 1e3) as u64);
-    Some(Finding { is_notice: !is_newcomer(pattern, nodes), ..finding.since(appeared) })
+    let finding = Finding::warning(Kind::SlotImbalance, pattern.culprit(), node_share, evidence, action);
+    Some(Finding {
+        is_notice: !is_newcomer(pattern, nodes),
+        ..finding.since(pattern.appeared()).claim(claim)
+    })
 }

@@ -247,9 +247,7 @@ fn flows(totals: &Totals, measure: Measure, matches: impl Fn(Labels<'_>) -> bool
 
 /// A sentence that names the main senders of a pattern's commands, after a space; empty if there are none.
 fn senders(noun: &str, totals: &Totals, measure: Measure, pattern: &Pattern) -> String {
-    let name = Labels { store: &pattern.store, pattern: &pattern.text, ..Labels::default() }
-        .name(Dimension::Pattern);
-    let all = totals.bounds((measure, Dimension::Pattern), &name).most;
+    let all = pattern.rate_in(totals, measure).most;
     let main = flows(totals, measure, |it| is_pattern(it, pattern))
         .into_iter()
         .filter(|it| it.1 >= all * FLOW_SHARE_MIN);

@@ -13,7 +13,7 @@ use crate::findings::{Evaluation, evaluate};
 use crate::headline;
 use crate::history::entry::Headline;
 use crate::history::frames::SUBJECTS;
-use crate::history::totals::Totals;
+use crate::history::totals::{Labels, Totals};
 use crate::profile::Episode;
 use crate::queues::{Fault, Problem};
 

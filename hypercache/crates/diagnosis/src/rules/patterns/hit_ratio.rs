@@ -12,7 +12,7 @@ use crate::recording::open_since;
 use crate::role::{Name, Role};
 use crate::rules::newcomers::is_newcomer;
 use crate::rules::patterns::{Store, advice};
-use crate::rules::{Culprit, Finding, Nodes};
+use crate::rules::{Finding, Nodes};
 
 /// The lookups per second that are needed to report a falling hit ratio.
 const FALL_LOOKUPS_MIN: f64 = 2.0;
@@ -291,8 +291,7 @@ fn poor_level(pattern: &Pattern, reading: Episode, nodes: &Nodes) -> Option<Verd
         // The hit ratio has fallen. Either the lower ratio has become the usual level, or the fall is too recent to be
         // judged.
         () if has_fallen(pattern.profile.best_hit_ratio, pattern.hit_ratio()) => {
-            let culprit = Culprit::Pattern(pattern.store.clone(), pattern.text.clone());
-            let is_open = open_since(Kind::PoorHitRatio, &culprit, nodes).is_some();
+            let is_open = open_since(Kind::PoorHitRatio, &pattern.culprit(), nodes).is_some();
             (pattern.is_refilling() && !is_open).then_some(WARMING_UP)
         }
         () if is_cold && !pattern.has_ttls() => Some("because it looks new keys up before it stores them"),
