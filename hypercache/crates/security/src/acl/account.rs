@@ -210,9 +210,8 @@ impl Account {
             [b'!', hash @ ..] => return self.remove_password(&Hash::parse(hash).ok_or(Fault::BadHash)?),
             [b'(', rules @ .., b')'] => {
                 let mut selector = Selector::new(all_channels);
-                let blank = |byte: &u8| byte.is_ascii_whitespace();
-                let rules = rules.split(blank).filter(|rule| !rule.is_empty());
-                rules.into_iter().try_for_each(|rule| selector.apply(rule))?;
+                let mut rules = rules.split(u8::is_ascii_whitespace).filter(|rule| !rule.is_empty());
+                rules.try_for_each(|rule| selector.apply(rule))?;
                 self.selectors.push(selector);
             }
             _ => return self.root().apply(rule),

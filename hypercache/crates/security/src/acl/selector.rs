@@ -122,20 +122,15 @@ impl Selector {
             b"nocommands" | b"-@all" => self.set_commands(false),
             b"alldbs" => self.stores = Stores::ALL,
             b"resetdbs" => self.stores = Stores::NONE,
-            _ => return self.apply_named(rule).or_else(|fault| self.note_absent(rule, fault)),
+            _ => match (self.apply_named(rule), rule) {
+                // The rule names something that only Redis or Valkey has.
+                (Err(_), [sign @ (b'+' | b'-'), name @ ..]) if absent::contains(name) => {
+                    self.note(name, *sign == b'+')
+                }
+                (result, _) => return result,
+            },
         }
         Ok(())
-    }
-
-    /// Accepts a rule that failed with `fault` if it names something that only Redis or Valkey has.
-    fn note_absent(&mut self, rule: &[u8], fault: Fault) -> Result<(), Fault> {
-        match rule {
-            [sign @ (b'+' | b'-'), name @ ..] if absent::contains(name) => {
-                self.note(name, *sign == b'+');
-                Ok(())
-            }
-            _ => Err(fault),
-        }
     }
 
     fn apply_named(&mut self, rule: &[u8]) -> Result<(), Fault> {

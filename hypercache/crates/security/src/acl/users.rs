@@ -55,7 +55,7 @@ pub struct Update {
 impl Users {
     /// Starts with only the default user.
     pub fn new(default: Account) -> Self {
-        let user = Self::user(Arc::new(Identity::new(DEFAULT_USER)), default);
+        let user = Arc::new(User { identity: Arc::new(Identity::new(DEFAULT_USER)), account: default });
         let everyone = BTreeMap::from([(Arc::clone(user.identity.name()), Arc::clone(&user))]);
         let users = Self {
             everyone: ArcSwap::default(),
@@ -64,10 +64,6 @@ impl Users {
         };
         users.show(everyone, &[user]);
         users
-    }
-
-    fn user(identity: Arc<Identity>, account: Account) -> Arc<User> {
-        Arc::new(User { identity, account })
     }
 
     /// Publishes a change. The new rules become visible before any user is marked unrestricted.
@@ -135,7 +131,7 @@ impl Users {
             None => (Arc::new(Identity::new(name)), Account::new(all_channels)),
         };
         account.apply_all(rules, all_channels)?;
-        let after = Self::user(identity, account);
+        let after = Arc::new(User { identity, account });
         everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
         self.show(everyone, &[Arc::clone(&after)]);
         Ok(Changed { before, after })
@@ -151,8 +147,10 @@ impl Users {
         for Update { name, account, logs_out } in updates {
             let mut before = everyone.get(name.as_str()).cloned();
             gone.extend(before.take_if(|_| logs_out));
-            let identity = before.as_ref().map(|user| Arc::clone(&user.identity));
-            let after = Self::user(identity.unwrap_or_else(|| Arc::new(Identity::new(&name))), account);
+            let identity = before
+                .as_ref()
+                .map_or_else(|| Arc::new(Identity::new(&name)), |user| Arc::clone(&user.identity));
+            let after = Arc::new(User { identity, account });
             everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
             changes.push(Changed { before, after });
         }
@@ -187,7 +185,7 @@ impl Users {
             } else {
                 Arc::new(Identity::new(&name))
             };
-            everyone.insert(Arc::clone(identity.name()), Self::user(identity, account));
+            everyone.insert(Arc::clone(identity.name()), Arc::new(User { identity, account }));
         }
         let changed: Vec<_> = everyone.values().cloned().collect();
         self.show(everyone, &changed);
