@@ -27,7 +27,7 @@ use hypercache_persistence::redis_files;
 use hypercache_protocol::memory_policy::fit::{self, Needed};
 use hypercache_recovery::SnapshotError;
 use hypercache_store::lifecycle::Refusal;
-pub use import::{ImportOptions, import, import_with};
+pub use import::{ImportOptions, import_with};
 pub use replayed::{limit_memory, replay_in_memory};
 pub use replayer::Replayer;
 pub use save::Saver;

@@ -78,11 +78,8 @@ impl Migration<'_> {
         let address = self.primary_address();
         let port = address.port.to_string();
         let guarded = OwnedArgs::new(["REPLICAOF", &address.host, &port, "GUARD"]);
-        match &self.target.try_pipeline(&[guarded])?[..] {
-            [Frame::Error(text)] => {
-                return refuse(format!("the target refuses REPLICAOF: {}", String::from_utf8_lossy(text)));
-            }
-            _ => {}
+        if let [Frame::Error(text)] = &self.target.try_pipeline(&[guarded])?[..] {
+            return refuse(format!("the target refuses REPLICAOF: {}", String::from_utf8_lossy(text)));
         }
         println!("the target follows {address}, also after this command has ended");
         Ok(())

@@ -110,26 +110,18 @@ fn read_in_pieces(server: &mut Peer, key: &[u8]) -> Result<Option<Value>> {
     };
     let (mut cursor, mut count, mut offset) = (Bytes::from_static(b"0"), 2, 0);
     loop {
-        let (elements, is_last) = if command == b"LRANGE" {
+        let is_list = command == b"LRANGE";
+        let reply = if is_list {
             let range = [offset, offset + count - 1].map(|index: usize| index.to_string());
-            let Some(reply) = server.try_call([command, key, range[0].as_bytes(), range[1].as_bytes()])?
-            else {
-                return Ok(None);
-            };
-            let elements = peer::strings(reply)?;
-            offset += elements.len();
-            let is_last = elements.len() < count;
-            (elements, is_last)
+            server.try_call([command, key, range[0].as_bytes(), range[1].as_bytes()])?
         } else {
-            let Some(reply) =
-                server.try_call([command, key, &cursor, b"COUNT", count.to_string().as_bytes()])?
-            else {
-                return Ok(None);
-            };
-            let (next, elements) = peer::page(reply)?;
-            cursor = next;
-            (elements, cursor == "0")
+            server.try_call([command, key, &cursor, b"COUNT", count.to_string().as_bytes()])?
         };
+        let Some(reply) = reply else { return Ok(None) };
+        let elements;
+        (cursor, elements) = if is_list { (cursor, peer::strings(reply)?) } else { peer::page(reply)? };
+        offset += elements.len();
+        let is_last = if is_list { elements.len() < count } else { cursor == "0" };
         extend(server, key, &mut value, &elements)?;
         if is_last {
             return Ok(Some(value));

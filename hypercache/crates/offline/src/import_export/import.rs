@@ -46,12 +46,6 @@ pub struct ImportOptions<'a> {
     pub progress: Progress<'a>,
 }
 
-/// As `import_with`, without progress. Like Redis by default, it accepts a truncated last command.
-pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Transfer, TransferError> {
-    let options = ImportOptions { allow_truncated: true, checks_room: false, progress: &|_, _, _| {} };
-    import_with(config, telemetry, from, options)
-}
-
 /// Imports an RDB file, an append-only file or an AOF directory into an empty data directory. Each database keeps its
 /// number. A database beyond the store limit becomes the store `dbN` at the highest free index.
 ///
