@@ -60,7 +60,7 @@ pub fn persisted() -> Seeds {
 /// Values of each type, encoded as in snapshots and full syncs.
 fn entries() -> Vec<Vec<u8>> {
     let keyspace = Keyspace::new(1, Setup::plain(HashSeed(7)));
-    let packing = ShardCapture::new(1);
+    let packing = ShardCapture::new(1, &std::sync::Arc::default());
     let values = dumped::values().into_iter().map(|dumped| {
         let sealed = payload::sealed(dumped, payload::VERSION);
         payload::value_of(&sealed, &Limits::DEFAULT).expect("the payload came from DUMP")

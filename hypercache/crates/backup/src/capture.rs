@@ -163,7 +163,7 @@ impl Capture {
         Self {
             buffer_limit: BUFFER_BYTES_MIN.max(registry.used_bytes() / 4),
             registry,
-            packing: ShardCapture::controlled_by(rand::random(), claim.control()),
+            packing: ShardCapture::new(rand::random(), claim.control()),
             claim,
             time: unix_millis(),
             shards: Vec::new(),
@@ -269,7 +269,7 @@ impl Capture {
     fn step(&self, place: Place) -> bool {
         self.registry.get(place.store).into_iter().chain(self.registry.all()).any(|store| {
             let locked = store.keyspace().try_lock_for(place.shard, LOCK_TIMEOUT);
-            locked.is_some_and(|mut shard| self.packing.advance(&mut shard, ENTRIES_PER_STEP))
+            locked.is_some_and(|mut shard| self.packing.step(&mut shard, ENTRIES_PER_STEP))
         })
     }
 

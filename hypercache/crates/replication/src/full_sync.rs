@@ -101,7 +101,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         stream,
         term,
         to,
-        packing: ShardCapture::controlled_by(copy, claim.control()),
+        packing: ShardCapture::new(copy, claim.control()),
         claim: Some(claim),
         copy,
         time: unix_millis(),

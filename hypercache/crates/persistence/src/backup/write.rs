@@ -35,6 +35,7 @@ impl<'a> ArchiveWriter<'a> {
     }
 
     /// Appends the payload of a key frame.
+    #[cfg(test)]
     pub fn keys(&mut self, payload: &[u8]) -> io::Result<()> {
         self.append(Kind::Keys, payload)
     }

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
 use std::{panic, thread};
 
 use crossbeam_channel::Sender;
@@ -30,7 +29,6 @@ pub struct Loaded {
     pub keys: u64,
     /// The corrupt parts in file order, whose keys are missing. Empty unless the file was opened for repair.
     pub damage: Vec<Damage>,
-    pub took: Duration,
 }
 
 /// Keeps a load within a memory limit. The inserting threads call it while they hold no shard lock.
@@ -71,25 +69,11 @@ struct Loader<'a> {
 }
 
 /// Loads a snapshot into an empty keyspace. The calling thread reads the file, and `threads` other threads insert the
-/// keys, including expired keys.
+/// keys, including expired keys. `admission` keeps the load within a memory limit.
 ///
 /// # Errors
 /// Reading failed or was cancelled, or the file is corrupt and was not opened for repair. Some keys may already have
 /// been inserted.
-pub fn load(
-    snapshot: &Snapshot,
-    keyspace: &Keyspace,
-    threads: usize,
-    limits: Limits,
-    progress: &Progress,
-) -> Result<Loaded, ReadError> {
-    load_with(snapshot, keyspace, threads, limits, progress, None)
-}
-
-/// As `load`, within a memory limit.
-///
-/// # Errors
-/// As for `load`.
 pub fn load_with(
     snapshot: &Snapshot,
     keyspace: &Keyspace,
@@ -98,7 +82,6 @@ pub fn load_with(
     progress: &Progress,
     admission: Option<&dyn Admission>,
 ) -> Result<Loaded, ReadError> {
-    let began = Instant::now();
     let loader = Loader {
         snapshot,
         keyspace,
@@ -118,7 +101,7 @@ pub fn load_with(
     damage.sort_by_key(|damage| damage.offset);
     match damage.first() {
         Some(first) if !snapshot.repairs() => Err(snapshot.damaged(first.clone())),
-        _ => Ok(Loaded { keys, damage, took: began.elapsed() }),
+        _ => Ok(Loaded { keys, damage }),
     }
 }
 

@@ -47,13 +47,8 @@ pub struct ShardCapture {
 }
 
 impl ShardCapture {
-    /// `id` identifies the capture.
-    pub fn new(id: u64) -> Self {
-        Self::controlled_by(id, &Arc::default())
-    }
-
-    /// As `new`. `control` can cancel the capture, and accounts for its memory.
-    pub fn controlled_by(id: u64, control: &Arc<Control>) -> Self {
+    /// `id` identifies the capture. `control` can cancel it, and accounts for its memory.
+    pub fn new(id: u64, control: &Arc<Control>) -> Self {
         Self { id, queue: Queue::new(control) }
     }
 
@@ -63,13 +58,8 @@ impl ShardCapture {
         self.queue.begin(self.id, number, shard)
     }
 
-    /// Captures about `entries` more entries of a shard.
-    pub fn step(&self, shard: &mut Shard, entries: usize) {
-        shard.capture_on(self.id, entries);
-    }
-
-    /// As `step`. Returns whether this capture was in progress in the shard.
-    pub fn advance(&self, shard: &mut Shard, entries: usize) -> bool {
+    /// Captures about `entries` more entries of a shard. Returns whether this capture was in progress there.
+    pub fn step(&self, shard: &mut Shard, entries: usize) -> bool {
         shard.capture_on(self.id, entries).is_some()
     }
 

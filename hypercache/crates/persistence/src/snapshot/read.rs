@@ -135,6 +135,7 @@ impl Snapshot {
     }
 
     /// The totals, or `None` if the trailer is corrupt.
+    #[cfg(test)]
     pub fn sums(&self) -> Option<Sums> {
         self.sums
     }

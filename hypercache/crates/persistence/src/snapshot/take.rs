@@ -52,8 +52,6 @@ pub struct Summary {
     pub bytes: u64,
     /// The time since the file was created.
     pub took: Duration,
-    /// The longest hold of a shard lock.
-    pub longest_hold: Duration,
 }
 
 /// Why a snapshot failed. An earlier file of the same name is intact, unless the final directory sync failed: then
@@ -184,6 +182,6 @@ impl SnapshotTask {
         }
         let (sums, bytes) = file.finish().map_err(disk_error)?;
         progress.set_bytes(bytes);
-        Ok(Summary { sums, bytes, took: began.elapsed(), longest_hold: walk.longest_hold() })
+        Ok(Summary { sums, bytes, took: began.elapsed() })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hypercache_data::keyspace::Keyspace;
 
@@ -21,7 +21,6 @@ pub(super) struct Walk<'w, 'k> {
     rest: Range<usize>,
     /// Whether each shard is still incomplete.
     open: Vec<bool>,
-    longest_hold: Duration,
 }
 
 impl<'w, 'k> Walk<'w, 'k> {
@@ -33,7 +32,6 @@ impl<'w, 'k> Walk<'w, 'k> {
             active: VecDeque::new(),
             rest: 0..shards,
             open: vec![true; shards],
-            longest_hold: Duration::ZERO,
         }
     }
 
@@ -48,10 +46,6 @@ impl<'w, 'k> Walk<'w, 'k> {
             *open = false;
         }
         self.active.retain(|other| *other != shard);
-    }
-
-    pub(super) fn longest_hold(&self) -> Duration {
-        self.longest_hold
     }
 
     /// Captures more entries from one shard. Returns false if none of the current shards can be found and locked.
@@ -85,16 +79,12 @@ impl<'w, 'k> Walk<'w, 'k> {
         found.is_some()
     }
 
-    fn capture(&mut self, keyspace: &Keyspace, shard: usize, entries: usize) -> bool {
+    fn capture(&self, keyspace: &Keyspace, shard: usize, entries: usize) -> bool {
         if shard >= keyspace.shards() {
             return false;
         }
         let Some(mut locked) = keyspace.try_lock_for(shard, LOCK_TIMEOUT) else { return false };
-        let began = Instant::now();
-        let found = locked.capture_on(self.id, entries).is_some();
-        drop(locked);
-        self.longest_hold = self.longest_hold.max(began.elapsed());
-        found
+        locked.capture_on(self.id, entries).is_some()
     }
 }
 
