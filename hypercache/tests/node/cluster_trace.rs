@@ -60,7 +60,7 @@ async fn start(id: NodeId, wire: Arc<Wire>, config: Config, telemetry: Telemetry
         ..ClusterMap::default()
     });
     let membership = Membership { view, peers: wire, partitions: 1, port: None, cluster: None };
-    Node::start_in(config, None, telemetry, Some(membership)).await.expect("a node starts")
+    Node::start_with(config, None, telemetry, Some(membership), None).await.expect("a node starts")
 }
 
 /// Writes a key through node 1's Unix socket, and returns all spans of the trace.

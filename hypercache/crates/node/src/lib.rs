@@ -148,25 +148,9 @@ pub struct Node {
 
 impl Node {
     /// Builds and starts a node. All sockets are bound before any is served.
-    pub async fn start(
-        config: Config,
-        config_file: Option<PathBuf>,
-        telemetry: Telemetry,
-    ) -> Result<Self, NodeError> {
-        Self::start_in(config, config_file, telemetry, None).await
-    }
-
-    /// Like `start`, but a given `membership` is used instead of joining the configured cluster.
-    pub async fn start_in(
-        config: Config,
-        config_file: Option<PathBuf>,
-        telemetry: Telemetry,
-        membership: Option<Membership>,
-    ) -> Result<Self, NodeError> {
-        Self::start_with(config, config_file, telemetry, membership, None).await
-    }
-
-    /// Like `start_in`. With `rdb_writer`, the save commands also write Redis's RDB file.
+    ///
+    /// A given `membership` is used instead of joining the configured cluster. With `rdb_writer`, the save commands
+    /// also write Redis's RDB file.
     pub async fn start_with(
         config: Config,
         config_file: Option<PathBuf>,

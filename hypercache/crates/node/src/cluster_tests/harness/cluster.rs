@@ -124,7 +124,7 @@ impl Cluster {
             (quiet_telemetry(&config), self.network.transport(NodeId(number)));
         let peers = Arc::clone(&transport) as _;
         let membership = Membership { view, peers, partitions: PARTITIONS, port, cluster: None };
-        let node = Node::start_in(config, None, telemetry, Some(membership)).await.unwrap();
+        let node = Node::start_with(config, None, telemetry, Some(membership), None).await.unwrap();
         self.network.attach(&transport, &node);
         self.nodes.insert(number, node);
         self.guards.push(guard);
