@@ -48,8 +48,7 @@ enum Call {
 }
 
 async fn call(peers: &dyn Peers, node: NodeId, call: Call) -> Result<Bytes, ImageError> {
-    let body = serde_json::to_vec(&call).map_err(ImageError::failed)?.into();
-    let request = Request { kind: Kind::Backup, body, deadline: TIMEOUT, trace: None };
+    let request = Request::json(Kind::Backup, &call, TIMEOUT);
     peers.call(node, request).await.map_err(|error| match error {
         CallError::Refused(Refusal { reason: Reason::Busy, .. }) => ImageError::Busy,
         other => ImageError::failed(other),

@@ -26,7 +26,7 @@ impl Cluster {
     ) -> Result<Option<u64>, ProposeError> {
         let deadline = Instant::now() + within;
         loop {
-            let metadata = Arc::clone(&self.metadata_updates().borrow());
+            let metadata = self.metadata();
             let Some(value) = update(&metadata) else { return Ok(None) };
             let (values, revision) =
                 ([(name.to_owned(), Some(value))].into(), metadata.shared.settings.revision);

@@ -118,12 +118,8 @@ impl Reports {
     /// Which of its partitions a node can hold. All leaders choose in the same order, so concurrent full syncs fit
     /// together.
     pub fn admitted(&self, map: &ClusterMap, node: NodeId) -> Admitted {
-        let assigned = map.partitions().filter(|(id, partition)| {
-            !map.unused.contains(&id.group)
-                && (partition.replicas.contains(&node) || partition.in_sync.contains(&node))
-        });
         let mut assigned: Vec<_> =
-            assigned.map(|(id, partition)| (!partition.is_current(node), id)).collect();
+            map.assigned_to(node).map(|(id, partition)| (!partition.is_current(node), id)).collect();
         assigned.sort_unstable();
         let (limit, mut admitted, mut fixed, mut deferred) =
             (self.limits(node).sync_capacity(), Admitted::default(), 0, 0);

@@ -156,7 +156,7 @@ impl Controller {
         let is_slow =
             matches!(invitation, Invitation::Survey { digests_at: Some(_), .. } | Invitation::SetAside(_));
         let deadline = if is_slow { SURVEY_TIMEOUT } else { INVITATION_TIMEOUT };
-        let request = Request { kind: Kind::Join, body: encode(invitation)?, deadline, trace: None };
+        let request = Request::new(Kind::Join, encode(invitation)?, deadline);
         self.wire.call(node, request).await.map_err(|error| error.to_string())
     }
 

@@ -26,7 +26,7 @@ impl Shared {
         }
         self.lease.end();
         // If this stop loses the quorum, the lease is not released, so the map stays as a crash would leave it.
-        if !self.metadata().map.is_losing_quorum() {
+        if !self.raft_group.metadata().map.is_losing_quorum() {
             let released = timeout(DOWN_TIMEOUT, self.release_lease(had_lease));
             // If this fails, the lease expires.
             drop(released.await);
@@ -36,13 +36,9 @@ impl Shared {
         self.wire.close();
     }
 
-    fn metadata(&self) -> Arc<ClusterMetadata> {
-        Arc::clone(&self.raft_group.metadata_updates().borrow())
-    }
-
     /// The voter that should lead Raft next, if this node leads and a quorum remains.
     fn raft_successor(&self) -> Option<NodeId> {
-        let (metadata, live_nodes) = (self.metadata(), self.live_nodes());
+        let (metadata, live_nodes) = (self.raft_group.metadata(), self.live_nodes());
         let rank = |node: &NodeId| live_nodes.get(node).map(|it| it.is_ready);
         let staying =
             self.raft_group.responsive_voters().into_iter().filter(|node| metadata.map.stays(*node));

@@ -49,7 +49,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use hypercache_config as config;
 use hypercache_config::PlacementGroup;
@@ -199,6 +198,11 @@ impl Cluster {
         &self.shared.view
     }
 
+    /// The latest cluster metadata on this node.
+    pub fn metadata(&self) -> Arc<ClusterMetadata> {
+        self.shared.raft_group.metadata()
+    }
+
     /// Subscribes to the cluster metadata.
     pub fn metadata_updates(&self) -> watch::Receiver<Arc<ClusterMetadata>> {
         self.shared.raft_group.metadata_updates()
@@ -207,8 +211,7 @@ impl Cluster {
     /// Whether this node has returned with metadata that the other nodes have forgotten in a rollback. They may then
     /// have used the same generations for other leaders.
     pub fn has_returned_from_fork(&self) -> bool {
-        self.metadata_updates().borrow().has_rolled_back_member()
-            && self.shared.raft_group.has_replaced_entries()
+        self.metadata().has_rolled_back_member() && self.shared.raft_group.has_replaced_entries()
     }
 
     /// The data that this node had before it became a member.
@@ -269,7 +272,7 @@ impl Cluster {
 
     /// Whether this node has the metadata of a cluster that has formed. After a restart, that takes a quorum.
     pub fn has_metadata(&self) -> bool {
-        self.metadata_updates().borrow().map.has_formed()
+        self.metadata().map.has_formed()
     }
 
     /// Records that the local stores match this metadata version.
@@ -300,8 +303,7 @@ impl Cluster {
     }
 
     pub fn status(&self) -> Status {
-        let (view, metadata) =
-            (self.shared.raft_group.view(), Arc::clone(&self.shared.raft_group.metadata_updates().borrow()));
+        let (view, metadata) = (self.shared.raft_group.view(), self.metadata());
         let own = metadata.map.members.get(&self.me());
         let live_nodes = self.shared.live_nodes();
         let is_forming = !metadata.map.has_formed() && !self.shared.advisor.had_cluster();
@@ -398,19 +400,17 @@ impl Shared {
 
     /// Waits until every reachable node has updated its stores to this metadata version.
     async fn await_applied_on_all(&self, version: u64, within: Duration) {
-        let call = |node: NodeId| {
-            let body = Bytes::copy_from_slice(&version.to_le_bytes());
-            self.wire.call(node, Request { kind: Kind::Follow, body, deadline: within, trace: None })
-        };
-        let (me, metadata_updates) = (self.identity.node(), self.raft_group.metadata_updates());
-        let before = Arc::clone(&metadata_updates.borrow());
+        let call =
+            |node| self.wire.call(node, Request::new(Kind::Follow, version.to_le_bytes().to_vec(), within));
+        let me = self.identity.node();
+        let before = self.raft_group.metadata();
         // A node that is down may still have clients, and must learn that it is behind.
         before.map.down().into_iter().for_each(|node| drop(tokio::spawn(call(node))));
         let own = async {
             self.awaited.send_modify(|awaited| *awaited = version.max(*awaited));
             drop(self.followed.subscribe().wait_for(|seen| *seen >= version).await);
             // Read the members again, because the local metadata includes `version` only now.
-            let after = Arc::clone(&metadata_updates.borrow());
+            let after = self.raft_group.metadata();
             join_all(after.map.live().filter(|node| *node != me && !before.map.is_live(*node)).map(call))
                 .await
         };
@@ -436,7 +436,7 @@ async fn propose(raft_group: &RaftGroup, change: Change, within: Duration) -> Re
 
 /// Gives a placement group its partitions, unless it has them.
 async fn lay(raft_group: &RaftGroup, group: PlacementGroup, within: Duration) -> Result<(), ProposeError> {
-    let metadata = Arc::clone(&raft_group.metadata_updates().borrow());
+    let metadata = raft_group.metadata();
     let replicas = placement::first(&metadata.map, group, metadata.founded_on.partitions);
     match raft_group.propose(Change::Lay { group, replicas }, within).await {
         Ok(_) | Err(ProposeError::Refused(Refused::Laid(_))) => Ok(()),

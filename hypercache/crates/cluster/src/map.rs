@@ -138,6 +138,16 @@ impl ClusterMap {
         })
     }
 
+    /// Like `used_partitions`, with their IDs.
+    pub fn used(&self) -> impl Iterator<Item = (PartitionId, &Partition)> {
+        self.partitions().filter(|(id, _)| !self.unused.contains(&id.group))
+    }
+
+    /// The used partitions of which a node has a replica, or should get one.
+    pub fn assigned_to(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, &Partition)> {
+        self.used().filter(move |(_, it)| it.replicas.contains(&node) || it.in_sync.contains(&node))
+    }
+
     /// The partitions of the groups that have a store.
     pub fn used_partitions(&self) -> impl Iterator<Item = &Partition> {
         self.placements.iter().filter(|(group, _)| !self.unused.contains(group)).flat_map(|(_, all)| all)
@@ -170,8 +180,7 @@ impl ClusterMap {
     /// Replicas that are assigned to no node, although the cluster has enough members.
     pub fn unplaced_replicas(&self) -> usize {
         let wanted = |id: PartitionId| usize::from(id.group.factor()).min(self.members.len());
-        let used = self.partitions().filter(|(id, _)| !self.unused.contains(&id.group));
-        used.map(|(id, partition)| wanted(id).saturating_sub(partition.replicas.len())).sum()
+        self.used().map(|(id, partition)| wanted(id).saturating_sub(partition.replicas.len())).sum()
     }
 
     /// A value that changes whenever any partition's leader does. Never 0.

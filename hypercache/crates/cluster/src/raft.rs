@@ -223,6 +223,11 @@ impl RaftGroup {
         self.metadata_updates.subscribe()
     }
 
+    /// The latest value of `metadata_updates`.
+    pub fn metadata(&self) -> Arc<ClusterMetadata> {
+        Arc::clone(&self.metadata_updates.borrow())
+    }
+
     /// Waits until this node sends heartbeats or receives a Raft message. Periodic work that runs then needs no wake-up
     /// of its own.
     pub async fn next_heartbeat(&self) {
@@ -288,8 +293,8 @@ impl RaftGroup {
 
     /// Whether the group was formed, as far as this node knows.
     pub async fn has_formed(&self) -> bool {
-        let raft = self.running.load().raft.clone();
-        !self.setup.transport.identity.epoch().is_first() || raft.is_initialized().await.unwrap_or(false)
+        !self.setup.transport.identity.epoch().is_first()
+            || self.raft().is_initialized().await.unwrap_or(false)
     }
 
     /// Whether the group has replaced entries that this node's log had when the process started.
@@ -320,8 +325,7 @@ impl RaftGroup {
     pub async fn form(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
         let nodes: BTreeMap<u64, EmptyNode> =
             voters.iter().map(|node| (node.0.into(), EmptyNode {})).collect();
-        let raft = self.running.load().raft.clone();
-        raft.initialize(nodes).await.map_err(|error| error.to_string())
+        self.raft().initialize(nodes).await.map_err(|error| error.to_string())
     }
 
     /// Proposes a change through the current leader, retrying until the timeout. Returns the first metadata version
@@ -347,9 +351,8 @@ impl RaftGroup {
         if !self.may_propose() {
             return Err(ProposeError::NoLeader);
         }
-        let raft = self.running.load().raft.clone();
         let proposal = Proposal { token: rand::random(), change };
-        match timeout(within, decide(&raft, proposal)).await {
+        match timeout(within, decide(&self.raft(), proposal)).await {
             Ok(Ok(Reply::Decided(outcome))) => Ok(outcome?),
             Ok(Ok(Reply::Refused(refused, _))) => Err(refused.into()),
             _ => Err(ProposeError::NoLeader),
@@ -399,7 +402,7 @@ impl RaftGroup {
         voters: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
         let view = self.view();
-        let raft = self.running.load().raft.clone();
+        let raft = self.raft();
         let numbers = |nodes: BTreeSet<NodeId>| nodes.into_iter().map(|node| u64::from(node.0)).collect();
         let new: BTreeMap<u64, EmptyNode> =
             nodes.difference(&view.nodes).map(|node| (node.0.into(), EmptyNode {})).collect();
@@ -436,8 +439,11 @@ impl RaftGroup {
     }
 
     pub async fn stop(&self) {
-        let raft = self.running.load().raft.clone();
-        drop(raft.shutdown().await);
+        drop(self.raft().shutdown().await);
+    }
+
+    fn raft(&self) -> Raft {
+        self.running.load().raft.clone()
     }
 
     fn me(&self) -> NodeId {

@@ -119,7 +119,7 @@ impl Shared {
         tokio::spawn(async move {
             drop(shared.is_cleared.subscribe().wait_for(|is_cleared| *is_cleared).await);
             shared.await_stores().await;
-            Arc::clone(&shared.lease).run(was_member, shared.returned.subscribe()).await;
+            Arc::clone(&shared.lease).run(was_member).await;
         });
     }
 

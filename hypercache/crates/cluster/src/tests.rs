@@ -174,7 +174,7 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
         nodes.iter().all(|node| node.status().fault.is_none()).then_some(())
     });
     wait_for("the node has the changes that it missed", || {
-        let metadata = Arc::clone(&nodes[2].metadata_updates().borrow());
+        let metadata = nodes[2].metadata();
         metadata.stores.values().any(|store| store.name == "meanwhile").then_some(())
     });
 
@@ -187,7 +187,7 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
     assert_eq!(nodes[0].status().fault, Some("a quorum is unreachable"));
     let refused = nodes[0].change(make_store("alone"), Duration::from_secs(2));
     assert_eq!(refused, Err(ProposeError::NoLeader));
-    assert_eq!(nodes[0].metadata_updates().borrow().stores.len(), 5);
+    assert_eq!(nodes[0].metadata().stores.len(), 5);
     stop(&nodes[0]);
 }
 

@@ -96,12 +96,12 @@ impl MetadataClient for RaftMetadata {
     }
 
     fn persistence(&self, group: PlacementGroup) -> Vec<bool> {
-        let metadata = Arc::clone(&self.0.metadata_updates().borrow());
+        let metadata = self.0.metadata();
         persistence_of(&metadata, group)
     }
 
     fn has_rolled_back_member(&self) -> bool {
-        self.0.metadata_updates().borrow().has_rolled_back_member()
+        self.0.metadata().has_rolled_back_member()
     }
 
     fn has_returned_from_fork(&self) -> bool {

@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::Cluster;
-use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::progress::{Loaded, Progress};
 use hypercache_cluster::raft::ProposeError;
 use hypercache_durability::Durability;
@@ -49,21 +48,15 @@ impl Start {
         start
     }
 
-    fn metadata(&self) -> Arc<ClusterMetadata> {
-        let metadata_updates = self.cluster.metadata_updates();
-        let metadata = metadata_updates.borrow();
-        Arc::clone(&metadata)
-    }
-
     fn has_run(&self) -> bool {
-        self.loaded.start > 0 || self.metadata().last_start(self.cluster.me()) > 0
+        self.loaded.start > 0 || self.cluster.metadata().last_start(self.cluster.me()) > 0
     }
 
     /// Waits until the members that have failed are marked down, so that their partitions count as having no leader.
     async fn await_failovers(&self) {
         let until = Instant::now() + FAILOVER_TIMEOUT;
         let is_settled = || {
-            let (metadata, live_nodes) = (self.metadata(), self.cluster.live_nodes());
+            let (metadata, live_nodes) = (self.cluster.metadata(), self.cluster.live_nodes());
             metadata.map.live().all(|node| live_nodes.contains_key(&node))
         };
         while !is_settled() && Instant::now() < until {
@@ -74,7 +67,7 @@ impl Start {
     /// Records the start, and returns its number. Returns none while the node persists nothing, and if the node's disk
     /// fails.
     async fn record(&self) -> Option<u64> {
-        let (me, metadata) = (self.cluster.me(), self.metadata());
+        let (me, metadata) = (self.cluster.me(), self.cluster.metadata());
         let has_run = self.has_run();
         let witnessed = if has_run { self.cluster.recorded_progress().await } else { Progress::default() };
         let comparison = metadata.compare_start(me, self.loaded, witnessed);
@@ -85,7 +78,7 @@ impl Start {
         let (storage, number) = (Arc::clone(self.durability.storage()?), comparison.number);
         tokio::task::spawn_blocking(move || storage.save_start(number)).await.ok()?.ok()?;
         // A proposal that has timed out may have been committed.
-        while self.metadata().last_start(me) < number {
+        while self.cluster.metadata().last_start(me) < number {
             let decided = self.cluster.decide(comparison.change.clone(), PROPOSAL_TIMEOUT).await;
             if decided != Err(ProposeError::NoLeader) {
                 break;

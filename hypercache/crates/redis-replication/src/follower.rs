@@ -218,7 +218,7 @@ impl Follower {
         let state = self.finish_release()?;
         if let Some(cluster) = &self.node.cluster {
             // The owner may have committed the change, in which case this node has not waited for the other nodes yet.
-            let version = cluster.metadata_updates().borrow().version;
+            let version = cluster.metadata().version;
             cluster.await_members(version, HANDOVER_TIMEOUT);
         }
         let error = state.error.filter(|_| !state.is_held);

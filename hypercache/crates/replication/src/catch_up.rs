@@ -40,7 +40,7 @@ pub fn send(
         replication.sent.entries.increment(last - sent);
         replication.sent.add_bytes(body.len() as u64);
         let _buffer = replication.buffers().hold(body.len());
-        let request = Request { kind: Kind::Copy, body: body.into(), deadline: DEADLINE, trace: None };
+        let request = Request::new(Kind::Copy, body, DEADLINE);
         let call = replication.handle.spawn(replication.peers().call(to, request));
         next = read(stream, term, to, last)?;
         let answers = message::read_states(replication.handle.block_on(call).ok()?.ok()?).ok()?;

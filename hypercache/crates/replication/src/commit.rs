@@ -24,8 +24,7 @@ impl Replication {
         for entry in &*entries {
             let Some(stream) = self.stream(entry.partition) else { continue };
             let Some(mut slot) = self.positions.lock(entry.partition) else { continue };
-            let Some(position) =
-                stream.push_part(&entry.record, entry.shards.iter().copied(), write.as_ref())
+            let Some(position) = stream.push(&entry.record, entry.shards.iter().copied(), write.as_ref())
             else {
                 continue;
             };

@@ -161,7 +161,7 @@ impl FullSync<'_> {
     fn begin(&self) -> Result<(Captured, Mark), FullSyncError> {
         let (registry, partition) = (self.replication.registry(), self.stream.partition);
         let epoch = registry.epoch();
-        let stores = registry.all().filter(|store| store.group() == partition.group);
+        let stores = self.replication.stores_of(partition);
         let places = stores.flat_map(|store| {
             registry.shards_of(partition).map(|shard| Place { store: store.index(), shard, hash: 0 })
         });
@@ -289,7 +289,7 @@ impl FullSync<'_> {
     /// Sends a message as soon as the replica has accepted the previous one. Concurrent requests could overtake each
     /// other.
     fn call(&mut self, message: &Message, deadline: Duration) -> Result<(), FullSyncError> {
-        let request = Request { kind: Kind::Copy, body: message.write().into(), deadline, trace: None };
+        let request = Request::new(Kind::Copy, message.write(), deadline);
         let buffer = self.replication.buffers().hold(request.body.len());
         self.await_answer()?;
         self.replication.sent.add_bytes(request.body.len() as u64);

@@ -13,7 +13,6 @@ use hypercache_cluster::capacity::Reports;
 use hypercache_cluster::life_cycle::Phase;
 use hypercache_cluster::map::MemberStatus;
 use hypercache_cluster::metadata::Change;
-use hypercache_cluster::peers::{Kind, Request};
 use hypercache_cluster::{ClusterMap, NodeId, View, map};
 use hypercache_config::PlacementGroup;
 use hypercache_store::pause_points::Point;
@@ -278,9 +277,7 @@ impl RoleManager {
 
 /// Whether a replica has loaded its data and is not stopping. The map shows a stop only after a Raft round trip.
 async fn can_take_over(replication: &Replication, node: NodeId) -> bool {
-    let body = Message::Entries(Vec::new()).write().into();
-    let request = Request { kind: Kind::Replicate, body, deadline: HANDOVER_TIMEOUT, trace: None };
-    replication.peers().call(node, request).await.is_ok()
+    replication.call(node, &Message::Entries(Vec::new()), HANDOVER_TIMEOUT).await.is_ok()
 }
 
 /// The in-sync replicas that replies have been waiting for.

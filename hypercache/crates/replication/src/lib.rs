@@ -46,11 +46,12 @@ use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use hypercache_client::pending_commit::PendingCommit;
 use hypercache_cluster::host::RoamingTasks;
+use hypercache_cluster::peers::{Answer, CallError, Kind, Request};
 use hypercache_cluster::{NodeId, Peers, View, map};
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -343,6 +344,11 @@ impl Replication {
         &self.deps.peers
     }
 
+    /// Sends a message on the replication lane.
+    fn call(&self, to: NodeId, message: &message::Message, deadline: Duration) -> Answer<CallError> {
+        self.peers().call(to, Request::new(Kind::Replicate, message.write(), deadline))
+    }
+
     fn metadata_client(&self) -> &dyn MetadataClient {
         &**self
             .metadata_client
@@ -402,7 +408,7 @@ impl Replication {
         let is_due =
             |it: &Awaited| self.stream(it.partition).is_some_and(|stream| stream.flushed() < it.index);
         if awaited.iter().any(is_due) {
-            self.sending.run_here(|| self.open_streams().for_each(|stream| stream.flush(stream.last())));
+            self.sending.run_here(|| self.flush_all());
         }
     }
 

@@ -62,11 +62,7 @@ impl Replication {
         let (Some(me), condition) = (self.view().me(), self.condition(self.streams())) else {
             return Vec::new();
         };
-        let own = map.partitions().filter(|(id, partition)| {
-            !map.unused.contains(&id.group)
-                && (partition.replicas.contains(&me) || partition.in_sync.contains(&me))
-        });
-        own.map(|(id, _)| Phase::of(map, id, me, &condition)).collect()
+        map.assigned_to(me).map(|(id, _)| Phase::of(map, id, me, &condition)).collect()
     }
 
     /// Whether this node's replicas have been in sync since it started, so that another node may be stopped.

@@ -39,8 +39,7 @@ const GRANTED: &[u8] = b"granted";
 
 impl Message {
     fn request(&self, deadline: Duration) -> Request {
-        let body = serde_json::to_vec(self).expect("the message has no map").into();
-        Request { kind: Kind::Memory, body, deadline, trace: None }
+        Request::json(Kind::Memory, self, deadline)
     }
 }
 

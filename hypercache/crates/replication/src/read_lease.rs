@@ -76,8 +76,7 @@ pub struct Grant {
 
 impl Message {
     fn request(&self) -> Request {
-        let body = serde_json::to_vec(self).expect("the message has no map").into();
-        Request { kind: Kind::ReadLease, body, deadline: LENGTH, trace: None }
+        Request::json(Kind::ReadLease, self, LENGTH)
     }
 }
 

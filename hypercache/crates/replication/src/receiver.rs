@@ -21,7 +21,7 @@ use hypercache_telemetry::{Event, TraceContext, operation};
 
 use crate::apply::{Apply, ApplyError, Upcoming};
 use crate::backlog::Position;
-use crate::message::{CatchUpRequest, Confirmed, Message, PartitionEntries, ReplicaState};
+use crate::message::{CatchUpRequest, Message, PartitionEntries, ReplicaState};
 use crate::stream::Stream;
 use crate::{Replication, backlog, message};
 
@@ -98,9 +98,7 @@ impl<'a> Receiver<'a> {
         match message {
             Message::Entries(portions) | Message::Confirmed(_, portions) => {
                 if let Message::Confirmed(confirmed, _) = message {
-                    for &Confirmed { partition, generation, index } in confirmed {
-                        self.replication.stream(partition).inspect(|it| it.reads.confirm(generation, index));
-                    }
+                    confirmed.iter().for_each(|confirmed| self.replication.note_confirmed(*confirmed));
                 }
                 // Each partition has few entries in a message, so prefetching spans partitions.
                 let entries = portions.iter().flat_map(|portion| &portion.run.entries);

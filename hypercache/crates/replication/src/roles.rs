@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::failback::Failback;
-use hypercache_cluster::peers::{Kind, Request};
 use hypercache_cluster::{ClusterMap, NodeId, map};
 use hypercache_store::Store;
 use hypercache_store::clock::confirmed_millis;
@@ -279,12 +278,8 @@ impl RoleManager {
             .iter()
             .copied()
             .filter(|node| *node != me && map.is_live(*node) && wanted.is_current(*node));
-        let asked = others.map(|node| {
-            let body = Message::CatchUpRequest(question).write().into();
-            replication
-                .peers()
-                .call(node, Request { kind: Kind::Replicate, body, deadline: FETCH_TIMEOUT, trace: None })
-        });
+        let asked =
+            others.map(|node| replication.call(node, &Message::CatchUpRequest(question), FETCH_TIMEOUT));
         let answers = futures_util::future::join_all(asked).await;
         let read = answers.into_iter().filter_map(|answer| message::read_runs(answer.ok()?).ok());
         let best = read.max_by_key(|(_, runs)| runs.iter().map(|run| run.entries.len()).sum::<usize>());
@@ -355,8 +350,7 @@ fn catch_up(replication: &Replication, partition: Partition, runs: Vec<Run>) {
 /// Restarts each session's TTL on a new leader, because the reads that extended it were not replicated.
 fn restart_session_ttls(replication: &Replication, partition: Partition) {
     let (registry, now) = (replication.registry(), confirmed_millis());
-    let by_session = |store: &&Store| store.group() == partition.group && store.keyspace().by_session();
-    for store in registry.all().filter(by_session) {
+    for store in replication.stores_of(partition).filter(|store| store.keyspace().by_session()) {
         for shard in registry.shards_of(partition) {
             store.keyspace().lock(shard).touch_all_sessions(now);
         }
@@ -407,8 +401,8 @@ impl Replication {
 
     /// Waits for the commands that locked a shard while this node led, and fails the clients blocked on the partition.
     fn settle(&self, stream: &Stream, deadline: Option<Instant>) -> bool {
-        let (registry, shards) = (self.registry(), self.registry().shards_of(stream.partition));
-        for store in registry.all().filter(|store| store.group() == stream.partition.group) {
+        let shards = self.registry().shards_of(stream.partition);
+        for store in self.stores_of(stream.partition) {
             for shard in shards.clone() {
                 match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
                     Some(left) if store.keyspace().try_lock_for(shard, left).is_none() => return false,

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use hypercache_cluster::metadata::Change;
-use hypercache_cluster::peers::{Kind, Request};
 use hypercache_cluster::{ClusterMap, NodeId};
 use tokio_util::sync::CancellationToken;
 
@@ -94,11 +93,7 @@ impl Replication {
         let leaders = map.partitions().filter(|(_, it)| it.is_current(me)).filter_map(|(_, it)| it.leader);
         let leaders: BTreeSet<NodeId> =
             leaders.filter(|node| *node != me && map.is_stopping(*node)).collect();
-        let ask = |node| {
-            let body = Message::AwaitDrained.write().into();
-            self.peers()
-                .call(node, Request { kind: Kind::Replicate, body, deadline: STOP_TIMEOUT, trace: None })
-        };
+        let ask = |node| self.call(node, &Message::AwaitDrained, STOP_TIMEOUT);
         // A leader that fails to answer is gone, or takes too long.
         drop(join_all(leaders.into_iter().map(ask)).await);
     }

@@ -288,12 +288,8 @@ impl Stream {
     /// Appends an entry for these shards, which must be locked. Returns its position, unless the stream is closed.
     ///
     /// The entry is sent at the next `flush`, so that all the writes of an I/O thread's round share one message.
-    pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) -> Option<Position> {
-        self.push_part(record, shards, None)
-    }
-
-    /// Like `push`. If the entry is one of a write's entries in several partitions, they all get the same `write`.
-    pub fn push_part(
+    /// If it is one of a write's entries in several partitions, they all get the same `write`.
+    pub fn push(
         &self,
         record: &[u8],
         shards: impl IntoIterator<Item = u32>,

@@ -74,8 +74,7 @@ impl Router {
     async fn probe(&self, limit: Duration) {
         // Every release answers this request for metadata version 0 immediately. It uses the control connection, so a leader
         // that is busy with slow commands still answers.
-        let body = Bytes::from_static(&[0; 8]);
-        let request = Request { kind: Kind::Follow, body, deadline: DEADLINE, trace: None };
+        let request = Request::new(Kind::Follow, Bytes::from_static(&[0; 8]), DEADLINE);
         let leaders = self.other_leaders(&self.view.map());
         let answers = join_all(leaders.iter().map(|node| self.peers.call(*node, request.clone()))).await;
         let (now, mut silent) = (Instant::now(), self.reachability.0.lock());

@@ -320,8 +320,7 @@ impl Relay {
         while let Some(Batch { body, answer, messages, held: _held }) = self.take_batch(node) {
             let Some(router) = self.router.upgrade() else { continue };
             let body = Bytes::from(body);
-            let request =
-                Request { kind: Kind::Publish, body: body.clone(), deadline: DEADLINE, trace: None };
+            let request = Request::new(Kind::Publish, body.clone(), DEADLINE);
             let began = Instant::now();
             match router.ask(node, request).await {
                 Ok(counts) => drop(answer.send_replace(counts)),

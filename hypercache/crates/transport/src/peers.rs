@@ -140,6 +140,18 @@ pub struct Request {
     pub trace: Option<TraceContext>,
 }
 
+impl Request {
+    /// A request without a parent span.
+    pub fn new(kind: Kind, body: impl Into<Bytes>, deadline: Duration) -> Self {
+        Self { kind, body: body.into(), deadline, trace: None }
+    }
+
+    /// A request with a JSON body. The keys of any map in `message` must be strings or numbers.
+    pub fn json(kind: Kind, message: &impl Serialize, deadline: Duration) -> Self {
+        Self::new(kind, serde_json::to_vec(message).expect("JSON can hold every message"), deadline)
+    }
+}
+
 /// A pending response.
 pub type Answer<E> = Pin<Box<dyn Future<Output = Result<Bytes, E>> + Send>>;
 

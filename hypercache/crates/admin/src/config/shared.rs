@@ -98,7 +98,7 @@ impl<'a> Request<'a> {
     /// The parameter whose value the cluster cannot use, and the reason.
     pub(super) fn new(node: &'a NodeState, values: Values) -> Result<Option<Self>, (String, String)> {
         let Some(cluster) = node.cluster.as_deref().filter(|_| !values.is_empty()) else { return Ok(None) };
-        let metadata = Arc::clone(&cluster.metadata_updates().borrow());
+        let metadata = cluster.metadata();
         if !metadata.map.has_formed() {
             return Ok(None);
         }
@@ -160,7 +160,7 @@ fn propose(
     values: &Values,
     revision: Option<u64>,
 ) -> Result<u64, ProposeError> {
-    let metadata = Arc::clone(&cluster.metadata_updates().borrow());
+    let metadata = cluster.metadata();
     // The values were valid for the rules as they were a moment ago.
     let databases = databases::rewrites(node, &metadata, values).map_err(|_| Refused::NoStore)?;
     let edit = Edit { node: cluster.me(), revision, values: values.clone(), databases };

@@ -61,7 +61,7 @@ impl Placement {
         if !cluster.has_metadata() {
             return Err(refusal(Refused::NotFormed.into()));
         }
-        let metadata = cluster.metadata_updates().borrow().clone();
+        let metadata = cluster.metadata();
         let found = metadata.stores.iter().find(|(_, store)| store.name == name);
         let (&index, store) = found.ok_or(error::UNKNOWN_STORE)?;
         let (factor, is_sharded) = (

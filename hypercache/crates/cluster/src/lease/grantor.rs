@@ -123,7 +123,7 @@ impl Grantor {
         let view = self.raft_group.view();
         let mut state = self.state.lock();
         // Read this under the lock, so that it includes every completed `Change::Down`.
-        let metadata = Arc::clone(&self.raft_group.metadata_updates().borrow());
+        let metadata = self.raft_group.metadata();
         let leads = view.leader == Some(self.me) && state.term == Some(view.term);
         let acked = view.acked.filter(|_| leads && metadata.term == view.term).ok_or(NOT_LEADING)?;
         let now = Instant::now();

@@ -91,10 +91,7 @@ impl Holder {
 
     /// Starts once the node has loaded its data. `was_member` is whether the node belonged to a cluster before this
     /// process started.
-    pub async fn run(self: Arc<Self>, was_member: bool, mut ready: watch::Receiver<bool>) {
-        if ready.wait_for(|is_ready| *is_ready).await.is_err() {
-            return;
-        }
+    pub async fn run(self: Arc<Self>, was_member: bool) {
         self.view.clock().passed().await;
         if was_member {
             self.report_restart().await;
@@ -172,13 +169,10 @@ impl Holder {
     }
 
     async fn ask(&self, leader: NodeId, gives_back: bool) -> Result<Grant, CallError> {
-        let refused = |error: serde_json::Error| CallError::Refused(error.to_string().into());
         let term = gives_back.then(|| self.raft_group.view().term);
-        let body =
-            serde_json::to_vec(&LeaseRequest { process: self.process, gives_back, term }).map_err(refused)?;
-        let request =
-            Request { kind: Kind::Lease, body: body.into(), deadline: self.terms.length, trace: None };
-        serde_json::from_slice(&self.peers.call(leader, request).await?).map_err(refused)
+        let message = LeaseRequest { process: self.process, gives_back, term };
+        let answer = self.peers.call(leader, Request::json(Kind::Lease, &message, self.terms.length)).await?;
+        serde_json::from_slice(&answer).map_err(|error| CallError::Refused(error.to_string().into()))
     }
 
     /// Stops serving for good.

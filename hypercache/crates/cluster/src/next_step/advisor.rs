@@ -116,7 +116,7 @@ impl Shared {
     fn knowledge(&self) -> Knowledge {
         let (advisor, me) = (&self.advisor, self.identity.node());
         let has_lease = self.view.may_serve_at(Instant::now().into_std());
-        let published = Arc::clone(&self.raft_group.metadata_updates().borrow());
+        let published = self.raft_group.metadata();
         let metadata = advisor.stored.clone().filter(|_| !published.map.has_formed()).unwrap_or(published);
         let map = &metadata.map;
         let local = advisor.observer.get().map(|observer| observer(map)).unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::life_cycle::Phase;
-use crate::map::{MemberStatus, Partition, PartitionId};
+use crate::map::{MemberStatus, Partition};
 use crate::next_step::steps::{
     await_loading, command, list, read_log, repair_disk, repair_network, safe, start, subject, wait,
 };
@@ -21,13 +21,9 @@ pub(super) fn decide(known: &Knowledge) -> Option<NextStep> {
         .or_else(|| namesakes::of_running_members(known).next())
 }
 
-fn used(known: &Knowledge) -> impl Iterator<Item = (PartitionId, &Partition)> {
-    known.map().partitions().filter(|(id, _)| !known.map().unused.contains(&id.group))
-}
-
 /// The start of a sentence about `count` partitions, such as "2 of 8 partitions have".
 fn share(known: &Knowledge, count: usize, one: &str, several: &str) -> String {
-    match used(known).count() {
+    match known.map().used().count() {
         1 => format!("The only partition {one}"),
         all => format!("{count} of {all} partitions {}", if count == 1 { one } else { several }),
     }
@@ -124,7 +120,9 @@ fn unreachable_leaders(known: &Knowledge) -> Option<NextStep> {
 fn too_few_replicas(known: &Knowledge) -> Option<NextStep> {
     let map = known.map();
     let is_in_sync = |id, node: &NodeId| known.reports.phase(map, id, *node).is_in_sync();
-    let short: Vec<_> = used(known)
+    let short: Vec<_> = known
+        .map()
+        .used()
         .filter(|(id, partition)| {
             id.is_short(partition.in_sync.iter().filter(|node| is_in_sync(*id, node)).count())
         })
@@ -179,7 +177,7 @@ fn failing_disk(known: &Knowledge) -> Option<NextStep> {
     let map = known.map();
     let is_stuck = |id, node| matches!(known.reports.phase(map, id, node), Phase::Failing | Phase::Stalled);
     let stuck: Vec<NodeId> =
-        used(known).filter_map(|(id, it)| it.leader.filter(|node| is_stuck(id, *node))).collect();
+        known.map().used().filter_map(|(id, it)| it.leader.filter(|node| is_stuck(id, *node))).collect();
     let effect = format!("{} persist writes.", share(known, stuck.len(), "cannot", "cannot"));
     repair_disk(known, &effect, &stuck).or_else(|| {
         let members: Vec<NodeId> = map.members.keys().copied().collect();

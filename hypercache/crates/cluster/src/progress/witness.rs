@@ -113,8 +113,7 @@ impl Shared {
     }
 
     async fn call_witness(&self, node: NodeId, message: Message) -> Option<Progress> {
-        let request =
-            Request { kind: Kind::Progress, body: encode(&message).ok()?, deadline: DEADLINE, trace: None };
+        let request = Request::json(Kind::Progress, &message, DEADLINE);
         serde_json::from_slice(&self.wire.call(node, request).await.ok()?).ok()
     }
 

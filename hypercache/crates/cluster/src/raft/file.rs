@@ -11,7 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hypercache_persistence::disk::{Disk, DiskFile, append_all};
+use hypercache_persistence::disk::{Disk, DiskFile, append_all, if_found};
 use hypercache_persistence::manifest;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -110,14 +110,11 @@ impl LogFile {
     pub fn open(disk: Arc<dyn Disk>, directory: &Path) -> Result<(Self, LogContents), LogError> {
         let path = directory.join(FILE);
         let disk_error = |error| LogError::Disk { path: path.clone(), error };
-        let bytes = match disk.read(&path, BYTES_MAX) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                manifest::replace(&*disk, directory, FILE, &[]).map_err(disk_error)?;
-                Vec::new()
-            }
-            Err(error) => return Err(disk_error(error)),
-        };
+        let found = if_found(disk.read(&path, BYTES_MAX)).map_err(disk_error)?;
+        if found.is_none() {
+            manifest::replace(&*disk, directory, FILE, &[]).map_err(disk_error)?;
+        }
+        let bytes = found.unwrap_or_default();
         let (contents, offset) = parse(&bytes, &path)?;
         let file = disk.open(&path).map_err(disk_error)?;
         if offset < bytes.len() {

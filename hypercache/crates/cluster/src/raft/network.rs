@@ -88,8 +88,7 @@ impl RaftTransport {
             .ok_or_else(|| refused("this node has not joined a cluster yet".to_owned()))?;
         let silence_millis = u64::try_from(self.vote_guard.own().as_millis()).ok();
         let envelope = Envelope { cluster: join_promise.cluster, epoch: self.epoch, silence_millis, message };
-        let request =
-            Request { kind: Kind::Meta, body: encode(&envelope).map_err(refused)?, deadline, trace: None };
+        let request = Request::new(Kind::Meta, encode(&envelope).map_err(refused)?, deadline);
         let answer = self.peers.call(to, request).await?;
         match serde_json::from_slice(&answer).map_err(|error| refused(error.to_string()))? {
             Reply::Obsolete(epoch) => {

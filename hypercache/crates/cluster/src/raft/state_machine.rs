@@ -93,6 +93,7 @@ impl StateMachine {
     }
 
     /// The metadata on this node, even if it is stale.
+    #[cfg(test)]
     pub fn metadata(&self) -> ClusterMetadata {
         self.inner.now.lock().state.metadata.clone()
     }

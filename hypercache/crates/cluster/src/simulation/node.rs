@@ -197,7 +197,7 @@ impl Node {
     }
 
     fn note(&self, version: &mut u64) {
-        let metadata = Arc::clone(&self.shared.raft_group.metadata_updates().borrow());
+        let metadata = self.shared.raft_group.metadata();
         let mut ledger = self.config.ledger.lock();
         if metadata.version != *version {
             if metadata.version < *version {

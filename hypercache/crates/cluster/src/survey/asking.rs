@@ -70,7 +70,7 @@ async fn ask(target: Target, question: Arc<Question>, deadline: Duration) -> Res
         Target::Unavailable(reason) => return Err(reason),
         Target::Peer(peers, node) => (peers, node),
     };
-    let request = Request { kind: question.kind, body: (question.body)()?, deadline, trace: None };
+    let request = Request::new(question.kind, (question.body)()?, deadline);
     match peers.call(node, request).await {
         Ok(body) => Ok(Reply::Encoded(body)),
         Err(CallError::Unreachable(_)) => Err("unreachable".to_owned().into()),

@@ -125,7 +125,7 @@ impl Voter {
         shared_state::catch_up(&self.cluster).await;
         let (mut polls, mut logged) = (0, String::new());
         loop {
-            let metadata = Arc::clone(&self.cluster.metadata_updates().borrow());
+            let metadata = self.cluster.metadata();
             if self.step(&metadata).await {
                 break;
             }

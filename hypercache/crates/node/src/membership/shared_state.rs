@@ -54,7 +54,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         }
         state.authenticator.catch_up().note_cluster_exists();
         catch_up(&cluster).await;
-        let metadata = Arc::clone(&cluster.metadata_updates().borrow());
+        let metadata = cluster.metadata();
         state.diagnosis.adopt_rules(&metadata);
         tokio::spawn(Follower::new(&state, &cluster, Kind::Users, users).run());
         // The view has a map only after the node has loaded its data, which includes its libraries.
@@ -67,7 +67,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
 
 /// Compares the configuration with the cluster's settings, once the node has applied them.
 async fn warn_of_differences(state: Arc<NodeState>, cluster: Arc<Cluster>) {
-    let metadata = Arc::clone(&cluster.metadata_updates().borrow());
+    let metadata = cluster.metadata();
     while !state.shared_settings.has_applied(metadata.version) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -190,7 +190,7 @@ impl Follower {
     }
 
     fn table(&self) -> Arc<Table> {
-        Arc::clone(self.cluster.metadata_updates().borrow().shared.table(self.kind))
+        Arc::clone(self.cluster.metadata().shared.table(self.kind))
     }
 
     async fn blocking<T: Send + 'static>(

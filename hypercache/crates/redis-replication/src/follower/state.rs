@@ -104,7 +104,7 @@ pub fn record_imported_replica(directory: &Path, primary: &ServerAddress) -> io:
 impl Follower {
     /// Whether the newest metadata has no primary, even if this node has not adopted it yet.
     pub fn has_ended_in(&self, cluster: &Cluster) -> bool {
-        State::of(&cluster.metadata_updates().borrow()).primary.is_none()
+        State::of(&cluster.metadata()).primary.is_none()
     }
 
     /// Applies the state in the cluster's metadata, unless a newer state is already applied.

@@ -104,11 +104,7 @@ impl Replication {
                 bodies.entry(leader).or_default().append(&mut report);
             }
         }
-        let send = |(leader, body): (NodeId, Vec<u8>)| {
-            let request =
-                Request { kind: Kind::Accesses, body: body.into(), deadline: DEADLINE, trace: None };
-            self.peers().call(leader, request)
-        };
+        let send = |(leader, body)| self.peers().call(leader, Request::new(Kind::Accesses, body, DEADLINE));
         let calls: Vec<_> = bodies.into_iter().map(send).collect();
         join_all(calls).await;
     }

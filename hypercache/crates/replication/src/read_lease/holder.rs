@@ -126,7 +126,7 @@ impl Replication {
             return length;
         }
         let mut wanted = BTreeMap::<NodeId, Vec<Wanted>>::new();
-        for (id, partition) in map.partitions().filter(|(id, _)| !map.unused.contains(&id.group)) {
+        for (id, partition) in map.used() {
             if let Some(leader) = partition.leader.filter(|leader| Some(*leader) != me)
                 && me.is_some_and(|me| partition.is_current(me))
                 && let Some(stream) = self.stream(id)

@@ -16,8 +16,8 @@ async fn replies_wait_for_the_required_replicas() {
     let follower = |node, required| (NodeId(node), required, Arc::clone(&signal));
     stream.set_followers(&[follower(1, true), follower(2, true), follower(3, false)], false);
     assert_eq!((stream.unconfirmed(0), stream.all_unconfirmed()), (None, None));
-    stream.push(b"a", [0]);
-    stream.push(b"b", [1]);
+    stream.push(b"a", [0], None);
+    stream.push(b"b", [1], None);
     let awaited = stream.unconfirmed(0).unwrap();
     assert_eq!((awaited.term, awaited.index), (1, 1));
     stream.confirm(NodeId(1), 1, 2, 0);
@@ -29,7 +29,7 @@ async fn replies_wait_for_the_required_replicas() {
     stream.set_followers(&[follower(1, true), follower(2, false)], false);
     stream.until_confirmed(1, 2).await.unwrap();
     stream.set_followers(&[], true);
-    stream.push(b"c", [1]);
+    stream.push(b"c", [1], None);
     assert_eq!(stream.confirmed(), 2, "the in-sync set is too small");
 }
 
@@ -47,8 +47,8 @@ fn an_entry_does_not_retain_its_receive_buffer() {
 async fn an_entry_unconfirmed_at_the_end_of_a_term_is_not_acknowledged() {
     let (stream, signal) = open();
     stream.set_followers(&[(NodeId(1), true, signal)], false);
-    stream.push(b"a", [0]);
-    stream.push(b"b", [0]);
+    stream.push(b"a", [0], None);
+    stream.push(b"b", [0], None);
     stream.confirm(NodeId(1), 1, 1, 0);
     let stream = Arc::new(stream);
     let waiting = tokio::spawn({
@@ -59,7 +59,7 @@ async fn an_entry_unconfirmed_at_the_end_of_a_term_is_not_acknowledged() {
     stream.close();
     assert_eq!(waiting.await.unwrap(), Err(Over));
     assert_eq!(stream.until_confirmed(1, 1).await, Ok(()));
-    stream.push(b"c", [0]);
+    stream.push(b"c", [0], None);
     stream.open(2, 8);
     assert_eq!((stream.last(), stream.term()), (2, 2));
     assert_eq!(stream.until_confirmed(1, 2).await, Err(Over), "even if the replicas have it by now");
@@ -76,19 +76,19 @@ async fn entries_wait_for_a_flush_and_only_an_idle_sender_is_woken() {
     stream.set_followers(&[(NodeId(1), true, Arc::clone(&signal))], false);
     assert!(is_woken(&signal));
     signal.set_idle(true);
-    stream.push(b"a", [0]);
-    stream.push(b"b", [1]);
+    stream.push(b"a", [0], None);
+    stream.push(b"b", [1], None);
     assert_eq!((stream.flushed(), is_woken(&signal)), (0, false));
     assert_eq!(stream.until_confirmed(1, 1).now_or_never(), None);
     assert_eq!((stream.flushed(), is_woken(&signal)), (2, true), "a waiting reply flushes all entries");
-    stream.push(b"c", [0]);
+    stream.push(b"c", [0], None);
     stream.flush(3);
     assert_eq!((stream.flushed(), is_woken(&signal)), (3, false), "the sender is busy");
     for _ in 3..FLUSH_ENTRIES {
-        stream.push(b"d", [0]);
+        stream.push(b"d", [0], None);
     }
     assert_eq!((stream.flushed(), is_woken(&signal)), (FLUSH_ENTRIES, true));
-    stream.push(b"e", [0]);
+    stream.push(b"e", [0], None);
     stream.set_followers(&[(NodeId(1), true, Arc::clone(&signal))], false);
     assert_eq!(stream.flushed(), stream.last(), "an entry that no reply waits for is sent too");
 }
@@ -99,7 +99,7 @@ fn a_replica_that_no_reply_waits_for_is_sent_each_entry() {
     stream.set_followers(&[(NodeId(1), false, Arc::clone(&signal))], false);
     assert!(is_woken(&signal));
     signal.set_idle(true);
-    stream.push(b"a", [0]);
+    stream.push(b"a", [0], None);
     assert_eq!((stream.confirmed(), stream.flushed(), is_woken(&signal)), (1, 1, true));
     assert!(!stream.is_settled());
 }
@@ -111,7 +111,9 @@ fn with_absent_replica(limits: BacklogLimits) -> (Arc<Stream>, impl Fn(usize)) {
     stream.set_followers(&[(NodeId(1), false, signal)], false);
     let stream = Arc::new(stream);
     let writer = Arc::clone(&stream);
-    (stream, move |entries| (0..entries).for_each(|_| assert!(writer.push(&[0; 10_000], [0]).is_some())))
+    (stream, move |entries| {
+        (0..entries).for_each(|_| assert!(writer.push(&[0; 10_000], [0], None).is_some()))
+    })
 }
 
 #[test]
@@ -189,7 +191,7 @@ fn with_reader() -> (Stream, ReadLease) {
 fn a_write_waits_for_a_removed_replica_until_its_read_lease_has_ended() {
     let (stream, lease) = with_reader();
     stream.set_followers(&[], false);
-    stream.push(b"a", [0]);
+    stream.push(b"a", [0], None);
     assert_eq!((stream.confirmed(), stream.is_settled()), (0, false));
     assert_eq!(stream.grant_read_lease(NodeId(1), 1, lease), None);
     let [(node, lease)] = stream.review_read_leases()[..] else { panic!("the lease is not revoked") };
@@ -202,8 +204,8 @@ fn a_write_waits_for_a_removed_replica_until_its_read_lease_has_ended() {
 fn a_write_to_two_partitions_is_confirmed_in_neither_until_all_readers_have_it() {
     let ((one, _), (other, _), write) = (with_reader(), with_reader(), Arc::new(()));
     for stream in [&one, &other] {
-        stream.push(b"before", [0]);
-        stream.push_part(b"both", [0], Some(&write));
+        stream.push(b"before", [0], None);
+        stream.push(b"both", [0], Some(&write));
     }
     drop(write);
     one.confirm(NodeId(1), 1, 2, 1);

@@ -229,7 +229,7 @@ impl ForwardRequest {
     pub fn alone(&self, deadline: Duration) -> Request {
         let mut body = Vec::new();
         self.write(&mut body);
-        Request { kind: Kind::Forward, body: body.into(), deadline, trace: None }
+        Request::new(Kind::Forward, body, deadline)
     }
 
     /// Writes the first request of a batch.

@@ -37,7 +37,7 @@ impl Call {
         let mut body = serde_json::to_vec(self).expect("a call holds only numbers");
         body.push(b'\n');
         body.extend_from_slice(record);
-        Request { kind: Kind::Reshard, body: body.into(), deadline: TIMEOUT, trace: None }
+        Request::new(Kind::Reshard, body, TIMEOUT)
     }
 
     /// The call and the record in the body of a request.

@@ -97,7 +97,6 @@ impl SubscriberCounts {
     }
 
     fn send(&self, node: NodeId, message: &Message, deadline: Duration) -> Answer<CallError> {
-        let body = serde_json::to_vec(message).expect("the message has no map").into();
-        self.peers.call(node, Request { kind: Kind::Subscribers, body, deadline, trace: None })
+        self.peers.call(node, Request::json(Kind::Subscribers, message, deadline))
     }
 }

@@ -83,7 +83,7 @@ impl Group {
             let (mut entry, with) = (Vec::new(), ReplayInputs { now: 1, ..ReplayInputs::default() });
             let args: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
             record::push(&mut entry, with, args.into_iter());
-            replication.stream(id).unwrap().push(&entry, []);
+            replication.stream(id).unwrap().push(&entry, [], None);
         }
     }
 }

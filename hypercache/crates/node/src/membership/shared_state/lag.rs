@@ -50,7 +50,7 @@ pub(super) async fn guard(state: Arc<NodeState>, cluster: Arc<Cluster>) {
             recovery.await;
             cluster.pause_lease(false);
         }
-        let version = cluster.metadata_updates().borrow().version;
+        let version = cluster.metadata().version;
         drop(timeout(PROPOSAL_TIMEOUT, cluster.await_applied(version)).await);
         gate.end(&gate.metadata);
     }
@@ -59,7 +59,7 @@ pub(super) async fn guard(state: Arc<NodeState>, cluster: Arc<Cluster>) {
 /// Returns only if Raft does not deliver a version in time. No command waits for a node without a lease.
 async fn entry_overdue(cluster: &Cluster, version: u64) {
     let deadline = Instant::now() + STALL_TIMEOUT;
-    while cluster.metadata_updates().borrow().version < version {
+    while cluster.metadata().version < version {
         if Instant::now() >= deadline || cluster.view().lease_left().is_zero() {
             return;
         }
