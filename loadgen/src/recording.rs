@@ -117,8 +117,10 @@ impl Recording {
         let name = path.display();
         let mut lines = hypercache_text_file::open(path).map_err(|problem| anyhow!("{name} {problem}"))?;
         let wanted = "MONITOR output or a command log";
-        let mistaken =
-            hypercache_text_file::mistaken(lines.fill_buf()?, wanted, &[Kind::Monitor, Kind::Json]);
+        let head = lines
+            .fill_buf()
+            .map_err(|error| anyhow!("{name} {}", hypercache_text_file::unreadable(&error)))?;
+        let mistaken = hypercache_text_file::mistaken_data(head, wanted, &[Kind::Monitor, Kind::Json]);
         Self::read(lines).map_err(|error| match mistaken {
             Some(problem) => anyhow!("{name} {problem}"),
             None => error.context(name.to_string()),

@@ -20,8 +20,8 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event log-failed",
             "event log-recovered",
             "event log-sync-slow",
-            "metric hypercache_log_failures_total",
-            "metric hypercache_log_syncs_delayed_total",
+            "metric hypercache_wal_failures_total",
+            "metric hypercache_wal_fsyncs_delayed_total",
             "operation log.remove",
             "operation log.write",
         ],
@@ -36,7 +36,7 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event peer-refuses",
             "event replication-copy-failed",
             "event store-migration-delayed",
-            "metric hypercache_cluster_messages_dropped_total",
+            "metric hypercache_cluster_pubsub_dropped_messages_total",
         ],
     ),
     (
@@ -74,7 +74,7 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event telemetry-recovered",
             "event telemetry-span-export-failed",
             "metric hypercache_lock_wait_seconds_count",
-            "metric hypercache_log_unsynced_timestamp_seconds",
+            "metric hypercache_wal_unsynced_timestamp_seconds",
             "metric hypercache_telemetry_log_lines_dropped_total",
             "metric hypercache_telemetry_log_lines_suppressed_total",
             "metric hypercache_telemetry_records_dropped_total",
@@ -85,16 +85,15 @@ const OPTIONAL: &[(&str, &[&str])] = &[
     ("a forwarded command that is traced", &["operation cluster.letter"]),
 ];
 
-/// Each catalogue entry, as the names under which it is recorded: a renamed metric also has its deprecated name.
-fn catalogue() -> Vec<Vec<String>> {
+/// Each catalogue entry, by the name under which it is recorded.
+fn catalogue() -> Vec<String> {
     let events = events::catalogue().map(|event| format!("event {}", event.name.replace(['.', '_'], "-")));
     let operations = OPERATIONS.iter().map(|operation| format!("operation {}", operation.name));
-    let metrics = CATALOGUE.iter().filter(|metric| metric.replacement().is_none()).map(|metric| {
+    let metrics = CATALOGUE.iter().map(|metric| {
         let suffix = if matches!(metric.kind, Kind::Histogram) { "_count" } else { "" };
-        let names = CATALOGUE.iter().filter(|entry| entry.replacement().unwrap_or(entry.name) == metric.name);
-        names.map(|entry| format!("metric {}{suffix}", entry.name)).collect()
+        format!("metric {}{suffix}", metric.name)
     });
-    events.chain(operations).map(|name| vec![name]).chain(metrics).collect()
+    events.chain(operations).chain(metrics).collect()
 }
 
 #[test]
@@ -105,15 +104,13 @@ fn nodes_emit_what_the_catalogue_lists() {
     let texts: Vec<String> = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     let emitted: BTreeSet<&str> = texts.iter().flat_map(|text| text.lines()).collect();
     let catalogue = catalogue();
-    let mut silent: Vec<&Vec<String>> =
-        catalogue.iter().filter(|names| !names.iter().all(|name| emitted.contains(name.as_str()))).collect();
+    let mut silent: Vec<&str> =
+        catalogue.iter().map(String::as_str).filter(|name| !emitted.contains(name)).collect();
     for (need, optional) in OPTIONAL {
         for name in *optional {
-            assert!(catalogue.iter().flatten().any(|known| known == name), "{name} is not in the catalogue");
+            assert!(catalogue.iter().any(|known| known == name), "{name} is not in the catalogue");
         }
-        let is_optional =
-            |names: &mut &Vec<String>| names.iter().any(|name| optional.contains(&name.as_str()));
-        let missing: Vec<&str> = silent.extract_if(.., is_optional).map(|names| names[0].as_str()).collect();
+        let missing: Vec<&str> = silent.extract_if(.., |name| optional.contains(name)).collect();
         if !missing.is_empty() {
             println!("not triggered: telemetry that needs {need}: {}", missing.join(", "));
         }

@@ -28,7 +28,7 @@ fn cluster_routing_and_a_new_node_are_reported() {
     wait_for_counter(&cluster[0], "hypercache_cluster_redirections_total");
     assert_eq!(direct.text("READONLY"), "OK");
     wait_until("the replica serves reads", || direct.text(&format!("GET {remote}")) == "(nil)");
-    wait_for_counter(&cluster[0], "hypercache_cluster_copy_reads_total");
+    wait_for_counter(&cluster[0], "hypercache_cluster_replica_reads_total");
 
     let third = cluster.add();
     cluster.start(third);

@@ -47,14 +47,9 @@ fn family(name: &str) -> &str {
     ["_bucket", "_sum", "_count"].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
 }
 
-/// Every metric name that is not deprecated.
-fn current_names() -> impl Iterator<Item = &'static str> {
-    CATALOGUE.iter().filter(|metric| metric.replacement().is_none()).map(|metric| metric.name)
-}
-
 #[test]
 fn dashboards_and_rules_name_only_metrics_that_exist() {
-    let known: BTreeSet<&str> = current_names().collect();
+    let known: BTreeSet<&str> = CATALOGUE.iter().map(|metric| metric.name).collect();
     let mut unknown = Vec::new();
     for (path, text) in
         files("grafana", &["json", "yaml", "yml"]).into_iter().chain(files("prometheus", &["yml"]))
@@ -65,7 +60,7 @@ fn dashboards_and_rules_name_only_metrics_that_exist() {
             }
         }
     }
-    assert!(unknown.is_empty(), "deprecated or not in the catalogue:\n{}", unknown.join("\n"));
+    assert!(unknown.is_empty(), "not in the catalogue:\n{}", unknown.join("\n"));
 }
 
 /// The type that the index template gives a field, by its dotted name.

@@ -1,9 +1,7 @@
 //! The logs, spans and metrics of a real node.
 
-use hypercache::telemetry::catalogue;
 use hypercache_test_support::{Port, TestNode, wait_for, wait_until, wire};
 
-use crate::support::counting::Metrics;
 use crate::support::telemetry::{Collector, check_line};
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
@@ -272,36 +270,6 @@ fn every_command_is_measured_under_its_own_name() {
     for name in names {
         let counted = format!("hypercache_command_duration_seconds_count{{command=\"{name}\",");
         assert!(page.contains(&counted), "{name} is not on the page");
-    }
-}
-
-/// The samples of a metric on a page, without the metric's name.
-fn samples<'a>(page: &'a str, name: &str) -> Vec<&'a str> {
-    let starts = ["{", " ", "_bucket{", "_sum ", "_sum{", "_count ", "_count{"];
-    let rests = page.lines().filter_map(|line| line.strip_prefix(name));
-    rests.filter(|rest| starts.iter().any(|start| rest.starts_with(start))).collect()
-}
-
-#[test]
-fn deprecated_metric_names_have_the_same_samples_as_their_replacements() {
-    let node = TestNode::start_with(|command| {
-        command.env("HYPERCACHE_PERSISTENCE", "aof+snapshot");
-    });
-    node.client().run("SET key value");
-    wait_until("the WAL is synced", || Metrics::of(&node).sum("wal_fsync_duration_seconds_count", &[]) > 0.0);
-    for accept in ["text/plain", "application/openmetrics-text"] {
-        let page = node.request("GET", "/metrics").header("accept", accept).send().text();
-        for (alias, replacement) in catalogue::aliases() {
-            assert_eq!(samples(&page, alias.name), samples(&page, replacement), "{}", alias.name);
-        }
-        for name in ["hypercache_log_state", "hypercache_log_records_total", "hypercache_copies_wait_seconds"]
-        {
-            assert!(!samples(&page, name).is_empty(), "{name} is missing from\n{page}");
-        }
-        assert!(
-            page.contains("# HELP hypercache_log_state Deprecated: use hypercache_wal_state. "),
-            "{page}"
-        );
     }
 }
 

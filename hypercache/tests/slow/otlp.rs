@@ -37,7 +37,7 @@ fn one_endpoint_receives_every_signal_up_to_shutdown() {
 
         let metrics = receiver.got.metrics.lock().items.clone();
         let names: BTreeSet<_> = metrics.iter().map(|metric| metric.name.as_str()).collect();
-        for info in catalogue::CATALOGUE.iter().filter(|info| info.replacement().is_none()) {
+        for info in catalogue::CATALOGUE {
             let is_scraped =
                 [" ", "{", "_bucket{"].iter().any(|end| page.contains(&format!("\n{}{end}", info.name)));
             // It exists only between the first evaluation and the shutdown.

@@ -211,7 +211,7 @@ fn an_externally_timed_operation_keeps_its_duration() {
     assert_eq!(syncs[0].end_time_unix_nano - syncs[0].start_time_unix_nano, 80_000_000);
     assert_eq!(attribute(syncs[0], "hypercache.outcome"), "ok");
     assert_eq!(attribute(syncs[0], "hypercache.sampling.reason"), "operation");
-    assert_eq!(value_of(&node.telemetry.render(), "hypercache_log_sync_duration_seconds_count"), 2.0);
+    assert_eq!(value_of(&node.telemetry.render(), "hypercache_wal_fsync_duration_seconds_count"), 2.0);
 }
 
 #[test]

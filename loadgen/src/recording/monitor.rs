@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use hypercache_protocol::quoting;
+
 use super::{Line, Recorded};
 
 /// Returns `None` if the line is not `MONITOR` output.
@@ -46,47 +48,13 @@ fn timestamp(text: &str) -> Option<Duration> {
 fn arguments(mut rest: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut found = Vec::new();
     loop {
-        rest = rest.strip_prefix(b"\"")?;
-        let mut argument = Vec::new();
-        loop {
-            let (byte, after) = rest.split_first()?;
-            rest = after;
-            match byte {
-                b'"' => break,
-                b'\\' => {
-                    let (byte, after) = escaped(rest)?;
-                    argument.push(byte);
-                    rest = after;
-                }
-                byte => argument.push(*byte),
-            }
-        }
+        let (argument, after) = quoting::unquote(rest)?;
         found.push(argument);
-        match rest.split_first() {
-            None => return Some(found),
-            Some((b' ', after)) => rest = after,
-            Some(_) => return None,
+        if after.is_empty() {
+            return Some(found);
         }
+        rest = after.strip_prefix(b" ")?;
     }
-}
-
-/// Decodes one escape sequence. Returns the byte and the remaining input.
-fn escaped(rest: &[u8]) -> Option<(u8, &[u8])> {
-    let (kind, after) = rest.split_first()?;
-    let byte = match kind {
-        b'n' => b'\n',
-        b'r' => b'\r',
-        b't' => b'\t',
-        b'a' => 0x07,
-        b'b' => 0x08,
-        b'x' => {
-            let digits = std::str::from_utf8(after.get(..2)?).ok()?;
-            return Some((u8::from_str_radix(digits, 16).ok()?, &after[2..]));
-        }
-        b'\\' | b'"' => *kind,
-        _ => return None,
-    };
-    Some((byte, after))
 }
 
 #[cfg(test)]

@@ -20,8 +20,9 @@ pub async fn page(context: RequestContext, headers: HeaderMap) -> Result<Respons
     context.permit("INFO")?;
     let (telemetry, format) = (context.state.telemetry.clone(), preferred_format(&headers));
     // Rendering takes a few milliseconds of CPU time, too long for a thread that serves requests.
-    let rendering =
-        tokio::task::spawn_blocking(move || viewer.metrics(telemetry.render_as(format), &telemetry));
+    let rendering = tokio::task::spawn_blocking(move || {
+        telemetry.render_as(format, &|page| viewer.filter_metrics(page, &telemetry))
+    });
     let page = rendering.await.map_err(|_| Problem::internal("cannot render the metrics"))?;
     let kind = HeaderValue::from_static(match format {
         Format::Text => "text/plain; version=0.0.4; charset=utf-8",

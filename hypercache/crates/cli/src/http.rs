@@ -1,4 +1,4 @@
-//! The HTTP client of the subcommands: a blocking wrapper around hyper, with a timeout on every step.
+//! The HTTP client of the subcommands: a blocking wrapper around `tls::http`, with a timeout on every step.
 
 mod endpoint;
 #[cfg(test)]
@@ -6,19 +6,14 @@ pub(super) mod tests;
 
 use std::io;
 use std::io::Read;
-use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use endpoint::Target;
 pub use endpoint::{AuthFlags, Endpoint, TlsFlags};
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
 use hyper::{Request, StatusCode, header};
-use hypercache_tls::explain;
-use hypercache_tls::http;
-use hypercache_tls::http::{Connection, OpenError};
+use hypercache_tls::{explain, http};
 use tokio::runtime::Runtime;
 use tokio::time::{timeout, timeout_at};
 
@@ -27,37 +22,28 @@ pub const UNEXPECTED: &str = "unexpected response; is this the HTTP port of a Hy
 /// The message for status 401.
 pub const UNAUTHORIZED: &str = "authentication failed; check --user and --password-file";
 
-/// A connection that was idle for longer is replaced, because the node may be about to close it.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
-
 /// Why a request got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("expected http://host:port/path or https://host:port/path")]
-    InvalidUrl,
-    #[error("{0}")]
-    Connect(String),
-    /// The TLS handshake failed.
-    #[error("the TLS handshake failed: {}", explain(.0))]
-    Handshake(io::Error),
     #[error("the request timed out")]
     TimedOut,
+    #[error("{0}; is the node running?")]
+    Unreachable(String),
     /// The peer does not speak HTTP.
     #[error("{UNEXPECTED}")]
     NotHttp,
-    /// The connection was closed or reset.
-    #[error("{0}{cause}", cause = cause(.0).map(|cause| format!(": {}", explain(cause))).unwrap_or_default())]
-    Disconnected(hyper::Error),
+    #[error(transparent)]
+    Other(http::Error),
 }
 
-impl From<hyper::Error> for Error {
-    fn from(error: hyper::Error) -> Self {
-        if error.is_parse() { Self::NotHttp } else { Self::Disconnected(error) }
+impl From<http::Error> for Error {
+    fn from(error: http::Error) -> Self {
+        match error {
+            http::Error::Connect(reason) => Self::Unreachable(reason),
+            http::Error::Http(error) if error.is_parse() => Self::NotHttp,
+            other => Self::Other(other),
+        }
     }
-}
-
-fn cause(error: &hyper::Error) -> Option<&(dyn std::error::Error + 'static)> {
-    std::error::Error::source(error)
 }
 
 /// A client for one endpoint. It connects on the first request and reuses the connection.
@@ -65,8 +51,7 @@ pub struct Client {
     runtime: Runtime,
     endpoint: Endpoint,
     timeout: Duration,
-    /// The open connection, and when its last response began.
-    connection: Option<(Connection, Instant)>,
+    connection: Option<http::Client>,
 }
 
 impl Client {
@@ -88,26 +73,21 @@ impl Client {
     /// Sends a request to the endpoint's URL followed by `path`, and waits for the response's headers.
     pub fn send(&mut self, method: &str, path: &str, body: Bytes) -> Result<Response<'_>, Error> {
         let deadline = Instant::now() + self.timeout;
-        let target = Target::parse(&format!("{}{path}", self.endpoint.url)).ok_or(Error::InvalidUrl)?;
+        let Endpoint { url, tls, authorization } = &self.endpoint;
         let mut request = Request::builder()
             .method(method)
-            .uri(&target.path)
-            .header(header::HOST, &target.authority)
+            .uri(format!("{url}{path}"))
             .header(header::USER_AGENT, "hypercache");
-        if let Some(authorization) = &self.endpoint.authorization {
+        if let Some(authorization) = authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        let request = request.body(Full::new(body)).map_err(|_| Error::InvalidUrl)?;
-        let recent = self.connection.take().filter(|(_, used)| used.elapsed() < IDLE_TIME_MAX);
-        let exchange = async {
-            let idle = recent.map(|(connection, _)| connection);
-            let mut sender = http::reuse_or(idle, self.connect(&target, deadline)).await?;
-            let response = sender.send_request(request).await?;
-            Ok::<_, Error>((sender, response))
-        };
-        let exchanged = self.runtime.block_on(async { timeout_at(deadline.into(), exchange).await });
-        let (sender, response) = exchanged.map_err(|_| Error::TimedOut)??;
-        self.connection = Some((sender, Instant::now()));
+        let request = request.body(body).map_err(|_| http::Error::InvalidUrl)?;
+        // After an error, the next request reads the certificates again.
+        let mut connection = self.connection.take().map_or_else(|| http::Client::new(url, tls), Ok)?;
+        let sent =
+            self.runtime.block_on(async { timeout_at(deadline.into(), connection.send(request)).await });
+        let response = sent.map_err(|_| Error::TimedOut)??;
+        self.connection = Some(connection);
         let status = response.status();
         Ok(Response { status, client: self, deadline, body: response.into_body(), chunk: Bytes::new() })
     }
@@ -121,52 +101,15 @@ impl Client {
         match self.send(method, "", Bytes::new()) {
             Ok(response) => Ok(Ok(response)),
             Err(Error::NotHttp) => Ok(Err("the response is not HTTP")),
-            Err(Error::Disconnected(error)) => match cause(&error) {
+            Err(Error::Other(http::Error::Http(error))) => match std::error::Error::source(&error) {
                 Some(cause) if cause.is::<io::Error>() => {
                     Err(format!("cannot read the response: {}", explain(cause)))
                 }
                 _ => Ok(Err("the connection closed without a response")),
             },
-            Err(Error::Handshake(error)) => Err(format!("cannot send the request: {}", explain(&error))),
             Err(error) => Err(error.to_string()),
         }
     }
-
-    async fn connect(&self, target: &Target, deadline: Instant) -> Result<Connection, Error> {
-        let socket = open_socket(target, deadline)?;
-        let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::TcpStream::from_std(socket));
-        let socket = socket.map_err(|error| Error::Connect(error.to_string()))?;
-        let tls = target.is_encrypted.then(|| self.endpoint.tls.client()).transpose();
-        let tls = tls.map_err(|error| Error::Connect(error.to_string()))?;
-        let opened =
-            http::open(socket, &target.host, tls, http1::Builder::new().title_case_headers(true)).await;
-        opened.map_err(|error| match error {
-            OpenError::Socket(error) => Error::Connect(error.to_string()),
-            OpenError::ServerName(_) => {
-                Error::Connect(format!("{} is not a valid TLS server name", target.host))
-            }
-            OpenError::Handshake(error) => Error::Handshake(error),
-            OpenError::Http(error) => error.into(),
-        })
-    }
-}
-
-/// Tries each address of the host in turn. It blocks the runtime, which has no other work at this point.
-fn open_socket(target: &Target, deadline: Instant) -> Result<TcpStream, Error> {
-    let mut reason = format!("cannot resolve {}", target.host);
-    let addresses = (target.host.as_str(), target.port).to_socket_addrs();
-    for address in addresses.map_err(|error| Error::Connect(format!("{reason}: {error}")))? {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(Error::TimedOut);
-        }
-        reason = match TcpStream::connect_timeout(&address, left) {
-            Ok(socket) => return Ok(socket),
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => Error::TimedOut.to_string(),
-            Err(error) => format!("cannot connect to {address}: {error}"),
-        };
-    }
-    Err(Error::Connect(format!("{reason}; is the node running?")))
 }
 
 /// A response whose body is still arriving. [`Read`] streams the body, and applies the timeout to each read.
@@ -204,7 +147,7 @@ impl Read for Response<'_> {
             let (client, body) = (self.client, &mut self.body);
             let next = client.runtime.block_on(async { timeout(client.timeout, body.frame()).await })?;
             let Some(frame) = next else { return Ok(0) };
-            let frame = frame.map_err(|error| io::Error::other(Error::from(error)))?;
+            let frame = frame.map_err(|error| io::Error::other(http::Error::Http(error)))?;
             self.chunk = frame.into_data().unwrap_or_default();
         }
         let part = self.chunk.split_to(buffer.len().min(self.chunk.len()));

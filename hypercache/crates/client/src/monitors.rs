@@ -10,8 +10,8 @@ use hashbrown::HashMap;
 use hypercache_command::names::with_name;
 use hypercache_command::spec::{Flags, Run};
 use hypercache_command::{Command, Names};
+use hypercache_protocol::quoting::quote;
 use hypercache_protocol::resp::Args;
-use hypercache_protocol::resp::quoted::quote;
 use parking_lot::RwLock;
 
 use crate::Client;

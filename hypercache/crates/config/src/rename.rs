@@ -40,7 +40,7 @@ impl Rename {
 impl Read for Rename {
     fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
         let line = String::read(node, path, reader)?;
-        let words = redis_syntax::split(line.as_bytes()).and_then(redis_syntax::to_text);
+        let words = redis_syntax::words(&line);
         let rename = words.and_then(|words| Self::of_words(&words));
         rename.map_err(|message| reader.refuse(node, path, message)).ok()
     }
@@ -55,7 +55,7 @@ impl Read for Renames {
         let Value::Text(text) = &node.value else {
             return Vec::read(node, path, reader).map(Self);
         };
-        let words = redis_syntax::split(text.as_bytes()).and_then(redis_syntax::to_text);
+        let words = redis_syntax::words(text);
         let renames =
             words.and_then(|words| words.chunks(2).map(Rename::of_words).collect::<Result<Vec<_>, _>>());
         renames.map(Self).map_err(|message| reader.refuse(node, path, message)).ok()

@@ -41,11 +41,6 @@ pub(super) fn secret(
         );
         findings.warn(&key_of_file, message);
     }
-    if secret.0.contains('\0') {
-        let message =
-            format!("{} has zero bytes, which are part of the {what}; is it UTF-16?", path.display());
-        findings.warn(&key_of_file, message);
-    }
     Some(secret)
 }
 

@@ -36,7 +36,7 @@ fn is_password(rule: &str) -> bool {
 impl Read for User {
     fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
         let line = String::read(node, path, reader)?;
-        let user = redis_syntax::split(line.as_bytes()).and_then(redis_syntax::to_text).and_then(|words| {
+        let user = redis_syntax::words(&line).and_then(|words| {
             let mut words = words.into_iter();
             Ok(Self { name: words.next().ok_or("has no user name")?, rules: words.map(Secret).collect() })
         });

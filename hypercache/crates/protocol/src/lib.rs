@@ -4,10 +4,12 @@
 
 pub mod backoff;
 pub mod budget;
+pub mod epoch;
 pub mod latency;
 pub mod memory_policy;
 mod named_enum;
 pub mod number;
+pub mod quoting;
 pub mod resp;
 pub mod size_class;
 pub mod slot;

@@ -1,6 +1,7 @@
 //! The shebang line of a script or library, `#!lua name=value …`, and its flags.
 
 use hypercache_command::ReplyError;
+use hypercache_protocol::quoting;
 
 /// The flags that a script or function declares, as a bit set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -64,66 +65,6 @@ fn split(source: &[u8]) -> Option<Option<(&[u8], &[u8])>> {
     })
 }
 
-/// Splits a line into words as Redis does. Single and double quotes protect spaces, and double quotes allow
-/// backslash escapes. Returns `None` if a quote is not closed, or is not followed by a space or the end.
-fn words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut words = Vec::new();
-    let mut rest = line.trim_ascii_start();
-    while !rest.is_empty() {
-        let mut word = Vec::new();
-        while let Some((byte, after)) = rest.split_first().filter(|(byte, _)| !byte.is_ascii_whitespace()) {
-            rest = after;
-            match byte {
-                b'"' | b'\'' => {
-                    rest = quoted(*byte, rest, &mut word)?;
-                    if rest.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
-                        return None;
-                    }
-                }
-                byte => word.push(*byte),
-            }
-        }
-        words.push(word);
-        rest = rest.trim_ascii_start();
-    }
-    Some(words)
-}
-
-/// Appends the text up to the closing quote to `word`, and returns the remaining input.
-fn quoted<'a>(quote: u8, mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
-    loop {
-        let (byte, after) = rest.split_first()?;
-        rest = after;
-        match (quote, byte) {
-            (quote, byte) if quote == *byte => return Some(rest),
-            (b'\'', b'\\') if rest.first() == Some(&b'\'') => {
-                word.push(b'\'');
-                rest = &rest[1..];
-            }
-            (b'"', b'\\') => {
-                let digits =
-                    rest.strip_prefix(b"x").and_then(|digits| std::str::from_utf8(digits.get(..2)?).ok());
-                if let Some(number) = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-                    word.push(number);
-                    rest = &rest[3..];
-                    continue;
-                }
-                let (named, after) = rest.split_first()?;
-                rest = after;
-                word.push(match named {
-                    b'n' => b'\n',
-                    b'r' => b'\r',
-                    b't' => b'\t',
-                    b'b' => 0x08,
-                    b'a' => 0x07,
-                    other => *other,
-                });
-            }
-            (_, byte) => word.push(*byte),
-        }
-    }
-}
-
 fn shown(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -132,7 +73,7 @@ fn shown(bytes: &[u8]) -> String {
 pub fn of_script(source: &[u8]) -> Result<(Option<Flags>, &[u8]), ReplyError> {
     let Some(split) = split(source) else { return Ok((None, source)) };
     let (line, rest) = split.ok_or(ReplyError::err("Invalid script shebang"))?;
-    let words = words(line).ok_or(ReplyError::err("Invalid engine in script shebang"))?;
+    let words = quoting::split(line).ok().ok_or(ReplyError::err("Invalid engine in script shebang"))?;
     let engine = words.first().ok_or(ReplyError::err("Invalid engine in script shebang"))?;
     if engine != b"#!lua" {
         return Err(ReplyError::text(format!("Unexpected engine in script shebang: {}", shown(engine))));
@@ -166,7 +107,7 @@ pub struct LibraryLine<'a> {
 pub fn of_library(source: &[u8]) -> Result<LibraryLine<'_>, ReplyError> {
     let split = split(source).ok_or(ReplyError::err("Missing library metadata"))?;
     let (line, code) = split.ok_or(ReplyError::err("Invalid library metadata"))?;
-    let words = words(line).filter(|words| !words.is_empty());
+    let words = quoting::split(line).ok().filter(|words| !words.is_empty());
     let words = words.ok_or(ReplyError::err("Invalid library metadata"))?;
     let mut name = None;
     for word in &words[1..] {

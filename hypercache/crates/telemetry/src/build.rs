@@ -182,7 +182,7 @@ fn plan(config: &config::Telemetry, exporting: bool) -> Plan {
 }
 
 /// A recorder with the catalogue's descriptions and buckets.
-fn recorder() -> Result<PrometheusRecorder, TelemetryError> {
+pub(super) fn recorder() -> Result<PrometheusRecorder, TelemetryError> {
     let mut builder = PrometheusBuilder::new();
     let histograms = catalogue::CATALOGUE
         .iter()

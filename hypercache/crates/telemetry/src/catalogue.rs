@@ -8,12 +8,12 @@ mod listing;
 pub mod search;
 
 pub(super) use listing::describe;
-pub use listing::{aliases, markdown};
+pub use listing::markdown;
 
 use crate::buckets::{COUNTS, LAG_SECONDS, LATENCY_SECONDS, POWERS};
 use crate::definition::{CounterDef, GaugeDef, HistogramDef, MetricInfo, catalogue, join};
 
-/// Every metric of the program, including deprecated aliases.
+/// Every metric of the program.
 pub static CATALOGUE: &[MetricInfo] =
     &join::<{ DEFINED.len() + costs::DEFINED.len() + search::DEFINED.len() }>(&[
         DEFINED,
@@ -172,11 +172,11 @@ catalogue! {
     "Writes rejected with OOM; reason is store_limit, node_limit, replica_limit or memory_pressure."
 
     CounterDef CLUSTER_FORWARDED_BATCHES ["peer", "outcome"] Facade
-    "hypercache_cluster_forwarded_batches_total" was "hypercache_cluster_letters_total";
+    "hypercache_cluster_forwarded_batches_total";
     "Batches of client commands forwarded to other nodes; outcome is answered, refused, unreachable (not sent) or lost (no response)."
 
     HistogramDef CLUSTER_FORWARD_DURATION ["peer"] Facade
-    "hypercache_cluster_forward_duration_seconds" was "hypercache_cluster_letter_duration_seconds" buckets &LATENCY_SECONDS;
+    "hypercache_cluster_forward_duration_seconds" buckets &LATENCY_SECONDS;
     "Round-trip time of a batch of commands forwarded to another node."
 
     CounterDef CLUSTER_SPLITS [] Facade "hypercache_cluster_split_commands_total";
@@ -186,14 +186,14 @@ catalogue! {
     "Commands redirected or rejected on the cluster client port; reason is the error code, such as MOVED, CROSSSLOT or CLUSTERDOWN."
 
     CounterDef CLUSTER_REPLICA_READS [] Facade
-    "hypercache_cluster_replica_reads_total" was "hypercache_cluster_copy_reads_total";
+    "hypercache_cluster_replica_reads_total";
     "Reads that this node served from its own replica instead of forwarding them."
 
     CounterDef CLUSTER_FORWARDED_READS ["reason"] Facade "hypercache_cluster_forwarded_reads_total";
     "Reads that this node forwarded to a leader; reason is disabled, no_lease, uncommitted, expiry, removed, order or command."
 
     CounterDef CLUSTER_MESSAGES_DROPPED [] Facade
-    "hypercache_cluster_pubsub_dropped_messages_total" was "hypercache_cluster_messages_dropped_total";
+    "hypercache_cluster_pubsub_dropped_messages_total";
     "Pub/Sub messages not relayed to other nodes because the relay queue was full."
 
     CounterDef REPLICATION_ENTRIES ["direction"] Facade "hypercache_replication_entries_total";
@@ -203,7 +203,7 @@ catalogue! {
     "Replication traffic sent to replicas (sent) or received from leaders (received)."
 
     CounterDef REPLICATION_FULL_SYNCS ["outcome"] Facade
-    "hypercache_replication_full_syncs_total" was "hypercache_replication_copies_total";
+    "hypercache_replication_full_syncs_total";
     "Full syncs of a partition; outcome is sent, repeated (sent again before the replica was in sync), failed (will be retried) or taken (received by this node)."
 
     GaugeDef REPLICATION_REPLICAS ["state"] Facade "hypercache_replication_replicas";
@@ -267,43 +267,43 @@ catalogue! {
     "Refused SYNC and PSYNC requests. A refused replica asks again every second; INFO replication has the reason."
 
     GaugeDef LOG_STATE ["state"] Facade
-    "hypercache_wal_state" was "hypercache_log_state";
+    "hypercache_wal_state";
     "WAL status, 1 for the current state: whole (healthy), failing (writes fail), broken (unsynced data may be lost) or mending (recovering)."
 
     CounterDef LOG_RECORDS [] Facade
-    "hypercache_wal_records_total" was "hypercache_log_records_total";
+    "hypercache_wal_records_total";
     "Records appended to the WAL."
 
     CounterDef LOG_RECORD_BYTES [] Facade
-    "hypercache_wal_record_bytes_total" was "hypercache_log_record_bytes_total";
+    "hypercache_wal_record_bytes_total";
     "Bytes of records appended to the WAL, before compression."
 
     CounterDef LOG_WRITTEN [] Facade
-    "hypercache_wal_written_bytes_total" was "hypercache_log_written_bytes_total";
+    "hypercache_wal_written_bytes_total";
     "Bytes written to WAL files, after compression and including headers."
 
     CounterDef LOG_FRAMES [] Facade
-    "hypercache_wal_frames_total" was "hypercache_log_frames_total";
+    "hypercache_wal_frames_total";
     "Frames written to the WAL; a frame is a group of records compressed together under one header."
 
     CounterDef LOG_WRITES [] Facade
-    "hypercache_wal_writes_total" was "hypercache_log_writes_total";
+    "hypercache_wal_writes_total";
     "Writes to WAL files; each write carries all pending records."
 
     HistogramDef LOG_SYNC_DURATION [] Facade
-    "hypercache_wal_fsync_duration_seconds" was "hypercache_log_sync_duration_seconds" buckets &LATENCY_SECONDS;
+    "hypercache_wal_fsync_duration_seconds" buckets &LATENCY_SECONDS;
     "WAL fsync latency."
 
     HistogramDef LOG_SYNC_RECORDS [] Facade
-    "hypercache_wal_fsync_records" was "hypercache_log_sync_records" buckets &COUNTS;
+    "hypercache_wal_fsync_records" buckets &COUNTS;
     "Records made durable by one WAL fsync (group commit size)."
 
     CounterDef LOG_SYNCS_DELAYED [] Facade
-    "hypercache_wal_fsyncs_delayed_total" was "hypercache_log_syncs_delayed_total";
+    "hypercache_wal_fsyncs_delayed_total";
     "WAL fsyncs that started after a record had waited twice its store's fsync interval."
 
     GaugeDef LOG_SYNC_INTERVAL [] Facade
-    "hypercache_wal_fsync_interval_seconds" was "hypercache_log_sync_interval_seconds";
+    "hypercache_wal_fsync_interval_seconds";
     "Longest fsync interval among the stores that use the WAL; absent if one of them never calls fsync."
 
     CounterDef TLS_HANDSHAKES ["protocol", "result"] Facade "hypercache_tls_handshakes_total";
@@ -313,39 +313,39 @@ catalogue! {
     "Earliest expiry in the node's certificate chain, in Unix time; absent without a certificate."
 
     GaugeDef LOG_UNSYNCED [] Facade
-    "hypercache_wal_unsynced_timestamp_seconds" was "hypercache_log_unsynced_timestamp_seconds";
+    "hypercache_wal_unsynced_timestamp_seconds";
     "Unix time of the oldest WAL record not yet synced to disk; absent if all are synced or a store never calls fsync."
 
     GaugeDef LOG_PENDING [] Facade
-    "hypercache_wal_pending_bytes" was "hypercache_log_pending_bytes";
+    "hypercache_wal_pending_bytes";
     "Bytes of WAL records not yet on disk."
 
     CounterDef LOG_ROTATIONS [] Facade
-    "hypercache_wal_rotations_total" was "hypercache_log_rotations_total";
+    "hypercache_wal_rotations_total";
     "WAL segments created since the node started."
 
     CounterDef LOG_SEGMENTS_REMOVED [] Facade
-    "hypercache_wal_segments_removed_total" was "hypercache_log_segments_removed_total";
+    "hypercache_wal_segments_removed_total";
     "WAL segments deleted because snapshots cover their records."
 
     GaugeDef LOG_SEGMENTS [] Facade
-    "hypercache_wal_segments" was "hypercache_log_segments";
+    "hypercache_wal_segments";
     "WAL segments on disk."
 
     GaugeDef LOG_SIZE [] Facade
-    "hypercache_wal_size_bytes" was "hypercache_log_size_bytes";
+    "hypercache_wal_size_bytes";
     "Size of the WAL on disk."
 
     CounterDef LOG_FAILURES ["operation"] Facade
-    "hypercache_wal_failures_total" was "hypercache_log_failures_total";
+    "hypercache_wal_failures_total";
     "WAL I/O errors; operation is write, sync, rotate or remove."
 
     GaugeDef LOG_CONSECUTIVE_FAILURES [] Facade
-    "hypercache_wal_consecutive_failures" was "hypercache_log_consecutive_failures";
+    "hypercache_wal_consecutive_failures";
     "WAL operations that have failed since the last successful one."
 
     GaugeDef LOG_LAST_SUCCESS [] Facade
-    "hypercache_wal_last_success_timestamp_seconds" was "hypercache_log_last_success_timestamp_seconds";
+    "hypercache_wal_last_success_timestamp_seconds";
     "Unix time of the last successful WAL fsync, or the last write if fsync is off; absent before the first."
 
     HistogramDef SNAPSHOT_DURATION ["store", "outcome"] Facade "hypercache_snapshot_duration_seconds" buckets &LAG_SECONDS;
@@ -412,11 +412,11 @@ catalogue! {
     "WAL records replayed at startup."
 
     GaugeDef RECOVERY_DAMAGES [] Facade
-    "hypercache_recovery_corrupt_regions" was "hypercache_recovery_damages";
+    "hypercache_recovery_corrupt_regions";
     "Corrupt regions of WAL or snapshot files that were skipped at startup."
 
     GaugeDef RECOVERY_CUT [] Facade
-    "hypercache_recovery_truncated_bytes" was "hypercache_recovery_cut_bytes";
+    "hypercache_recovery_truncated_bytes";
     "Bytes truncated from the end of the WAL at startup because a crash interrupted a write."
 
     GaugeDef DISK_FREE [] Facade "hypercache_disk_free_bytes";
@@ -432,11 +432,11 @@ catalogue! {
     "Time commands waited for a contended data lock."
 
     HistogramDef LOG_WAIT [] Meters
-    "hypercache_wal_wait_seconds" was "hypercache_log_wait_seconds" buckets &LATENCY_SECONDS;
+    "hypercache_wal_wait_seconds" buckets &LATENCY_SECONDS;
     "Time a batch's replies waited for the WAL; batches that did not wait are not counted."
 
     HistogramDef REPLICATION_WAIT [] Meters
-    "hypercache_replication_wait_seconds" was "hypercache_copies_wait_seconds" buckets &LATENCY_SECONDS;
+    "hypercache_replication_wait_seconds" buckets &LATENCY_SECONDS;
     "Time a batch's replies waited for replica acknowledgements, after any WAL wait; batches that did not wait are not counted."
 
     HistogramDef REPLY_FLUSH ["proto"] Meters "hypercache_reply_flush_seconds" buckets &LATENCY_SECONDS;
@@ -555,7 +555,7 @@ catalogue! {
     "Cluster members by state; standing is up, draining or down."
 
     GaugeDef GOSSIP_LIVE_NODES [] Facade
-    "hypercache_gossip_live_nodes" was "hypercache_cluster_sighted_nodes";
+    "hypercache_gossip_live_nodes";
     "Nodes that the gossip failure detector considers alive, including this one."
 
     GaugeDef CLUSTER_PARTITIONS ["holder"] Facade "hypercache_cluster_partitions";
@@ -580,7 +580,7 @@ catalogue! {
     "Version of the cluster map on this node; it differs between nodes only while a change propagates."
 
     GaugeDef CLUSTER_LEADS [] Facade
-    "hypercache_cluster_is_raft_leader" was "hypercache_cluster_leads";
+    "hypercache_cluster_is_raft_leader";
     "1 if this node is the Raft leader, otherwise 0."
 
     GaugeDef CLUSTER_CLOCK_OFFSET [] Facade "hypercache_cluster_clock_offset_seconds";

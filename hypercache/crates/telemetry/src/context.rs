@@ -53,11 +53,6 @@ impl TraceContext {
         Some(Self { trace_id, span_id, sampled: flags & 1 == 1, remote: true, state })
     }
 
-    /// The `traceparent` header that propagates this context.
-    pub fn to_traceparent(&self) -> String {
-        format!("00-{:032x}-{:016x}-{:02x}", self.trace_id, self.span_id, u8::from(self.sampled))
-    }
-
     /// Runs `work` in this context, so that its log lines carry the trace and span IDs.
     pub fn scope<T>(&self, work: impl FnOnce() -> T) -> T {
         let _attached = Context::current().with_remote_span_context(self.span_context()).attach();
@@ -109,13 +104,12 @@ mod tests {
     const GOOD: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
     #[test]
-    fn a_valid_traceparent_round_trips() {
+    fn a_valid_traceparent_is_read() {
         let context = TraceContext::parse(GOOD, Some("vendor=1,ot=th:8")).unwrap();
         assert_eq!(context.trace_id, 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736);
         assert_eq!(context.span_id, 0x00f0_67aa_0ba9_02b7);
         assert!(context.sampled);
         assert_eq!(context.state.as_deref(), Some("vendor=1,ot=th:8"));
-        assert_eq!(context.to_traceparent(), GOOD);
         assert_eq!(context.span_context().trace_state().header(), "vendor=1,ot=th:8");
     }
 

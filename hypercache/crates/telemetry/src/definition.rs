@@ -23,8 +23,6 @@ pub enum Source {
     Process,
     /// Listed by its owner at each scrape, through a `Collector`.
     Collected,
-    /// A deprecated name of the metric with this name; `page` repeats that metric's samples under it.
-    AliasOf(&'static str),
 }
 
 /// An entry of the catalogue.
@@ -43,23 +41,10 @@ pub struct MetricInfo {
 }
 
 impl MetricInfo {
-    /// The name that replaces this one, if this one is deprecated.
-    pub const fn replacement(&self) -> Option<&'static str> {
-        match self.source {
-            Source::AliasOf(name) => Some(name),
-            _ => None,
-        }
-    }
-
     fn key(&self, values: &[&str]) -> Key {
         let labels =
             self.labels.iter().zip(values).map(|(name, value)| Label::new(*name, (*value).to_owned()));
         Key::from_parts(self.name, labels.collect::<Vec<_>>())
-    }
-
-    /// The catalogue entry for a deprecated name of this metric.
-    pub(super) const fn alias(self, name: &'static str, help: &'static str) -> Self {
-        Self { name, help, source: Source::AliasOf(self.name), ..self }
     }
 }
 
@@ -94,12 +79,9 @@ metric_type!(GaugeDef, Gauge, register_gauge);
 metric_type!(HistogramDef, Histogram, register_histogram);
 
 /// Declares metrics as statics and lists them all in `DEFINED`, so that none can be left out of it.
-///
-/// `was "old_name"` keeps a renamed metric's old name as a deprecated alias with its own catalogue entry.
 macro_rules! catalogue {
     ($(
-        $kind:ident $ident:ident [ $($label:literal),* ] $source:ident $name:literal $(was $old:literal)?
-        $(buckets $buckets:expr)?;
+        $kind:ident $ident:ident [ $($label:literal),* ] $source:ident $name:literal $(buckets $buckets:expr)?;
         $help:literal
     )*) => {
         $(
@@ -114,10 +96,7 @@ macro_rules! catalogue {
                     buckets: catalogue!(@buckets $($buckets)?),
                 });
         )*
-        pub(super) const DEFINED: &[$crate::definition::MetricInfo] = &[$(
-            $ident.info(),
-            $($ident.info().alias($old, concat!("Deprecated: use ", $name, ". ", $help)),)?
-        )*];
+        pub(super) const DEFINED: &[$crate::definition::MetricInfo] = &[$($ident.info()),*];
     };
     (@buckets) => { &[] };
     (@buckets $buckets:expr) => { $buckets };

@@ -18,7 +18,7 @@ pub(super) struct Exemplar {
 }
 
 /// At most one exemplar per bucket.
-pub(super) type Bucketed = [Option<Exemplar>; LATENCY_BUCKETS];
+type Bucketed = [Option<Exemplar>; LATENCY_BUCKETS];
 
 /// A store, the index of a command, and whether it failed.
 type Series = (Arc<str>, usize, bool);
@@ -38,8 +38,9 @@ impl Exemplars {
         buckets[latency_bucket(exemplar.ns)] = Some(exemplar);
     }
 
-    pub(super) fn of(&self, store: &Arc<str>, command: usize, failed: bool) -> Option<Bucketed> {
-        self.series.lock().get(&(Arc::clone(store), command, failed)).map(|buckets| **buckets)
+    /// The exemplars of a series by bucket, or an empty list.
+    pub(super) fn of(&self, store: &Arc<str>, command: usize, failed: bool) -> Vec<Option<Exemplar>> {
+        self.series.lock().get(&(Arc::clone(store), command, failed)).map_or_else(Vec::new, |it| it.to_vec())
     }
 
     /// Removes the exemplars of all other stores.
@@ -60,11 +61,11 @@ mod tests {
         for (ns, span) in [(900, 1), (1500, 2), (950, 3)] {
             exemplars.note((&store, 7, false), exemplar(ns, span));
         }
-        let found = exemplars.of(&store, 7, false).unwrap();
+        let found = exemplars.of(&store, 7, false);
         let spans: Vec<_> = found.iter().flatten().map(|exemplar| exemplar.ids.span_id).collect();
         assert_eq!((spans, found[0].unwrap().ns), (vec![3, 2], 950));
-        assert!(exemplars.of(&store, 7, true).is_none());
+        assert!(exemplars.of(&store, 7, true).is_empty());
         exemplars.retain_stores(&["other".into()]);
-        assert!(exemplars.of(&store, 7, false).is_none());
+        assert!(exemplars.of(&store, 7, false).is_empty());
     }
 }

@@ -2,15 +2,12 @@
 //! items, which are counted.
 
 mod client;
-mod connector;
-mod exposition;
 mod grpc;
 mod http;
 mod logs;
 mod metrics;
 mod queue;
 mod report;
-mod request;
 mod response;
 mod settings;
 
@@ -24,11 +21,11 @@ use opentelemetry::InstrumentationScope;
 use opentelemetry_sdk::Resource;
 pub(super) use queue::ExportQueue;
 
+use crate::Telemetry;
 use crate::emitter::Emitter;
 use crate::error::TelemetryError;
 use crate::own::OwnMeters;
 use crate::writer::LogWriter;
-use crate::{Format, Telemetry};
 
 /// The queues of the signals that are exported.
 pub(super) struct Exports {
@@ -67,8 +64,7 @@ impl Exports {
         std::thread::Builder::new().name("hc-metrics".to_owned()).spawn(move || {
             loop {
                 let asked = stopped.recv_timeout(interval);
-                let page = telemetry.render_as(Format::OpenMetrics);
-                for chunk in metrics::convert(&page, started, SystemTime::now()) {
+                for chunk in metrics::convert(&telemetry.page().families, started, SystemTime::now()) {
                     queue.push_metrics(chunk);
                 }
                 if asked != Err(RecvTimeoutError::Timeout) {

@@ -70,7 +70,7 @@ pub use meters::{BatchSample, CommandSample, ExpiryMode, Meters, Proto};
 use metrics_exporter_prometheus::PrometheusHandle;
 pub use operation::Operation;
 pub use own::Reason;
-pub use page::{Collector, Format, Histogram};
+pub use page::{Collector, Format, Histogram, Label, Page};
 use parking_lot::{Mutex, RwLock};
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
@@ -85,7 +85,6 @@ use crate::events::telemetry::LogLevelChanged;
 use crate::exemplars::Exemplars;
 use crate::export::{ExportQueue, Exports};
 use crate::own::OwnMeters;
-use crate::page::Page;
 use crate::process::ProcessStats;
 use crate::recent::Recent;
 use crate::slow_traces::SlowTraces;
@@ -224,11 +223,20 @@ impl Telemetry {
 
     /// The metrics page in Prometheus's text format 0.0.4.
     pub fn render(&self) -> String {
-        self.render_as(Format::Text)
+        self.render_as(Format::Text, &|_| {})
     }
 
-    pub fn render_as(&self, format: Format) -> String {
+    /// The metrics page, after `filter` has removed what its reader may not see.
+    pub fn render_as(&self, format: Format, filter: &dyn Fn(&mut Page)) -> String {
         let began = Instant::now();
+        let mut page = self.page();
+        filter(&mut page);
+        let text = page.text(format);
+        self.inner.own.render.record(began.elapsed().as_secs_f64());
+        text
+    }
+
+    fn page(&self) -> Page {
         let (inner, mut yielder) = (&self.inner, Yielder::begin());
         inner.emitter.measure(|| inner.sources.read().iter().for_each(|source| source()));
         inner.own.command_queue.set(inner.inbox.waiting() as f64);
@@ -239,14 +247,12 @@ impl Telemetry {
         yielder.step();
         let exported = inner.exporter.render();
         yielder.step();
-        let mut page = Page::after(&exported, &stores, format);
+        let mut page = Page::of_exporter(&exported, &stores);
         page.meters(&inner.meters, &inner.exemplars);
         inner.collected.read().iter().for_each(|source| source(&mut Collector(&mut page)));
         page.process(&ProcessStats::read());
-        let (text, series) = page.finish();
-        inner.own.series.set(series as f64);
-        inner.own.render.record(began.elapsed().as_secs_f64());
-        text
+        inner.own.series.set(page.stored_series() as f64);
+        page
     }
 
     /// Sets the log filter, in `tracing`'s syntax: a level, or `target=level` terms. An invalid filter changes nothing.

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_protocol::named_enum;
 
 use crate::{duration, message};
@@ -319,7 +320,7 @@ pub(super) struct Clock {
 
 impl Clock {
     fn write(&mut self, out: &mut Vec<u8>, time: SystemTime) {
-        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = since_epoch(time);
         if self.second != Some(since.as_secs()) {
             self.second = Some(since.as_secs());
             self.text = humantime::format_rfc3339_seconds(UNIX_EPOCH + since).to_string().replace('Z', ".");

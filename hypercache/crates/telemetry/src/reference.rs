@@ -31,7 +31,7 @@ mod tests {
     #[test]
     fn every_metric_and_operation_is_listed_once() {
         let text = markdown();
-        for metric in catalogue::CATALOGUE.iter().filter(|metric| metric.replacement().is_none()) {
+        for metric in catalogue::CATALOGUE {
             assert_eq!(text.matches(&format!("\n| `{}` |", metric.name)).count(), 1, "{}", metric.name);
         }
         for operation in OPERATIONS {

@@ -105,58 +105,26 @@ impl Kind {
     }
 }
 
-/// What is wrong with content that is not text.
-pub(crate) fn binary(bytes: &[u8]) -> Option<String> {
-    let has_zero = bytes.contains(&0);
-    if !has_zero && str::from_utf8(bytes).is_ok() {
-        return None;
-    }
-    Some(match bytes {
-        [1..=0x7F, 0, 1..=0x7F, 0, ..] | [0, 1..=0x7F, 0, 1..=0x7F, ..] if binary_kind(bytes).is_none() => {
-            "is UTF-16 without a byte order mark; save it as UTF-8".to_owned()
-        }
-        _ => match name_binary(bytes, "a text file") {
-            None if has_zero => "is not a text file; save it as UTF-8".to_owned(),
-            named => named?,
-        },
-    })
-}
-
 /// Says what a binary file is instead of the `wanted` kind, if that is recognizable.
 pub(crate) fn name_binary(bytes: &[u8], wanted: &str) -> Option<String> {
-    Some(match binary_kind(bytes)? {
-        Binary::Compressed(program) => format!("is compressed with {program}; decompress it first"),
-        Binary::Der => {
-            format!(
-                "is a certificate or a key in DER or PKCS #12 format, not {wanted}; openssl converts it to PEM"
-            )
-        }
-        Binary::Other(name) => format!("is {name}, not {wanted}"),
-    })
-}
-
-enum Binary {
-    Compressed(&'static str),
-    Der,
-    Other(&'static str),
-}
-
-fn binary_kind(bytes: &[u8]) -> Option<Binary> {
-    use Binary::{Compressed, Der, Other};
+    let other = |name: &str| format!("is {name}, not {wanted}");
+    let compressed = |program: &str| format!("is compressed with {program}; decompress it first");
     Some(match bytes {
-        _ if bytes.starts_with(b"REDIS0") || bytes.starts_with(b"VALKEY0") => Other("an RDB file"),
-        _ if bytes.starts_with(b"HCBAK\n") => Other("a HyperCache backup"),
+        _ if bytes.starts_with(b"REDIS0") || bytes.starts_with(b"VALKEY0") => other("an RDB file"),
+        _ if bytes.starts_with(b"HCBAK\n") => other("a HyperCache backup"),
         _ if bytes.starts_with(b"HCLOG\n") || bytes.starts_with(b"HCSNP\n") => {
-            Other("a HyperCache data file")
+            other("a HyperCache data file")
         }
-        [0x1F, 0x8B, ..] => Compressed("gzip"),
-        [0x28, 0xB5, 0x2F, 0xFD, ..] => Compressed("zstd"),
-        [0xFD, b'7', b'z', b'X', b'Z', ..] => Compressed("xz"),
-        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => Compressed("bzip2"),
-        [b'P', b'K', 3, 4, ..] => Other("a ZIP archive or an office document"),
-        _ if bytes.get(257..262) == Some(b"ustar") => Other("a tar archive"),
-        [0x30, 0x81 | 0x82, ..] | [0x30, _, 2, 1, 0 | 1, ..] => Der,
-        [b'*', b'0'..=b'9', ..] => Other("an append-only file (AOF)"),
+        [0x1F, 0x8B, ..] => compressed("gzip"),
+        [0x28, 0xB5, 0x2F, 0xFD, ..] => compressed("zstd"),
+        [0xFD, b'7', b'z', b'X', b'Z', ..] => compressed("xz"),
+        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => compressed("bzip2"),
+        [b'P', b'K', 3, 4, ..] => other("a ZIP archive or an office document"),
+        _ if bytes.get(257..262) == Some(b"ustar") => other("a tar archive"),
+        [0x30, 0x81 | 0x82, ..] | [0x30, _, 2, 1, 0 | 1, ..] => {
+            other("a certificate or a key in DER or PKCS #12 format") + "; openssl converts it to PEM"
+        }
+        [b'*', b'0'..=b'9', ..] => other("an append-only file (AOF)"),
         _ => return None,
     })
 }

@@ -23,17 +23,23 @@ fn variants(text: &str) -> Vec<NamedTempFile> {
 
 #[test]
 fn every_encoding_and_line_end_gives_the_same_lines() {
-    let expected = ["# caf\u{e9}", "", "port 1"];
-    for file in variants("# caf\u{e9}\n\nport 1\n") {
-        assert_eq!(Vec::from_iter(read(file.path(), 100).unwrap().lines()), expected);
-        assert_eq!(Vec::from_iter(open(file.path()).unwrap().lines().map(Result::unwrap)), expected);
+    let text = "# caf\u{e9}\n\nport 1\n";
+    let files = variants(text);
+    for file in &files {
+        assert_eq!(read(file.path(), 100).unwrap(), text);
+    }
+    // The lines of a stream end in LF or CRLF.
+    for file in &files[..8] {
+        assert!(open(file.path()).unwrap().lines().map(Result::unwrap).eq(text.lines()));
     }
 }
 
 #[test]
-fn a_stray_cr_is_no_line_end_and_an_appended_line_changes_nothing() {
-    for (text, lines) in [("user a >pw\r on\n", 1), ("# a\rport 1\rappended 1\n", 3)] {
-        assert_eq!(read(file(text).path(), 100).unwrap().lines().count(), lines, "{text}");
+fn line_ends_may_be_mixed_and_other_bytes_are_unchanged() {
+    assert_eq!(read(file("a\rb\r\n\nc\r\r\n").path(), 100).unwrap(), "a\nb\n\nc\n\n");
+    for text in [&b"user a ~\xff*\n"[..], "# \u{fffd}\n".as_bytes()] {
+        assert_eq!(read_bytes(file(text).path(), 100).unwrap(), text);
+        assert_eq!(read_bytes(file([b"\xef\xbb\xbf", text].concat()).path(), 100).unwrap(), text);
     }
 }
 
@@ -47,7 +53,6 @@ fn a_node_and_a_client_read_the_same_password() {
             }
         }
     }
-    assert_eq!(secret(file("a\0b\0").path(), "password").as_deref(), Ok("a\0b\0"));
 }
 
 #[test]
@@ -64,19 +69,19 @@ fn every_reader_names_a_file_that_is_not_text() {
         (&b"REDIS0011\xfa\x09redis-ver"[..], "an RDB file"),
         (b"\x1f\x8b\x08\0", "gzip"),
         (b"\x30\x82\x01\x0a", "DER"),
-        (b"a\0b\0\n\0", "without a byte order mark"),
-        (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
+        (b"a\0b\0", "UTF-16 with a byte order mark"),
+        (b"\xff\xfe\0\0a\0\0\0", "not a text file"),
         (b"\x7fELF\0\xff", "not a text file"),
+        (b"\xff\xfea\0\0\xd8b\0", "not valid UTF-16"),
+        (b"\xff\xfea\0b", "not valid UTF-16"),
+        (b"\np\xe4ss", "not valid UTF-8 (line 2)"),
     ] {
         let file = file(content);
         let path = file.path();
-        for error in
-            [read(path, 100).err(), open(path).err(), secret(path, "").err(), client_password(path).err()]
-        {
+        for error in [read(path, 100).err(), secret(path, "").err(), client_password(path).err()] {
             assert!(error.is_some_and(|error| error.contains(name)), "{name}");
         }
     }
-    assert!(read(file(b"\xff\xfea\0\0\xd8b\0").path(), 100).unwrap_err().contains("not valid UTF-16"));
     assert!(read(&std::env::temp_dir(), 100).unwrap_err().contains("directory"));
 }
 

@@ -7,7 +7,6 @@ use std::sync::{Arc, OnceLock};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use hyper::Uri;
 use hypercache_config::text;
 use hypercache_tls::client::Credentials;
 
@@ -144,74 +143,9 @@ fn reachable(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, address.port())
 }
 
-/// A validated `http://` or `https://` URL.
-#[derive(Debug)]
-pub(super) struct Target {
-    pub(super) is_encrypted: bool,
-    /// The value of the `Host` header.
-    pub(super) authority: String,
-    /// A name or an IP address, without brackets.
-    pub(super) host: String,
-    pub(super) port: u16,
-    /// The path and the query.
-    pub(super) path: String,
-}
-
-impl Target {
-    pub(super) fn parse(url: &str) -> Option<Self> {
-        let uri: Uri = url.parse().ok()?;
-        let (is_encrypted, default_port) = match uri.scheme_str()? {
-            "http" => (false, 80),
-            "https" => (true, 443),
-            _ => return None,
-        };
-        let (authority, host) = (uri.authority()?.as_str(), uri.host()?);
-        if host.is_empty() || authority.contains('@') {
-            return None;
-        }
-        // `Uri` reports an invalid port as a missing one.
-        let port = if authority == host { default_port } else { uri.port_u16()? };
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        Some(Self {
-            is_encrypted,
-            authority: authority.to_owned(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port,
-            path: format!("{}{query}", uri.path()),
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn urls_are_parsed() {
-        let target = Target::parse("http://127.0.0.1:9080/health/ready").unwrap();
-        assert_eq!((&*target.host, target.port, &*target.path), ("127.0.0.1", 9080, "/health/ready"));
-        let target = Target::parse("http://[::1]:9080").unwrap();
-        assert_eq!(
-            (&*target.authority, &*target.host, target.port, &*target.path),
-            ("[::1]:9080", "::1", 9080, "/")
-        );
-        assert_eq!(Target::parse("http://node/x").unwrap().port, 80);
-        assert_eq!(Target::parse("http://[::1]/x").unwrap().port, 80);
-        let target = Target::parse("https://node/x").unwrap();
-        assert_eq!((target.is_encrypted, target.port), (true, 443));
-        for url in [
-            "ftp://a:1/",
-            "127.0.0.1:9080",
-            "http://",
-            "http://:80/",
-            "http://a:x/",
-            "http://a:65536/",
-            "http://u@a/",
-            "http://a/ b",
-        ] {
-            assert!(Target::parse(url).is_none(), "{url}");
-        }
-    }
 
     #[test]
     fn a_listener_on_every_address_is_reached_by_loopback() {

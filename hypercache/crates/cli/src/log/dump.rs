@@ -17,7 +17,7 @@ use hypercache_persistence::log::read::{Item, Reader};
 use hypercache_persistence::log::{Sequence, segment};
 use hypercache_persistence::record::{Request, Requests};
 use hypercache_persistence::survey::find_manifest;
-use hypercache_protocol::resp::quoted::quote;
+use hypercache_protocol::quoting::quote;
 use serde_json::{Value, json};
 
 use crate::log::{Selection, time};

@@ -1,11 +1,9 @@
 //! Removes the key text that a user may not see from log lines and metrics. It works on their final form, so it also
 //! covers the lines of a node that runs an older version.
 
-use std::borrow::Cow;
-
 use hypercache_security::acl::Selector;
 use hypercache_store::prefixes::OTHER;
-use hypercache_telemetry::{ShownKey, Telemetry};
+use hypercache_telemetry::{Label, Page, ShownKey, Telemetry};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};
 
@@ -53,23 +51,23 @@ impl Viewer {
         }
     }
 
-    /// A metrics page without the series that the user may not see. A user with no access to keys at all is a scraper,
-    /// for which only `telemetry.log.keys` limits the labels.
-    pub fn metrics(&self, page: String, telemetry: &Telemetry) -> String {
+    /// Removes the series that the user may not see. A user with no access to keys at all is a scraper, for which only
+    /// `telemetry.log.keys` limits the labels.
+    pub fn filter_metrics(&self, page: &mut Page, telemetry: &Telemetry) {
         let example = telemetry.commands().shown_key(Some(b"a:b"));
         let is_scraper = || self.user.account.selectors().iter().all(Selector::is_keyless);
         if example == ShownKey::Nothing || self.sees_all_keys() || is_scraper() {
-            return page;
+            return;
         }
         let are_hashed = matches!(example, ShownKey::Hash(_));
-        let lines =
-            page.split_inclusive('\n').filter(|it| it.starts_with('#') || self.sees_series(it, are_hashed));
-        lines.map(without_diagnosis).collect()
+        page.retain(&|labels| {
+            hide_diagnosis(labels);
+            self.sees_series(labels, are_hashed)
+        });
     }
 
     /// If keys `are_hashed`, a label that is only a hash reveals nothing.
-    fn sees_series(&self, line: &str, are_hashed: bool) -> bool {
-        let labels = labels(line);
+    fn sees_series(&self, labels: &[Label], are_hashed: bool) -> bool {
         let store = labels.iter().find(|(name, _)| *name == "store").map_or("", |(_, store)| store);
         labels.iter().all(|(name, text)| match *name {
             _ if are_hashed && is_hash(text) => true,
@@ -100,31 +98,9 @@ fn is_hash(text: &str) -> bool {
     text.len() == HASH_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
-/// Hides the texts of a finding's series, which can name the patterns of any store. Quotes in a label's value are
-/// escaped, so no value can imitate the names.
-fn without_diagnosis(line: &str) -> Cow<'_, str> {
-    match (line.split_once("\",headline=\""), line.rsplit_once("\",incident=\"")) {
-        (Some((start, _)), Some((_, end))) => {
-            format!(r#"{start}",headline="{HIDDEN}",actor="{HIDDEN}",remedy="{HIDDEN}",incident="{end}"#)
-                .into()
-        }
-        _ => line.into(),
+/// Hides the texts of a finding's series, which can name the patterns of any store.
+fn hide_diagnosis(labels: &mut [Label]) {
+    for (_, text) in labels.iter_mut().filter(|(name, _)| matches!(*name, "headline" | "actor" | "remedy")) {
+        HIDDEN.clone_into(text);
     }
-}
-
-/// The names and unescaped values of a sample's labels.
-fn labels(line: &str) -> Vec<(&str, String)> {
-    let (mut labels, mut rest) = (Vec::new(), line.trim_start_matches(|it| !matches!(it, '{' | ' ')));
-    while let Some((name, quoted)) = rest.strip_prefix(['{', ',']).and_then(|it| it.split_once("=\"")) {
-        let (mut value, mut characters) = (String::new(), quoted.chars());
-        while let Some(character) = characters.next().filter(|it| *it != '"') {
-            match character {
-                '\\' => value.extend(characters.next().map(|it| if it == 'n' { '\n' } else { it })),
-                _ => value.push(character),
-            }
-        }
-        labels.push((name, value));
-        rest = characters.as_str();
-    }
-    labels
 }

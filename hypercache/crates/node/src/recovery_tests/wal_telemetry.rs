@@ -14,13 +14,13 @@ fn every_failure_is_counted_and_logging_backs_off() {
     let (fixture, console) = Fixture::logging();
     let telemetry = fixture.node.telemetry.clone();
     let observer = WalTelemetry::new(telemetry.clone());
-    assert!(telemetry.render().contains("hypercache_log_failures_total{operation=\"remove\"} 0\n"));
+    assert!(telemetry.render().contains("hypercache_wal_failures_total{operation=\"remove\"} 0\n"));
     for consecutive in 1..=5 {
         observer.failed(&fault(consecutive, false));
     }
     observer.failed(&fault(6, true));
     observer.recovered();
-    assert!(telemetry.render().contains("hypercache_log_failures_total{operation=\"write\"} 6\n"));
+    assert!(telemetry.render().contains("hypercache_wal_failures_total{operation=\"write\"} 6\n"));
     drop(fixture);
     let text = console.text();
     let lines: Vec<serde_json::Value> =
@@ -51,9 +51,9 @@ fn each_sync_is_measured_and_a_slow_one_is_logged() {
     observer.synced(200, SLOW_SYNC);
     let page = telemetry.render();
     for line in [
-        "hypercache_log_sync_duration_seconds_bucket{le=\"0.005\"} 1\n",
-        "hypercache_log_sync_duration_seconds_count 2\n",
-        "hypercache_log_sync_records_sum 203\n",
+        "hypercache_wal_fsync_duration_seconds_bucket{le=\"0.005\"} 1\n",
+        "hypercache_wal_fsync_duration_seconds_count 2\n",
+        "hypercache_wal_fsync_records_sum 203\n",
         "hypercache_operation_duration_seconds_count{operation=\"log.sync\",outcome=\"ok\"} 2\n",
     ] {
         assert!(page.contains(line), "{line}{page}");

@@ -5,7 +5,6 @@
 
 pub mod args;
 pub mod frame;
-pub mod quoted;
 pub mod reply;
 pub mod request;
 pub mod written;

@@ -70,13 +70,6 @@ impl ReplyWriter {
         self.len() >= self.bytes_max
     }
 
-    /// Returns whether output was dropped, and resets the flag. If so, the reply is incomplete and the caller
-    /// must discard it.
-    #[inline]
-    pub fn take_cut(&mut self) -> bool {
-        self.cut.take().is_some()
-    }
-
     /// The current protocol version.
     pub fn protocol(&self) -> Protocol {
         self.protocol
@@ -491,16 +484,19 @@ mod tests {
         reply.limit(10);
         reply.array(3);
         reply.bulk("longer than ten bytes");
-        assert!(!reply.take_cut());
+        assert!(!reply.is_cut());
         let written = reply.len();
         let mut apart = ReplyWriter::new(Protocol::Resp2);
         apart.limit(0);
         apart.bulk("x");
         reply.bulk("y");
         assert_eq!(reply.len(), written);
-        assert!(reply.take_cut() && !reply.take_cut());
+        assert_eq!(
+            [reply.end_guard(written), reply.end_guard(written)].map(|end| end.is_err()),
+            [true, false]
+        );
         reply.append(&apart);
-        assert!(reply.take_cut());
+        assert!(reply.is_cut());
     }
 
     #[test]

@@ -15,6 +15,7 @@ use memchr::memchr;
 use thiserror::Error;
 
 use crate::number::decimal;
+use crate::quoting;
 use crate::resp::args::{Args, Span};
 use crate::resp::request::ahead::Queue;
 
@@ -259,7 +260,12 @@ impl Parser {
         self.inline.clear();
         self.spans.clear();
         self.from_inline = true;
-        split_line(line, &mut self.inline, &mut self.spans)?;
+        let mut words = line.trim_ascii_start();
+        while !words.is_empty() {
+            let from = self.inline.len();
+            words = quoting::take_word(words, &mut self.inline).map_err(|_| ProtocolError::Quotes)?;
+            self.spans.push(Span::new(from, self.inline.len() - from));
+        }
         Ok(Some(end + 1))
     }
 }
@@ -321,91 +327,6 @@ fn long_header(data: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
         return Ok(None);
     }
     Ok(Some((decimal(&data[1..end]), end + 2)))
-}
-
-/// Splits an inline command at whitespace, with Redis's quoting rules: double quotes support escape
-/// sequences, single quotes only `\'`.
-fn split_line(line: &[u8], data: &mut Vec<u8>, spans: &mut Vec<Span>) -> Result<(), ProtocolError> {
-    let mut at = 0;
-    loop {
-        while line.get(at).is_some_and(u8::is_ascii_whitespace) {
-            at += 1;
-        }
-        if at >= line.len() {
-            return Ok(());
-        }
-        let from = data.len();
-        at = split_word(line, at, data)?;
-        spans.push(Span::new(from, data.len() - from));
-    }
-}
-
-/// Unquotes the word at `at` into `data` and returns its end offset.
-fn split_word(line: &[u8], mut at: usize, data: &mut Vec<u8>) -> Result<usize, ProtocolError> {
-    while let Some(&byte) = line.get(at) {
-        match byte {
-            byte if byte.is_ascii_whitespace() => break,
-            b'"' => at = double_quoted(line, at + 1, data)?,
-            b'\'' => at = single_quoted(line, at + 1, data)?,
-            byte => {
-                data.push(byte);
-                at += 1;
-                continue;
-            }
-        }
-        // A closing quote ends its word.
-        return match line.get(at) {
-            Some(next) if !next.is_ascii_whitespace() => Err(ProtocolError::Quotes),
-            _ => Ok(at),
-        };
-    }
-    Ok(at)
-}
-
-fn double_quoted(line: &[u8], mut at: usize, data: &mut Vec<u8>) -> Result<usize, ProtocolError> {
-    loop {
-        match line.get(at..).unwrap_or_default() {
-            [b'"', ..] => return Ok(at + 1),
-            [b'\\', b'x', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
-                let digit = |byte: u8| char::from(byte).to_digit(16).unwrap_or(0) as u8;
-                data.push(digit(*high) << 4 | digit(*low));
-                at += 4;
-            }
-            [b'\\', escaped, ..] => {
-                data.push(match escaped {
-                    b'n' => b'\n',
-                    b'r' => b'\r',
-                    b't' => b'\t',
-                    b'b' => 8,
-                    b'a' => 7,
-                    other => *other,
-                });
-                at += 2;
-            }
-            [byte, ..] => {
-                data.push(*byte);
-                at += 1;
-            }
-            [] => return Err(ProtocolError::Quotes),
-        }
-    }
-}
-
-fn single_quoted(line: &[u8], mut at: usize, data: &mut Vec<u8>) -> Result<usize, ProtocolError> {
-    loop {
-        match line.get(at..).unwrap_or_default() {
-            [b'\'', ..] => return Ok(at + 1),
-            [b'\\', b'\'', ..] => {
-                data.push(b'\'');
-                at += 2;
-            }
-            [byte, ..] => {
-                data.push(*byte);
-                at += 1;
-            }
-            [] => return Err(ProtocolError::Quotes),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -139,7 +139,7 @@ fn an_unbounded_return_value_is_an_error() {
     reply.limit(200);
     let args = OwnedArgs::new([&b"EVAL"[..], b"local t = {'x'} t[2], t[3] = t, t return t", b"0"]);
     let outcome = scripting.run(&mut scripting.enter().unwrap(), C::Eval, args.view(), &mut Echo, &mut reply);
-    assert_eq!((outcome, reply.take_cut()), (Err(REPLY_TOO_LONG), false));
+    assert_eq!((outcome, reply.is_cut()), (Err(REPLY_TOO_LONG), false));
 }
 
 #[test]

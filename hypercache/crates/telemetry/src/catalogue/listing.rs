@@ -19,25 +19,17 @@ pub(crate) fn describe(recorder: &dyn metrics::Recorder) {
 
 /// The tables of metrics for `docs/reference/telemetry.md`, one for each type, as Markdown.
 pub fn markdown() -> String {
-    let mut current = Vec::from_iter(CATALOGUE.iter().filter(|metric| metric.replacement().is_none()));
-    current.sort_by_key(|metric| metric.name);
+    let mut sorted = CATALOGUE.to_vec();
+    sorted.sort_by_key(|metric| metric.name);
     let mut text = String::new();
     for (kind, title) in
         [(Kind::Counter, "Counters"), (Kind::Gauge, "Gauges"), (Kind::Histogram, "Histograms")]
     {
         text.extend(["\n### ", title, "\n\n| Metric | Labels | Description |\n| --- | --- | --- |\n"]);
-        for MetricInfo { name, help, labels, .. } in current.iter().filter(|metric| metric.kind == kind) {
+        for MetricInfo { name, help, labels, .. } in sorted.iter().filter(|metric| metric.kind == kind) {
             let labels = labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
-            let old_names = aliases().filter(|(_, replacement)| replacement == name);
-            let formerly = String::from_iter(old_names.map(|(old, _)| format!(" Formerly `{}`.", old.name)));
-            writeln!(text, "| `{name}` | {labels} | {help}{formerly} |")
-                .expect("writing to a String cannot fail");
+            writeln!(text, "| `{name}` | {labels} | {help} |").expect("writing to a String cannot fail");
         }
     }
     text
-}
-
-/// Each deprecated alias, with the name that replaces it.
-pub fn aliases() -> impl Iterator<Item = (&'static MetricInfo, &'static str)> {
-    CATALOGUE.iter().filter_map(|metric| Some((metric, metric.replacement()?)))
 }

@@ -1,4 +1,4 @@
-//! The naming rules for metrics and their deprecated aliases.
+//! The naming rules for metrics.
 
 use std::collections::HashSet;
 
@@ -80,8 +80,7 @@ fn names_are_unique_and_well_formed() {
         assert!(seen.insert(name), "{name} is declared twice");
         assert!(name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_'), "{name}");
         let unit = name.rsplit('_').next().unwrap();
-        let current = metric.replacement().unwrap_or(name);
-        assert!(UNITS.contains(&unit) || COUNTED.contains(&current), "{name} has no unit");
+        assert!(UNITS.contains(&unit) || COUNTED.contains(&name), "{name} has no unit");
         assert_eq!(metric.kind == Kind::Counter, name.ends_with("_total"), "{name}: _total is for counters");
         assert!(metric.help.ends_with('.'), "{name}: help is a sentence");
         assert_eq!(metric.kind == Kind::Histogram, !metric.buckets.is_empty(), "{name}: buckets");
@@ -96,9 +95,5 @@ fn names_are_unique_and_well_formed() {
 fn the_table_has_a_line_for_each_metric() {
     let text = markdown();
     let rows = text.lines().filter(|line| line.starts_with("| `")).count();
-    assert_eq!(rows + aliases().count(), CATALOGUE.len());
-    for (alias, replacement) in aliases() {
-        let row = text.lines().find(|line| line.starts_with(&format!("| `{replacement}` |"))).unwrap();
-        assert!(row.contains(&format!("Formerly `{}`.", alias.name)), "{row}");
-    }
+    assert_eq!(rows, CATALOGUE.len());
 }

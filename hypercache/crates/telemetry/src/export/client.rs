@@ -1,7 +1,7 @@
 //! Exports one batch, with retries.
 //!
-//! Spans and logs over HTTP use the `opentelemetry-otlp` exporters. That crate cannot serve the other cases: its gRPC
-//! exporters do not return partial success, and its metric exporter accepts only data that the SDK aggregated.
+//! Spans and logs use the `opentelemetry-otlp` exporters. Metrics cannot, because that crate's metric exporter accepts
+//! only data that the SDK aggregated.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -11,9 +11,12 @@ use hypercache_config::otlp::Signal;
 use hypercache_system::background::Yielder;
 use opentelemetry::InstrumentationScope;
 use opentelemetry_otlp::{
-    Compression, LogExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig,
+    Compression, LogExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
 };
-use opentelemetry_proto::tonic::logs::v1::LogRecord;
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::metrics::v1::{Metric, ResourceMetrics, ScopeMetrics};
+use opentelemetry_proto::tonic::resource::v1 as otlp;
+use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::logs::{LogBatch, LogExporter as _};
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
@@ -23,22 +26,21 @@ use tokio::time::Instant;
 use crate::export::grpc::GrpcTransport;
 use crate::export::http::HttpTransport;
 use crate::export::logs::LogConverter;
-use crate::export::request::Request;
 use crate::export::response::{Failure, PartialSuccess};
 use crate::export::settings::Settings;
 
-/// The items of one request. A queue fills only the field that its signal and protocol use.
+/// The items of one request. A queue fills only the field of its signal.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub(super) encoded: Vec<Vec<u8>>,
     pub(super) spans: Vec<SpanData>,
     pub(super) lines: Vec<Vec<u8>>,
+    pub(super) metrics: Vec<Metric>,
 }
 
 enum Exporter {
-    HttpSpans(SpanExporter, Arc<HttpTransport>),
-    HttpLogs(LogExporter, Arc<HttpTransport>),
-    Encoded(Transport),
+    Spans(SpanExporter),
+    Logs(LogExporter, LogConverter),
+    Metrics(otlp::Resource),
 }
 
 enum Transport {
@@ -49,9 +51,8 @@ enum Transport {
 /// Sends one signal to its receiver.
 pub(super) struct Client {
     exporter: Exporter,
-    empty: Request,
+    transport: Transport,
     scope: InstrumentationScope,
-    logs: LogConverter,
     timeout: Duration,
 }
 
@@ -62,63 +63,81 @@ impl Client {
         resource: &Resource,
         scope: &InstrumentationScope,
     ) -> Result<Self, Box<dyn Error>> {
-        let http = settings.is_http.then(|| HttpTransport::new(settings).map(Arc::new)).transpose()?;
-        let exporter = match (http, settings.signal) {
-            (None, _) => Exporter::Encoded(Transport::Grpc(Box::new(GrpcTransport::new(settings)?))),
-            (Some(http), Signal::Metrics) => Exporter::Encoded(Transport::Http(http)),
-            (Some(http), Signal::Traces) => {
-                let mut exporter = configure(SpanExporter::builder().with_http(), settings, &http).build()?;
+        let transport = if settings.is_http {
+            Transport::Http(Arc::new(HttpTransport::new(settings)?))
+        } else {
+            Transport::Grpc(Box::new(GrpcTransport::new(settings)?))
+        };
+        let exporter = match settings.signal {
+            Signal::Traces => {
+                let builder = SpanExporter::builder();
+                let mut exporter = match &transport {
+                    Transport::Grpc(grpc) => over_grpc(builder.with_tonic(), settings, grpc).build(),
+                    Transport::Http(http) => over_http(builder.with_http(), settings, http).build(),
+                }?;
                 exporter.set_resource(resource);
-                Exporter::HttpSpans(exporter, http)
+                Exporter::Spans(exporter)
             }
-            (Some(http), Signal::Logs) => {
-                let mut exporter = configure(LogExporter::builder().with_http(), settings, &http).build()?;
+            Signal::Logs => {
+                let builder = LogExporter::builder();
+                let mut exporter = match &transport {
+                    Transport::Grpc(grpc) => over_grpc(builder.with_tonic(), settings, grpc).build(),
+                    Transport::Http(http) => over_http(builder.with_http(), settings, http).build(),
+                }?;
                 exporter.set_resource(resource);
-                Exporter::HttpLogs(exporter, http)
+                Exporter::Logs(exporter, LogConverter::new())
+            }
+            Signal::Metrics => {
+                let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
+                Exporter::Metrics(otlp::Resource { attributes, ..Default::default() })
             }
         };
-        let empty = Request::new(resource, scope);
-        Ok(Self {
-            exporter,
-            empty,
-            scope: scope.clone(),
-            logs: LogConverter::new(),
-            timeout: settings.timeout,
-        })
+        Ok(Self { exporter, transport, scope: scope.clone(), timeout: settings.timeout })
     }
 
     /// Exports a batch. The timeout covers all attempts, and an error describes the last one.
-    pub(super) async fn export(&mut self, batch: Batch) -> Result<PartialSuccess, String> {
+    pub(super) async fn export(&self, batch: Batch) -> Result<PartialSuccess, String> {
         let until = Instant::now() + self.timeout;
         let sent = tokio::time::timeout_at(until, self.send(batch, until)).await;
         sent.map_err(|_| "the export timed out")?.map_err(|failure| failure.message)
     }
 
-    async fn send(&mut self, batch: Batch, until: Instant) -> Result<PartialSuccess, Failure> {
-        let Batch { mut encoded, spans, lines } = batch;
-        let mut yielder = Yielder::begin();
-        let records = lines.into_iter().inspect(|_| yielder.step()).map(|line| self.logs.record(&line));
-        match &mut self.exporter {
-            Exporter::HttpSpans(exporter, http) => http.outcome(exporter.export(spans).await),
-            Exporter::HttpLogs(exporter, http) => {
-                let records: Vec<_> = records.collect();
-                let scoped: Vec<_> = records.iter().map(|record| (record, &self.scope)).collect();
-                http.outcome(exporter.export(LogBatch::new(&scoped)).await)
-            }
-            Exporter::Encoded(transport) => {
-                encoded.extend(records.map(|record| LogRecord::from(&record).encode_to_vec()));
-                let items = Arc::new(encoded);
-                let result = transport.send(self.empty.with(&items), until).await;
+    async fn send(&self, batch: Batch, until: Instant) -> Result<PartialSuccess, Failure> {
+        let exported = match &self.exporter {
+            Exporter::Spans(exporter) => exporter.export(batch.spans).await,
+            Exporter::Logs(exporter, converter) => {
                 let mut yielder = Yielder::begin();
-                Arc::into_inner(items).into_iter().flatten().for_each(|_| yielder.step());
-                result
+                let lines = batch.lines.into_iter().inspect(|_| yielder.step());
+                let records: Vec<_> = lines.map(|line| converter.record(&line)).collect();
+                let scoped: Vec<_> = records.iter().map(|record| (record, &self.scope)).collect();
+                exporter.export(LogBatch::new(&scoped)).await
             }
+            Exporter::Metrics(resource) => {
+                let scope = Some((&self.scope, None).into());
+                let scope_metrics =
+                    vec![ScopeMetrics { scope, metrics: batch.metrics, ..Default::default() }];
+                let all =
+                    ResourceMetrics { resource: Some(resource.clone()), scope_metrics, ..Default::default() };
+                let request = ExportMetricsServiceRequest { resource_metrics: vec![all] };
+                return self.transport.send_metrics(&request, until).await;
+            }
+        };
+        // The exporters return neither partial success nor the receiver's message. Only HTTP lets us see the response.
+        if let Transport::Http(http) = &self.transport
+            && let Some(result) = http.take_latest()
+        {
+            return result;
         }
+        exported.map(|()| PartialSuccess::default()).map_err(Failure::from)
     }
 }
 
 impl Transport {
-    async fn send(&mut self, request: Request, until: Instant) -> Result<PartialSuccess, Failure> {
+    async fn send_metrics(
+        &self,
+        request: &ExportMetricsServiceRequest,
+        until: Instant,
+    ) -> Result<PartialSuccess, Failure> {
         let mut retries = 0;
         loop {
             let result = match self {
@@ -134,7 +153,19 @@ impl Transport {
     }
 }
 
-fn configure<B: WithExportConfig + WithHttpConfig>(
+fn over_grpc<B: WithExportConfig + WithTonicConfig>(
+    builder: B,
+    settings: &Settings,
+    grpc: &GrpcTransport,
+) -> B {
+    let builder = builder
+        .with_timeout(settings.timeout)
+        .with_channel(grpc.channel.clone())
+        .with_metadata(grpc.headers.clone());
+    if settings.gzip { builder.with_compression(Compression::Gzip) } else { builder }
+}
+
+fn over_http<B: WithExportConfig + WithHttpConfig>(
     builder: B,
     settings: &Settings,
     http: &Arc<HttpTransport>,

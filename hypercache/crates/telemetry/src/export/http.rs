@@ -3,25 +3,17 @@
 use std::error::Error;
 use std::fmt;
 use std::io::Write;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use flate2::write::GzEncoder;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper::header::HeaderValue;
-use hyper::{HeaderMap, Request, Uri, header};
+use http_body_util::{BodyExt, Collected, Limited};
+use hyper::{HeaderMap, Request, header};
 use hypercache_system::background::Yielder;
-use hypercache_tls::client::Credentials;
-use hypercache_tls::http;
-use hypercache_tls::http::Connection;
+use hypercache_tls::http::Client;
 use opentelemetry_http::{HttpClient, HttpError};
-use opentelemetry_sdk::error::OTelSdkResult;
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::net::TcpStream;
-use tokio_rustls::rustls::ClientConfig;
 
 use crate::export::response::{Failure, PartialSuccess, Response};
 use crate::export::settings::Settings;
@@ -31,15 +23,12 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// The bytes to compress between two yields.
 const GZIP_STEP_BYTES: usize = 4096;
 
-/// One keep-alive connection, opened on first use. It carries one export at a time.
+/// It carries one export at a time.
 pub(super) struct HttpTransport {
-    host: String,
-    port: u16,
-    path: Uri,
+    client: tokio::sync::Mutex<Client>,
+    url: String,
     headers: HeaderMap,
     gzip: bool,
-    tls: Option<Arc<ClientConfig>>,
-    idle: Mutex<Option<Connection>>,
     /// The result of the latest attempt by an `opentelemetry-otlp` exporter.
     latest: Mutex<Option<Result<PartialSuccess, Failure>>>,
 }
@@ -47,30 +36,17 @@ pub(super) struct HttpTransport {
 impl fmt::Debug for HttpTransport {
     /// Omits the headers, which may hold credentials.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpTransport").field("host", &self.host).finish_non_exhaustive()
+        f.debug_struct("HttpTransport").field("url", &self.url).finish_non_exhaustive()
     }
 }
 
 impl HttpTransport {
     pub(super) fn new(settings: &Settings) -> Result<Self, Box<dyn Error>> {
-        let url: Uri = settings.url.parse()?;
-        let authority = url.authority().ok_or("the URL has no host")?;
-        let credentials = Credentials {
-            ca_cert_files: settings.ca_cert_file.iter().cloned().collect(),
-            identity: settings.identity.clone(),
-            any_name: false,
-        };
-        let tls = (url.scheme_str() == Some("https")).then(|| credentials.client()).transpose()?;
-        let mut headers = settings.headers.clone();
-        headers.entry(header::HOST).or_insert(HeaderValue::from_str(authority.as_str())?);
         Ok(Self {
-            host: authority.host().trim_matches(['[', ']']).to_owned(),
-            port: authority.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 }),
-            path: url.path().parse()?,
-            headers,
+            client: Client::new(&settings.url, &settings.credentials)?.into(),
+            url: settings.url.clone(),
+            headers: settings.headers.clone(),
             gzip: settings.gzip,
-            tls,
-            idle: Mutex::default(),
             latest: Mutex::default(),
         })
     }
@@ -81,17 +57,12 @@ impl HttpTransport {
         interpret(&self.exchange(request).await)
     }
 
-    /// Adds what an `opentelemetry-otlp` exporter leaves out of its result: partial success and the cause of a failure.
-    pub(super) fn outcome(&self, exported: OTelSdkResult) -> Result<PartialSuccess, Failure> {
-        self.latest.lock().take().unwrap_or_else(|| {
-            exported
-                .map(|()| PartialSuccess::default())
-                .map_err(|error| Failure::permanent(error.to_string()))
-        })
+    pub(super) fn take_latest(&self) -> Option<Result<PartialSuccess, Failure>> {
+        self.latest.lock().take()
     }
 
     fn request(&self, mut body: Vec<u8>) -> Result<Request<Bytes>, HttpError> {
-        let mut request = Request::post(&self.path)
+        let mut request = Request::post(&self.url)
             .header(header::CONTENT_TYPE, PROTOBUF)
             .header(header::USER_AGENT, concat!("hypercache/", env!("CARGO_PKG_VERSION")));
         if self.gzip {
@@ -108,22 +79,12 @@ impl HttpTransport {
     }
 
     async fn exchange(&self, mut request: Request<Bytes>) -> Result<hyper::Response<Bytes>, HttpError> {
-        *request.uri_mut() = self.path.clone();
         request.headers_mut().extend(self.headers.clone());
-        let idle = self.idle.lock().take();
-        let mut connection = http::reuse_or(idle, self.connect()).await?;
-        let (head, body) = connection.send_request(request.map(Full::new)).await?.into_parts();
+        let (head, body) = self.client.lock().await.send(request).await?.into_parts();
         // Once the status has arrived, an unreadable body must not cause a retry, which would duplicate the items.
-        let Ok(body) = Limited::new(body, RESPONSE_BYTES_MAX).collect().await else {
-            return Ok(hyper::Response::from_parts(head, Bytes::from_static(b"unreadable response body")));
-        };
-        *self.idle.lock() = Some(connection);
-        Ok(hyper::Response::from_parts(head, body.to_bytes()))
-    }
-
-    async fn connect(&self) -> Result<Connection, HttpError> {
-        let socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
-        Ok(http::open(socket, &self.host, self.tls.clone(), &http1::Builder::new()).await?)
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_or(Bytes::from_static(b"unreadable response body"), Collected::to_bytes);
+        Ok(hyper::Response::from_parts(head, body))
     }
 }
 
@@ -137,10 +98,7 @@ impl HttpClient for HttpTransport {
 }
 
 fn interpret(response: &Result<hyper::Response<Bytes>, HttpError>) -> Result<PartialSuccess, Failure> {
-    let response = response.as_ref().map_err(|error| {
-        let chain = || error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
-        Failure::transient(hypercache_tls::tls_cause(&**error).unwrap_or_else(chain))
-    })?;
+    let response = response.as_ref().map_err(|error| Failure::transient(error.to_string()))?;
     let (status, body) = (response.status(), &response.body()[..]);
     if status.is_success() {
         let warning =

@@ -19,13 +19,11 @@ use crate::error::TelemetryError;
 use crate::export::client::{Batch, Client};
 use crate::export::metrics::Chunk;
 use crate::export::report::{Pending, Reporter};
-use crate::export::request;
 use crate::export::settings::Settings;
 use crate::message::limited;
 use crate::own::{OwnMeters, Reason, Stage};
 
 enum Outgoing {
-    EncodedSpan(Vec<u8>, Reason),
     Span(Box<SpanData>, Reason),
     Line(Vec<u8>),
     Metrics(Chunk),
@@ -51,7 +49,6 @@ fn truncate_texts(span: &mut SpanData) {
 /// The sending side. It never blocks: an item that does not fit is dropped and counted.
 pub(crate) struct ExportQueue {
     signal: Signal,
-    is_http: bool,
     sender: mpsc::Sender<Outgoing>,
     /// This many items make a batch `complete`.
     batch: usize,
@@ -100,17 +97,13 @@ impl ExportQueue {
             done.try_send(()).ok();
         })?;
         let (stop, own) = (Mutex::new(Some(stop)), own.clone());
-        Ok(Some(Arc::new(Self { signal, is_http: to.is_http, sender, batch, complete, stop, finished, own })))
+        Ok(Some(Arc::new(Self { signal, sender, batch, complete, stop, finished, own })))
     }
 
     pub(crate) fn push(&self, mut span: SpanData, reason: Reason) {
         self.offer(1, Some(reason), || {
             truncate_texts(&mut span);
-            if self.is_http {
-                Outgoing::Span(Box::new(span), reason)
-            } else {
-                Outgoing::EncodedSpan(request::encode(span), reason)
-            }
+            Outgoing::Span(Box::new(span), reason)
         });
     }
 
@@ -119,7 +112,7 @@ impl ExportQueue {
     }
 
     pub(super) fn push_metrics(&self, chunk: Chunk) {
-        self.offer(chunk.points, None, || Outgoing::Metrics(chunk));
+        self.offer(chunk.points as u64, None, || Outgoing::Metrics(chunk));
     }
 
     fn offer(&self, items: u64, reason: Option<Reason>, make: impl FnOnce() -> Outgoing) {
@@ -246,22 +239,18 @@ impl Task {
         let (mut batch, mut reasons, mut points) = (Batch::default(), Vec::new(), 0);
         for outgoing in queued {
             match outgoing {
-                Outgoing::EncodedSpan(span, reason) => {
-                    batch.encoded.push(span);
-                    reasons.push(reason);
-                }
                 Outgoing::Span(span, reason) => {
                     batch.spans.push(*span);
                     reasons.push(reason);
                 }
                 Outgoing::Line(line) => batch.lines.push(line),
                 Outgoing::Metrics(chunk) => {
-                    batch.encoded.extend(chunk.metrics);
+                    batch.metrics.extend(chunk.metrics);
                     points += chunk.points;
                 }
             }
         }
-        let items = points + (reasons.len() + batch.lines.len()) as u64;
+        let items = (points + reasons.len() + batch.lines.len()) as u64;
         (batch, Pending { own: self.own.clone(), signal: self.settings.signal, items, reasons, stage })
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hypercache_protocol::backoff::Backoff;
+use opentelemetry_sdk::error::OTelSdkError;
 use prost::Message;
 
 /// Attempts after the first.
@@ -33,6 +34,16 @@ pub(super) struct Failure {
     pub(super) message: String,
     /// The minimum delay before a retry; `None` if the request must not be retried.
     pub(super) retry_after: Option<Duration>,
+}
+
+impl From<OTelSdkError> for Failure {
+    /// The exporter has made its own retries.
+    fn from(error: OTelSdkError) -> Self {
+        Self::permanent(match error {
+            OTelSdkError::InternalFailure(message) => message,
+            other => other.to_string(),
+        })
+    }
 }
 
 impl Failure {

@@ -7,6 +7,7 @@ use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 use hypercache_config as config;
 use hypercache_config::otlp::{Destination, Signal};
+use hypercache_tls::client::Credentials;
 use percent_encoding::percent_decode_str;
 
 /// Metric requests that may wait. Each is a single queue item.
@@ -19,9 +20,7 @@ pub(super) struct Settings {
     pub(super) is_http: bool,
     pub(super) headers: HeaderMap,
     pub(super) gzip: bool,
-    pub(super) ca_cert_file: Option<PathBuf>,
-    /// The client's certificate and key files.
-    pub(super) identity: Option<(PathBuf, PathBuf)>,
+    pub(super) credentials: Credentials,
     pub(super) timeout: Duration,
     pub(super) queue: usize,
     pub(super) batch: usize,
@@ -30,9 +29,6 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn new(config: &config::Telemetry, signal: Signal, to: &Destination) -> Result<Self, String> {
-        if !to.url.contains("://") {
-            return Err("the URL has no scheme; expected a URL such as http://localhost:4317".into());
-        }
         let gzip = match variable(signal, "COMPRESSION") {
             Some((_, value)) if value.eq_ignore_ascii_case("gzip") => true,
             Some((name, value)) if !value.eq_ignore_ascii_case("none") => {
@@ -62,16 +58,19 @@ impl Settings {
             Signal::Metrics => (METRIC_REQUESTS_MAX, 1, config.otlp.metrics_interval),
             Signal::Traces | Signal::Logs => (tracing.queue, tracing.batch, tracing.flush_interval),
         };
+        let ca_cert_file =
+            overridden("CERTIFICATE").map(PathBuf::from).or_else(|| tracing.ca_cert_file.clone());
         Ok(Self {
             signal,
             url: to.url.clone(),
             is_http: to.is_http,
             headers,
             gzip,
-            ca_cert_file: overridden("CERTIFICATE")
-                .map(PathBuf::from)
-                .or_else(|| tracing.ca_cert_file.clone()),
-            identity,
+            credentials: Credentials {
+                ca_cert_files: Vec::from_iter(ca_cert_file),
+                identity,
+                any_name: false,
+            },
             timeout: timeout_ms.map_or(tracing.timeout, |ms| Duration::from_millis(ms.into())),
             queue,
             batch,

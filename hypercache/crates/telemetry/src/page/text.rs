@@ -1,0 +1,140 @@
+//! Writes a page in Prometheus's text format or as OpenMetrics.
+
+use std::fmt::{self, Write};
+
+use hypercache_protocol::epoch::since_epoch;
+use hypercache_system::background::Yielder;
+
+use crate::definition::MetricInfo;
+use crate::exemplars::Exemplar;
+use crate::page::{Family, Histogram, Label, Page, Series, Value};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// Prometheus's text format 0.0.4.
+    Text,
+    /// OpenMetrics 1.0, which supports exemplars
+    /// (<https://github.com/prometheus/OpenMetrics/blob/main/specification/OpenMetrics.md>).
+    OpenMetrics,
+}
+
+impl Page {
+    pub(crate) fn text(&self, format: Format) -> String {
+        let mut out = String::new();
+        self.write(&mut out, format).expect("writing to a String cannot fail");
+        out
+    }
+
+    fn write(&self, out: &mut String, format: Format) -> fmt::Result {
+        let is_open = format == Format::OpenMetrics;
+        let mut yielder = Yielder::begin();
+        for Family { info: MetricInfo { name, help, kind, .. }, series } in &self.families {
+            let family = name.strip_suffix("_total").filter(|_| is_open).unwrap_or(name);
+            writeln!(out, "# HELP {family} {help}\n# TYPE {family} {}", kind.as_str())?;
+            for Series { labels, value } in series {
+                let labels = joined(labels);
+                match value {
+                    Value::Number(number) => writeln!(out, "{name}{} {number}", braced(&labels))?,
+                    Value::Histogram(histogram) => write_histogram(out, name, &labels, histogram, is_open)?,
+                }
+                yielder.step();
+            }
+        }
+        if is_open { out.write_str("# EOF\n") } else { Ok(()) }
+    }
+}
+
+fn write_histogram(out: &mut String, name: &str, labels: &str, of: &Histogram, is_open: bool) -> fmt::Result {
+    let comma = if labels.is_empty() { "" } else { "," };
+    let mut count = 0;
+    for (bucket, samples) in of.counts.iter().enumerate() {
+        count += samples;
+        let bound = match of.bounds.get(bucket) {
+            Some(bound) if is_open => canonical(*bound),
+            Some(bound) => bound.to_string(),
+            None => "+Inf".to_owned(),
+        };
+        write!(out, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {count}")?;
+        if is_open && let Some(Some(exemplar)) = of.exemplars.get(bucket) {
+            write_exemplar(out, exemplar)?;
+        }
+        out.push('\n');
+    }
+    let labels = braced(labels);
+    writeln!(out, "{name}_sum{labels} {}\n{name}_count{labels} {count}", of.sum)
+}
+
+fn write_exemplar(out: &mut String, Exemplar { ids, ns, at }: &Exemplar) -> fmt::Result {
+    let at = since_epoch(*at);
+    write!(out, " # {{trace_id=\"{:032x}\",span_id=\"{:016x}\"}}", ids.trace_id, ids.span_id)?;
+    write!(out, " {} {}.{:03}", *ns as f64 / 1e9, at.as_secs(), at.subsec_millis())
+}
+
+fn joined(labels: &[Label]) -> String {
+    let pair = |(name, value): &Label| {
+        format!("{name}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
+    };
+    Vec::from_iter(labels.iter().map(pair)).join(",")
+}
+
+fn braced(labels: &str) -> String {
+    if labels.is_empty() { String::new() } else { format!("{{{labels}}}") }
+}
+
+/// A bucket bound as OpenMetrics requires it.
+fn canonical(number: f64) -> String {
+    let text = format!("{number:?}");
+    match text.split_once("e-") {
+        Some((digits, exponent)) => format!("{digits}e-{exponent:0>2}"),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+    use crate::catalogue::{COMMAND_DURATION, PROCESS_CPU};
+    use crate::spans::Ids;
+
+    #[test]
+    fn both_formats_follow_their_specifications() {
+        let mut page = Page::of_exporter("", &[]);
+        page.metric(MetricInfo { name: "a_total", help: "Of a_total.", ..PROCESS_CPU.info() }, [([], 4.0)]);
+        let buckets = &[0.000_002, 1.0];
+        let info = MetricInfo { name: "b", help: "B.", labels: &["x"], buckets, ..COMMAND_DURATION.info() };
+        let at = UNIX_EPOCH + Duration::from_millis(1_790_000_000_042);
+        let exemplar = Exemplar { ids: Ids { trace_id: 255, span_id: 16 }, ns: 1_500_000, at };
+        let exemplars = vec![None, Some(exemplar), None];
+        page.family(info);
+        page.add(&["y"], Value::Histogram(Histogram { exemplars, ..Histogram::of(info, &[1, 2, 4], 9.5) }));
+        let text = r#"# HELP a_total Of a_total.
+# TYPE a_total counter
+a_total 4
+# HELP b B.
+# TYPE b histogram
+b_bucket{x="y",le="0.000002"} 1
+b_bucket{x="y",le="1"} 3
+b_bucket{x="y",le="+Inf"} 7
+b_sum{x="y"} 9.5
+b_count{x="y"} 7
+"#;
+        assert_eq!(page.text(Format::Text), text);
+        let open = r#"# HELP a Of a_total.
+# TYPE a counter
+a_total 4
+# HELP b B.
+# TYPE b histogram
+b_bucket{x="y",le="2e-06"} 1
+b_bucket{x="y",le="1.0"} 3 # {trace_id="000000000000000000000000000000ff",span_id="0000000000000010"} 0.0015 1790000000.042
+b_bucket{x="y",le="+Inf"} 7
+b_sum{x="y"} 9.5
+b_count{x="y"} 7
+# EOF
+"#;
+        assert_eq!(page.text(Format::OpenMetrics), open);
+        let bounds = [0.0, 0.000_025, 0.0001, 0.005, 1023.0].map(canonical);
+        assert_eq!(bounds, ["0.0", "2.5e-05", "0.0001", "0.005", "1023.0"]);
+    }
+}
