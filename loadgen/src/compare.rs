@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use hypercache_protocol::table::{self, Align};
 use hypercache_text_file::Kind;
 use serde::Deserialize;
 
@@ -99,42 +100,39 @@ fn compare(before: &Run, after: &Run) -> Result<(String, f64), std::fmt::Error> 
 }
 
 fn section(text: &mut String, name: &str, before: &Section, after: &Section) -> std::fmt::Result {
-    writeln!(text, "{name:<24}{:>14}{:>14}{:>10}", "before", "after", "change")?;
-    row(text, "requests/s", before.rate_reached, after.rate_reached)?;
-    for (name, before, after) in
-        [("requests", before.requests, after.requests), ("errors", before.errors, after.errors)]
-    {
-        row(text, name, before as f64, after as f64)?;
-    }
+    let mut rows = vec![
+        [name, "before", "after", "change"].map(str::to_owned).into(),
+        row("requests/s", before.rate_reached, after.rate_reached),
+        row("requests", before.requests as f64, after.requests as f64),
+        row("errors", before.errors as f64, after.errors as f64),
+    ];
     if let (Some(before), Some(after)) = (before.hit_ratio, after.hit_ratio) {
-        row(text, "hit ratio, %", before * 100.0, after * 100.0)?;
+        rows.push(row("hit ratio, %", before * 100.0, after * 100.0));
     }
-    latencies(text, "all", &before.latency_us, &after.latency_us)?;
+    rows.extend(latencies("all", &before.latency_us, &after.latency_us));
     for (name, operation) in &before.operations {
         if let Some(same) = after.operations.get(name) {
-            latencies(text, name, &operation.latency_us, &same.latency_us)?;
+            rows.extend(latencies(name, &operation.latency_us, &same.latency_us));
         }
     }
-    writeln!(text)
+    let columns = [Align::Left, Align::Right, Align::Right, Align::Right];
+    writeln!(text, "{}\n", table::lines(&columns, &rows).join("\n"))
 }
 
-fn latencies(text: &mut String, name: &str, before: &Latency, after: &Latency) -> std::fmt::Result {
+fn latencies(name: &str, before: &Latency, after: &Latency) -> impl Iterator<Item = Vec<String>> {
     let quantiles = |of: &Latency| [of.p50, of.p90, of.p99, of.p99_9, of.max];
     let both = quantiles(before).into_iter().zip(quantiles(after));
-    for (quantile, (before, after)) in ["p50", "p90", "p99", "p99.9", "max"].into_iter().zip(both) {
-        row(text, &format!("{name} {quantile}, ms"), before / 1e3, after / 1e3)?;
-    }
-    Ok(())
+    let named = ["p50", "p90", "p99", "p99.9", "max"].into_iter().zip(both);
+    named.map(move |(quantile, (before, after))| {
+        row(&format!("{name} {quantile}, ms"), before / 1e3, after / 1e3)
+    })
 }
 
-fn row(text: &mut String, name: &str, before: f64, after: f64) -> std::fmt::Result {
+fn row(name: &str, before: f64, after: f64) -> Vec<String> {
     let digits =
         if before.max(after) >= 1000.0 || (before.fract() == 0.0 && after.fract() == 0.0) { 0 } else { 3 };
-    write!(text, "{name:<24}{before:>14.digits$}{after:>14.digits$}")?;
-    match change(before, after) {
-        Some(change) => writeln!(text, "{change:>+8.1} %"),
-        None => writeln!(text),
-    }
+    let change = change(before, after).map(|change| format!("{change:+.1} %")).unwrap_or_default();
+    vec![name.to_owned(), format!("{before:.digits$}"), format!("{after:.digits$}"), change]
 }
 
 /// The relative change in percent, or `None` if `before` is 0.
@@ -163,7 +161,10 @@ mod tests {
         assert!((regression - 25.0).abs() < 1e-9, "{regression}");
         let line = |name: &str| text.lines().find(|line| line.starts_with(name)).unwrap().to_owned();
         assert!(line("requests/s").ends_with("-10.0 %"), "{text}");
-        assert!(line("GET p99, ms").ends_with("0.400         0.500   +25.0 %"), "{text}");
+        assert!(
+            line("GET p99, ms").split_whitespace().skip(3).eq(["0.400", "0.500", "+25.0", "%"]),
+            "{text}"
+        );
         assert!(!text.contains("different settings"));
         let (_, regression) = compare(&run(900.0, 500.0), &run(1000.0, 400.0)).unwrap();
         assert!(regression.abs() < 1e-9, "{regression}");

@@ -16,9 +16,10 @@ mod worker;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
+use hypercache_protocol::epoch::since_epoch;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::sync::watch;
@@ -40,8 +41,8 @@ const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the workload until the duration ends or `interrupted` becomes true, then checks the history.
 pub async fn run(args: &HistoryArgs, mut interrupted: watch::Receiver<bool>) -> anyhow::Result<Analysis> {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH)?;
-    let began_unix_ms = u64::try_from(since_epoch.as_millis())?;
+    let now = since_epoch(SystemTime::now());
+    let began_unix_ms = u64::try_from(now.as_millis())?;
     let common = Arc::new(Common {
         targets: args.target.clone(),
         options: ClientOptions { store: args.store.clone(), ..ClientOptions::default() },

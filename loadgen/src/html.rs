@@ -2,23 +2,21 @@
 
 use std::fmt::Write;
 
+use hypercache_protocol::chart::{Axis, STYLE as CHART_STYLE, escape};
 use indicatif::HumanCount;
 
-use crate::chart::{Chart, Line, escape};
-use crate::report::{OperationReport, Quantiles, Report, Section};
+use crate::chart::Chart;
+use crate::report::{Quantiles, Report, Section};
 use crate::timeline::Point;
 
 const STYLE: &str = "\
-:root { color-scheme: light dark; --ink: #1c1e21; --paper: #fff; --faint: #d7dade; --l0: #0072b2; --l1: #d55e00; --l2: #009e73; --l3: #cc79a7; --l4: #8a6d00; --l5: #56b4e9 }
-@media (prefers-color-scheme: dark) { :root { --ink: #e6e7e9; --paper: #16181b; --faint: #3a3e44; --l0: #4fa3d9; --l4: #f0e442 } }
-body { font: 15px/1.5 system-ui, sans-serif; color: var(--ink); background: var(--paper); max-width: 64rem; margin: 2rem auto; padding: 0 1rem }
+:root { color-scheme: light dark; --ink: #1c1e21; --paper: #fff; --dim: #59636e; --grid: #d7dade }
+@media (prefers-color-scheme: dark) { :root { --ink: #e6e7e9; --paper: #16181b; --dim: #9198a1; --grid: #3a3e44 } }
+body { font: 15px/1.5 system-ui, sans-serif; color: var(--ink); background: var(--paper); max-width: 72rem; margin: 2rem auto; padding: 0 1rem }
 table { border-collapse: collapse; font-variant-numeric: tabular-nums; margin: 1rem 0; display: block; overflow-x: auto }
-th, td { padding: .2rem .7rem; text-align: right; border-bottom: 1px solid var(--faint) } th:first-child, td:first-child { text-align: left }
-figure { margin: 1.2rem 0 } figcaption { font-weight: 600 } figcaption span { font-weight: 400; margin-left: .8rem }
-figcaption span::before { content: ''; display: inline-block; width: .8rem; height: 3px; margin-right: .3rem; vertical-align: middle; background: currentColor }
-svg { width: 100%; height: auto; font-size: 11px } svg text { fill: currentColor } .grid { stroke: var(--faint) } .hit { fill: transparent } .hit:hover { fill: var(--faint); fill-opacity: .4 }
-.line { fill: none; stroke-width: 1.8; stroke: currentColor } .l0 { color: var(--l0) } .l1 { color: var(--l1) } .l2 { color: var(--l2) } .l3 { color: var(--l3) } .l4 { color: var(--l4) } .l5 { color: var(--l5) }
-.missed { color: var(--l1); font-weight: 600 }";
+th, td { padding: .2rem .7rem; text-align: right; border-bottom: 1px solid var(--grid) } th:first-child, td:first-child { text-align: left }
+.hit { fill: transparent } .hit:hover { fill: var(--grid); fill-opacity: .4 } .line { pointer-events: none }
+.missed { color: #d55e00; font-weight: 600 }";
 
 /// The latency chart shows this many of the most frequent operations.
 const LINES_MAX: usize = 5;
@@ -35,7 +33,7 @@ fn write(page: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(
         page,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>{title} at {targets}</title>\n<style>{STYLE}</style></head><body>\n<h1>{title}</h1>"
+         <title>{title} at {targets}</title>\n<style>{CHART_STYLE}{STYLE}</style></head><body>\n<h1>{title}</h1>"
     )?;
     writeln!(
         page,
@@ -75,76 +73,53 @@ fn section(page: &mut String, section: &Section) -> std::fmt::Result {
     for example in section.verified.iter().flat_map(|verified| &verified.examples) {
         writeln!(page, "<p class=\"missed\">{}</p>", escape(example))?;
     }
-    charts(section).iter().for_each(|chart| page.push_str(&chart.render()));
+    writeln!(page, "<div class=\"charts\">{}{}</div>", over_time(section), by_percentile(section))?;
     table(page, section)
 }
 
-fn charts(section: &Section) -> Vec<Chart> {
-    let line = |name: &str, of: fn(&Point) -> f64| Line {
-        name: name.to_owned(),
-        points: section.timeline.iter().map(|point| (point.at_seconds, of(point))).collect(),
-    };
-    let chart = |title: &str, lines, logarithmic, format_y| Chart {
-        title: title.to_owned(),
-        lines,
-        x_labels: None,
-        logarithmic,
-        format_y,
-    };
+fn over_time(section: &Section) -> String {
+    let line = |name, of: fn(&Point) -> f64| (name, section.timeline.iter().map(of).collect());
     let mut rates = vec![line("completed", Point::rate)];
     if section.timeline.iter().any(|point| point.asked > 0) {
         rates.push(line("target", |point| point.asked as f64));
     }
+    let latencies =
+        vec![line("p50", |it| it.p50_us), line("p99", |it| it.p99_us), line("max", |it| it.max_us)];
     let mut charts = vec![
-        chart("Requests per second", rates, false, count),
-        chart(
-            "Latency over time",
-            vec![
-                line("p50", |point| point.p50_us),
-                line("p99", |point| point.p99_us),
-                line("max", |point| point.max_us),
-            ],
-            true,
-            time,
-        ),
+        Chart { title: "Requests per second", lines: rates, logarithmic: false, format_y: count },
+        Chart { title: "Latency over time", lines: latencies, logarithmic: true, format_y: time },
     ];
     if section.errors > 0 {
-        let errors = line("errors", |point| point.errors as f64);
-        charts.push(chart("Errors", vec![errors], false, count));
+        let lines = vec![line("errors", |point| point.errors as f64)];
+        charts.push(Chart { title: "Errors", lines, logarithmic: false, format_y: count });
     }
-    let mut operations: Vec<(&&str, &OperationReport)> = section.operations.iter().collect();
-    operations.sort_by_key(|(_, operation)| std::cmp::Reverse(operation.requests));
-    let distribution = |(name, operation): (&&str, &OperationReport)| Line {
-        name: (*name).to_owned(),
-        points: (0_u32..).map(f64::from).zip(quantiles(&operation.latency_us)).collect(),
-    };
-    charts.push(Chart {
-        title: "Latency by percentile".to_owned(),
-        lines: operations.into_iter().take(LINES_MAX).map(distribution).collect(),
-        x_labels: Some(&QUANTILES),
-        logarithmic: true,
-        format_y: time,
-    });
-    charts
+    let seconds = |at: f64| format!("{} s", count(at));
+    let places = Vec::from_iter(section.timeline.iter().map(|it| (it.at_seconds, seconds(it.at_seconds))));
+    let across = Axis::up_to(places.last().map_or(0.0, |(at, _)| *at), 1.0, &seconds);
+    charts.iter().map(|chart| chart.render(&across, &places)).collect()
 }
 
-const QUANTILES: [&str; 7] = ["p50", "p90", "p95", "p99", "p99.9", "p99.99", "max"];
-
-const fn quantiles(latency: &Quantiles) -> [f64; 7] {
-    let Quantiles { p50, p90, p95, p99, p99_9, p99_99, max, .. } = *latency;
-    [p50, p90, p95, p99, p99_9, p99_99, max]
+fn by_percentile(section: &Section) -> String {
+    let mut operations = Vec::from_iter(&section.operations);
+    operations.sort_by_key(|(_, operation)| std::cmp::Reverse(operation.requests));
+    let lines = operations.into_iter().take(LINES_MAX).map(|(name, of)| (*name, of.latency_us.all().into()));
+    let ticks = Vec::from_iter((0..).map(f64::from).zip(Quantiles::NAMES.map(str::to_owned)));
+    let across = Axis { from: 0.0, to: (ticks.len() - 1) as f64, is_logarithmic: false, ticks };
+    let chart =
+        Chart { title: "Latency by percentile", lines: lines.collect(), logarithmic: true, format_y: time };
+    chart.render(&across, &across.ticks)
 }
 
 fn table(page: &mut String, section: &Section) -> std::fmt::Result {
     write!(page, "<table><tr><th>operation</th><th>requests</th><th>errors</th>")?;
-    QUANTILES.iter().try_for_each(|name| write!(page, "<th>{name}</th>"))?;
+    Quantiles::NAMES.iter().try_for_each(|name| write!(page, "<th>{name}</th>"))?;
     writeln!(page, "</tr>")?;
     let rows = section.operations.iter().map(|(name, of)| (*name, of.requests, of.errors, &of.latency_us));
     let total = ("total", section.requests, section.errors, &section.latency_us);
     for (name, requests, errors, latency) in rows.chain([total]) {
         let (requests, errors) = (HumanCount(requests), HumanCount(errors));
         write!(page, "<tr><td>{name}</td><td>{requests}</td><td>{errors}</td>")?;
-        quantiles(latency).iter().try_for_each(|micros| write!(page, "<td>{}</td>", time(*micros)))?;
+        latency.all().iter().try_for_each(|micros| write!(page, "<td>{}</td>", time(*micros)))?;
         writeln!(page, "</tr>")?;
     }
     writeln!(page, "</table>")

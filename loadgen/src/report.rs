@@ -125,6 +125,15 @@ pub struct Quantiles {
     pub max: f64,
 }
 
+impl Quantiles {
+    /// The names of `all`.
+    pub const NAMES: [&str; 7] = ["p50", "p90", "p95", "p99", "p99.9", "p99.99", "max"];
+
+    pub const fn all(&self) -> [f64; 7] {
+        [self.p50, self.p90, self.p95, self.p99, self.p99_9, self.p99_99, self.max]
+    }
+}
+
 impl From<&Latency> for Quantiles {
     fn from(latency: &Latency) -> Self {
         let micros = |time: Duration| time.as_secs_f64() * 1e6;

@@ -1,8 +1,9 @@
-//! Renders the report as a text table.
+//! Renders the report as text.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use hypercache_protocol::table::{self, Align};
 use indicatif::{HumanBytes, HumanCount};
 
 use crate::report::{Messages, Quantiles, Report, Section};
@@ -48,15 +49,14 @@ fn section(text: &mut String, section: &Section) -> std::fmt::Result {
         section.connections,
         section.pipeline
     )?;
-    writeln!(
-        text,
-        "{:<11}{:>12}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}{:>10}{:>9}",
-        "ms", "requests", "p50", "p90", "p95", "p99", "p99.9", "p99.99", "max", "errors"
-    )?;
-    for (name, operation) in &section.operations {
-        row(text, name, operation.requests, &operation.latency_us, operation.errors)?;
-    }
-    row(text, "total", section.requests, &section.latency_us, section.errors)?;
+    let titles = ["ms", "requests"].into_iter().chain(Quantiles::NAMES).chain(["errors"]);
+    let mut rows = vec![Vec::from_iter(titles.map(str::to_owned))];
+    rows.extend(
+        section.operations.iter().map(|(name, it)| row(name, it.requests, &it.latency_us, it.errors)),
+    );
+    rows.push(row("total", section.requests, &section.latency_us, section.errors));
+    let columns = [&[Align::Left][..], &[Align::Right; 9]].concat();
+    writeln!(text, "{}", table::lines(&columns, &rows).join("\n"))?;
     errors(text, "errors", &section.errors_by_prefix)?;
     if let Some((from, to)) = error_period(&section.timeline) {
         writeln!(text, "errors between {from:.1} s and {to:.1} s")?;
@@ -92,13 +92,11 @@ fn error_period(timeline: &[Point]) -> Option<(f64, f64)> {
     Some(((first.at_seconds - first.seconds).max(0.0), points.next_back().unwrap_or(first).at_seconds))
 }
 
-fn row(text: &mut String, name: &str, requests: u64, latency: &Quantiles, errors: u64) -> std::fmt::Result {
-    write!(text, "{name:<11}{:>12}", HumanCount(requests).to_string())?;
-    let quantiles = [latency.p50, latency.p90, latency.p95, latency.p99, latency.p99_9, latency.p99_99];
-    for micros in quantiles {
-        write!(text, "{:>9.3}", micros / 1e3)?;
-    }
-    writeln!(text, "{:>10.3}{:>9}", latency.max / 1e3, HumanCount(errors).to_string())
+fn row(name: &str, requests: u64, latency: &Quantiles, errors: u64) -> Vec<String> {
+    let mut cells = vec![name.to_owned(), HumanCount(requests).to_string()];
+    cells.extend(latency.all().map(|micros| format!("{:.3}", micros / 1e3)));
+    cells.push(HumanCount(errors).to_string());
+    cells
 }
 
 fn errors(text: &mut String, title: &str, errors: &BTreeMap<String, u64>) -> std::fmt::Result {

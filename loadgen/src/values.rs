@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
+use hypercache_protocol::epoch::since_epoch;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_distr::{Distribution, Exp, LogNormal, Zipf};
@@ -173,7 +174,7 @@ impl FromStr for Ttl {
 
 /// Time from `now` to the next whole multiple of `period` since the Unix epoch.
 fn time_left(period: Duration, now: SystemTime) -> Duration {
-    let since = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+    let since = since_epoch(now).as_nanos();
     let period = period.as_nanos();
     Duration::from_nanos(u64::try_from(period - since % period).unwrap_or(u64::MAX))
 }
@@ -314,7 +315,7 @@ mod tests {
 
     #[test]
     fn until_ttls_end_at_the_same_time() {
-        let after = |seconds| UNIX_EPOCH + Duration::from_millis(seconds);
+        let after = |seconds| SystemTime::UNIX_EPOCH + Duration::from_millis(seconds);
         let left = |seconds| time_left(Duration::from_secs(10), after(seconds)).as_millis();
         assert_eq!((left(1_000), left(9_999), left(10_000), left(25_500)), (9_000, 1, 10_000, 4_500));
         assert_eq!("until:10s".parse(), Ok(Ttl::Until(Duration::from_secs(10))));

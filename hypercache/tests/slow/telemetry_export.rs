@@ -117,7 +117,9 @@ fn a_full_batch_is_exported_immediately_and_retried_if_the_collector_is_unavaila
         config.tracing.endpoint = Some(collector.endpoint());
         (config.tracing.batch, config.tracing.flush_interval) = (3, Duration::from_secs(3600));
     });
-    (0..7).for_each(|_| node.telemetry.succeeded(&operation::SNAPSHOT_WRITE, Duration::from_secs(1)));
+    (0..7).for_each(|_| {
+        node.telemetry.succeeded_with(&operation::SNAPSHOT_WRITE, Duration::from_secs(1), || {})
+    });
     assert_eq!(collector.wait_for_spans(6).len(), 6);
 }
 
@@ -173,7 +175,7 @@ fn sampled_spans_carry_the_ratio_that_restores_the_count() {
 fn operations_are_exported_except_fast_periodic_ones() {
     let collector = Collector::start();
     let node = Node::start(|config| config.tracing.endpoint = Some(collector.endpoint()));
-    node.telemetry.succeeded(&operation::EXPIRY_CYCLE, Duration::from_millis(1));
+    node.telemetry.succeeded_with(&operation::EXPIRY_CYCLE, Duration::from_millis(1), || {});
     node.telemetry.scope(|| {
         let outer = operation::NODE_START.start();
         outer.scope(|| operation::STORE_FLUSH.start().fail("io", "no space"));
@@ -202,9 +204,9 @@ fn operations_are_exported_except_fast_periodic_ones() {
 fn an_externally_timed_operation_keeps_its_duration() {
     let collector = Collector::start();
     let node = Node::start(|config| config.tracing.endpoint = Some(collector.endpoint()));
-    node.telemetry.succeeded(&operation::LOG_SYNC, Duration::from_millis(1));
-    node.telemetry.succeeded(&operation::LOG_SYNC, Duration::from_millis(80));
-    node.telemetry.succeeded(&operation::SNAPSHOT_WRITE, Duration::from_millis(1));
+    node.telemetry.succeeded_with(&operation::LOG_SYNC, Duration::from_millis(1), || {});
+    node.telemetry.succeeded_with(&operation::LOG_SYNC, Duration::from_millis(80), || {});
+    node.telemetry.succeeded_with(&operation::SNAPSHOT_WRITE, Duration::from_millis(1), || {});
     let spans = collector.wait_for_spans(2);
     let syncs: Vec<_> = spans.iter().filter(|span| span.name == "log.sync").collect();
     assert_eq!(syncs.len(), 1, "a fast sync has no span: {spans:#?}");

@@ -1,8 +1,9 @@
 //! One connection of a simulated service: sends its pipelines on schedule and records the replies.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_protocol::resp::frame::Kind;
 use rand::RngExt;
 use tokio::sync::mpsc::UnboundedSender;
@@ -77,7 +78,7 @@ pub async fn serve(
 
 /// The Unix time in microseconds, so that a second run with the same seed still adds new keys.
 fn first_unused_id() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
+    since_epoch(SystemTime::now()).as_micros() as u64
 }
 
 struct Client<'j> {

@@ -1,8 +1,8 @@
 //! Parses a node's command log. It has the name, key and size of each command but no values, so values are generated.
 
 use std::borrow::Cow;
-use std::time::UNIX_EPOCH;
 
+use hypercache_protocol::epoch::since_epoch;
 use serde::Deserialize;
 
 use super::{Line, Recorded};
@@ -113,7 +113,7 @@ pub fn parse(line: &[u8]) -> Option<Line> {
     if template.contains('K') && key.is_none() {
         return Some(Line::Skipped("commands without their key (telemetry.log.keys: off)".to_owned()));
     }
-    let at = humantime::parse_rfc3339(&entry.timestamp).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let at = since_epoch(humantime::parse_rfc3339(&entry.timestamp).ok()?);
     Some(Line::Command(Recorded {
         at,
         client: entry.client.to_string(),

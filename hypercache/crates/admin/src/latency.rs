@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use hypercache_command::spec::{Flags, Group, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, ReplyError};
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_telemetry::buckets::LATENCY_NS;
 use hypercache_telemetry::meters::LatencyTotals;
@@ -96,7 +97,7 @@ fn graph(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         let name = String::from_utf8_lossy(&args[2]).into_owned();
         ReplyError::text(format!("No samples available for event '{name}'"))
     })?;
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = since_epoch(SystemTime::now()).as_secs();
     let shown: Vec<_> = series.samples.iter().rev().take(GRAPH_COLUMNS).rev().copied().collect();
     let latencies = || series.samples.iter().map(|sample| sample.latency);
     let mut text = format!(

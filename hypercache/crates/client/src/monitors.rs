@@ -10,6 +10,7 @@ use hashbrown::HashMap;
 use hypercache_command::names::with_name;
 use hypercache_command::spec::{Flags, Run};
 use hypercache_command::{Command, Names};
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_protocol::quoting::quote;
 use hypercache_protocol::resp::Args;
 use parking_lot::RwLock;
@@ -88,7 +89,7 @@ impl Monitors {
         if skips || flags.has(Flags::ADMIN) {
             return;
         }
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let now = since_epoch(SystemTime::now());
         let renamed = self.names.new_name(&args[0]).map(|name| with_name(name.as_bytes(), args));
         let line = line(now, command, renamed.as_ref().map_or(args, |renamed| renamed.view()), store, origin);
         self.deliver(line.as_bytes());

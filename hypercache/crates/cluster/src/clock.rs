@@ -18,6 +18,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::{ClockRecovered, ClockSkewed};
 use parking_lot::Mutex;
@@ -147,7 +148,7 @@ impl ClockCheck {
     fn wall_clock(&self) -> Origin {
         loop {
             let elapsed = self.elapsed();
-            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, micros);
+            let now = micros(since_epoch(SystemTime::now()));
             if self.elapsed() - elapsed < 10_000 {
                 return now - elapsed;
             }

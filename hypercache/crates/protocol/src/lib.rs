@@ -4,6 +4,7 @@
 
 pub mod backoff;
 pub mod budget;
+pub mod chart;
 pub mod epoch;
 pub mod latency;
 pub mod memory_policy;
@@ -14,3 +15,4 @@ pub mod resp;
 pub mod size_class;
 pub mod slot;
 pub mod string;
+pub mod table;

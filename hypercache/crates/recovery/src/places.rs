@@ -7,7 +7,6 @@
 
 use std::io;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 use hypercache_cluster::progress::Loaded;
 use hypercache_config::PlacementGroup;
@@ -15,6 +14,7 @@ use hypercache_persistence::disk::Disk;
 use hypercache_persistence::layout::wal_directory;
 use hypercache_persistence::log::end::{FILE_BYTES_MAX, RecordedEnd};
 use hypercache_persistence::manifest;
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_replication::positions::Place;
 use hypercache_store::recorder::Sequence;
 use hypercache_system::os;
@@ -62,7 +62,7 @@ impl Run {
     pub(super) fn present(directory: &Path, log_id: u64) -> Self {
         let created =
             std::fs::metadata(wal_directory(directory, log_id)).and_then(|metadata| metadata.created());
-        let created = created.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let created = created.ok().map(since_epoch);
         Self {
             boot_id: os::boot_id(),
             created: created.and_then(|time| u64::try_from(time.as_nanos()).ok()),

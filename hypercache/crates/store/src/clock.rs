@@ -6,6 +6,7 @@ use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_protocol::epoch::since_epoch;
 
 /// The cluster time at which `stopwatch` read 0, in Unix microseconds.
 static CLUSTER_ORIGIN: AtomicI64 = AtomicI64::new(UNKNOWN);
@@ -26,7 +27,7 @@ pub fn unix_time() -> Duration {
 /// The system time, or the result of `disagree` for the cluster time if the two are too far apart.
 #[inline(always)]
 fn system_time_or(disagree: impl FnOnce(Duration) -> Duration) -> Duration {
-    let system = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let system = since_epoch(SystemTime::now());
     let origin = CLUSTER_ORIGIN.load(Relaxed);
     if origin == UNKNOWN {
         return system;

@@ -235,12 +235,7 @@ impl OperationDef {
 }
 
 impl Telemetry {
-    /// Records an operation that the caller timed and that has just succeeded.
-    pub fn succeeded(&self, def: &'static OperationDef, took: Duration) {
-        self.succeeded_with(def, took, || {});
-    }
-
-    /// Like `succeeded`. The lines that `log` emits carry the span's trace ID.
+    /// Records an operation that the caller timed and that has just succeeded. The lines that `log` emits carry the span's trace ID.
     pub fn succeeded_with<'a>(&self, work: impl Into<Work<'a>>, took: Duration, log: impl FnOnce()) {
         let work = work.into();
         self.inner.emitter.measure(|| work.def.measure("ok", took));

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use hypercache_data::keyspace::filter::stats::FilterStats;
 use hypercache_dispatch::modules::BUILT_IN;
 use hypercache_engine::version::VERSION;
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_store::Store;
 use hypercache_system::{build_info, os};
 
@@ -19,7 +20,7 @@ static EXECUTABLE: LazyLock<String> = LazyLock::new(|| shown(std::env::current_e
 
 pub fn server(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let now = since_epoch(SystemTime::now());
     let up = node.started.elapsed().as_secs();
     let hz = node.registry.sweeps_per_second();
     page.line("redis_version", node.config.node.redis_version.to_string());

@@ -8,6 +8,7 @@ use hypercache_data::rdb::Format;
 use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key};
 use hypercache_persistence::backup::catalog::index_not_exported;
 use hypercache_persistence::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
+use hypercache_protocol::epoch::since_epoch;
 
 use crate::backup_restore::about;
 
@@ -20,7 +21,7 @@ pub fn export(
 ) -> Result<String, String> {
     let output = OutputFile::create(to).map_err(about(to))?;
     let mut file = FileWriter::new(BufWriter::new(output.file()), format);
-    let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis());
+    let now = since_epoch(SystemTime::now()).as_millis();
     let (mut keys, mut expired, mut skipped, mut selected) = (0_u64, 0_u64, 0_u64, None);
     let contents = archive.scan(&mut |store, key| {
         if key.deadline.is_some_and(|deadline| u128::from(deadline) <= now) {

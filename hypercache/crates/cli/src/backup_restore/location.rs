@@ -1,6 +1,5 @@
 //! Reads, writes and lists archives, whether they are files or objects in a bucket.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -14,6 +13,7 @@ use hypercache_backup::upload::UploadOutput;
 use hypercache_config::backup::{Location, S3};
 use hypercache_destination::{Bucket, Destination};
 use hypercache_persistence::backup::{ArchiveFile, OutputFile};
+use hypercache_protocol::table::{self, Align};
 
 use crate::archive::{Scratch, open_backup};
 use crate::backup_restore::about;
@@ -128,13 +128,9 @@ pub fn list(path: &Path) -> Result<String, String> {
             || ("-".to_owned(), "-".to_owned()),
             |it| (format_time(it.time), it.keys.to_string()),
         );
-        rows.push((time, status, keys, bytes, location.join(&name)));
+        rows.push(vec![time, status.to_owned(), keys, bytes.to_string(), location.join(&name).to_string()]);
     }
-    rows.sort_by(|left, right| left.0.cmp(&right.0));
-    let mut table = format!("{:20}  {:8}  {:>10}  {:>13}  ARCHIVE", "TIME", "STATUS", "KEYS", "BYTES");
-    for (time, status, keys, bytes, archive) in rows {
-        write!(table, "\n{time:20}  {status:8}  {keys:>10}  {bytes:>13}  {archive}")
-            .expect("a String takes any text");
-    }
-    Ok(table)
+    rows.sort_by(|left, right| left[0].cmp(&right[0]));
+    rows.insert(0, ["TIME", "STATUS", "KEYS", "BYTES", "ARCHIVE"].map(str::to_owned).into());
+    Ok(table::lines(&[Align::Left, Align::Left, Align::Right, Align::Right, Align::Left], &rows).join("\n"))
 }

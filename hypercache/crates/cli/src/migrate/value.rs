@@ -11,6 +11,7 @@ use hypercache_data::value::json::Node;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::view::ValueRef;
+use hypercache_protocol::epoch::since_epoch;
 
 use crate::migrate::QUIET_TIME;
 
@@ -26,7 +27,7 @@ pub(super) struct Dumped {
 }
 
 pub(super) fn now() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
+    since_epoch(SystemTime::now()).as_millis() as u64
 }
 
 /// Whether something with this expiration time is gone before a cut-over can follow, so that one side may lack it.

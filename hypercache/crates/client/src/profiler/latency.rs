@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::SystemTime;
 
+use hypercache_protocol::epoch::since_epoch;
 use parking_lot::Mutex;
 
 /// The number of samples retained per event.
@@ -68,7 +69,7 @@ impl LatencyMonitor {
     /// Records an event unconditionally.
     #[cold]
     pub fn add(&self, event: &'static str, ns: u64) {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let now = since_epoch(SystemTime::now());
         self.add_at(event, LatencySample { time: now.as_secs(), latency: ns / NS_PER_MS });
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_telemetry::events::cluster::{ClusterFormed, ClusterNotFormed, ClusterWaiting, SeedsAwaited};
 use hypercache_telemetry::{Event, operation};
 use thiserror::Error;
@@ -166,7 +167,7 @@ impl Controller {
         if offers.iter().filter(|offer| has_keys(offer)).count() < 2 {
             return Ok(offers);
         }
-        let now = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+        let now = || since_epoch(SystemTime::now()).as_millis() as u64;
         let time = *self.state.compared_at.get_or_insert_with(now);
         self.inventories(nodes, Some(time)).await
     }

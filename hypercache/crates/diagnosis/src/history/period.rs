@@ -1,10 +1,9 @@
 //! Parses the times of a request.
 
-use std::time::UNIX_EPOCH;
-
 use chrono::FixedOffset;
 use hypercache_config::units::HumanDuration;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_protocol::epoch::since_epoch;
 
 use crate::history::journal::Period;
 
@@ -50,7 +49,7 @@ fn rfc_3339(text: &str) -> Option<UnixMillis> {
     // A plus sign in a URL arrives as a space.
     let offset: FixedOffset = offset.replace(' ', "+").parse().ok()?;
     // Unlike chrono, this accepts the `+00:00Z` of clients that append a zone twice.
-    let local = humantime::parse_rfc3339_weak(local).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let local = since_epoch(humantime::parse_rfc3339_weak(local).ok()?);
     (local.as_millis() as u64).checked_add_signed(i64::from(offset.utc_minus_local()) * 1000)
 }
 

@@ -1,12 +1,13 @@
 //! Gauges of the WAL, the snapshots and the disk.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use hypercache_admin::NodeState;
 use hypercache_durability::longest_wait;
 use hypercache_persistence::Log;
 use hypercache_persistence::disk::{Disk, RealDisk};
 use hypercache_persistence::log::{LogState, Tally};
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_recovery::SnapshotStatus;
 use hypercache_recovery::loading::Progress;
 use hypercache_store::Store;
@@ -76,7 +77,7 @@ fn set_tally(tally: &Tally) {
 }
 
 fn unix_seconds(time: SystemTime) -> f64 {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
+    since_epoch(time).as_secs_f64()
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use hypercache_persistence::backup::OutputFile;
 use hypercache_persistence::disk::RealDisk;
 use hypercache_persistence::layout;
 use hypercache_persistence::redis_files::RedisFiles;
+use hypercache_protocol::epoch::since_epoch;
 use xxhash_rust::xxh3::Xxh3;
 
 /// The file of fingerprints, one per line.
@@ -312,7 +313,7 @@ fn released_stamp(path: &Path) -> io::Result<String> {
 }
 
 fn since_epoch(time: Option<SystemTime>) -> Duration {
-    time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default()
+    time.map(since_epoch).unwrap_or_default()
 }
 
 /// When the node last changed its data or stopped.

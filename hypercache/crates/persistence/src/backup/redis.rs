@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use hypercache_data::keyspace::entry::{Access, Entry};
 use hypercache_data::rdb::file;
 use hypercache_data::rdb::file::Item;
 use hypercache_data::value::limits::Limits;
+use hypercache_protocol::epoch::since_epoch;
 
 use crate::backup::{Contents, Dataset, Key, StoreInfo, Visit};
 use crate::disk::RealDisk;
@@ -39,7 +40,7 @@ impl Dataset for RdbFile<'_> {
         let (mut contents, mut databases, mut is_empty) = (Contents::default(), BTreeSet::new(), true);
         let (mut files, mut report) = (files.map_err(|error| error.to_string())?, Report::default());
         let progress = self.progress.take().unwrap_or(&|_, _, _| {});
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let now = since_epoch(SystemTime::now()).as_millis();
         while let Some(record) = files.next() {
             is_empty = false;
             files.report("checking", progress);

@@ -3,8 +3,9 @@
 use std::fmt::Debug;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_protocol::named_enum;
 
 use crate::log::Sequence;
@@ -142,7 +143,7 @@ impl Counters {
 
     pub(super) fn succeeded(&self) {
         self.consecutive_failures.store(0, Relaxed);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let now = since_epoch(SystemTime::now()).as_millis();
         self.last_success_ms.store(u64::try_from(now).unwrap_or(u64::MAX), Relaxed);
     }
 

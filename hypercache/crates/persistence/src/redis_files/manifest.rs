@@ -4,18 +4,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use hypercache_data::value::number::decimal;
-use hypercache_protocol::resp::request;
-use hypercache_protocol::resp::request::Parser;
+use hypercache_protocol::quoting;
 
 /// The limit on a manifest's size.
 pub const BYTES_MAX: u64 = 1 << 20;
-
-const LINE: request::Limits = request::Limits {
-    bulk_bytes: BYTES_MAX as usize,
-    arguments: 64,
-    inline_bytes: BYTES_MAX as usize,
-    authenticated: true,
-};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
@@ -40,15 +32,11 @@ impl Manifest {
     }
 
     fn add(&mut self, line: &[u8]) -> Result<(), &'static str> {
-        let mut parser = Parser::default();
-        // Words are quoted as in an inline command, which begins with a letter.
-        let is_valid = line[0].is_ascii_lowercase() && matches!(parser.advance(line, &LINE), Ok(true));
-        if !is_valid {
-            return Err("malformed manifest line");
-        }
-        let words = parser.args(line);
-        let of = |name: &[u8]| (0..words.len()).step_by(2).find(|at| words[*at] == *name);
-        let value = |name| of(name).and_then(|at| words.get(at + 1));
+        // A line without its end may be cut off.
+        let words =
+            quoting::split(line).ok().filter(|_| line[0].is_ascii_lowercase() && line.ends_with(b"\n"));
+        let words = words.ok_or("malformed manifest line")?;
+        let value = |name: &[u8]| Some(&words.chunks(2).find(|pair| pair[0] == name)?.get(1)?[..]);
         let name = value(b"file").ok_or("the file name is missing")?;
         let number = value(b"seq").and_then(decimal).ok_or("the sequence number is missing")?;
         if name.is_empty() || name.contains(&b'/') || name == b".." || name == b"." {

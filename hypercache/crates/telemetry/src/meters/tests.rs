@@ -29,7 +29,7 @@ fn sums_join_all_threads_and_outlive_them() {
     assert_eq!((totals.commands, totals.failed), (4004, 4));
     assert_eq!((totals.stores[1].hits, totals.stores[1].misses), (12_000, 4000));
     assert_eq!(totals.by_command[0].calls, 4000);
-    assert_eq!(totals.by_command[0].usec(), 3000);
+    assert_eq!(totals.by_command[0].execution.sum_ns / 1000, 3000);
     assert_eq!(totals.by_command[0].execution.buckets[latency_bucket(750)], 4000);
     assert_eq!(totals.by_command[1].failed, 4);
     assert_eq!(totals.series.len(), 2);

@@ -82,13 +82,6 @@ pub struct CommandTotals {
     pub errors: Vec<(&'static str, u64)>,
 }
 
-impl CommandTotals {
-    /// Time spent executing, in microseconds.
-    pub fn usec(&self) -> u64 {
-        self.execution.sum_ns / 1000
-    }
-}
-
 /// The counts of one store since its creation, or of all stores since startup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoreTotals {
