@@ -1,11 +1,13 @@
 //! Checks dashboards, rules, the index template and the docs against the telemetry catalogue.
 
+mod reference;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use hypercache::telemetry::catalogue::CATALOGUE;
-use hypercache::telemetry::{events, reference};
+use hypercache::telemetry::events;
 
 use crate::repository;
 

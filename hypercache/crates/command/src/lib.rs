@@ -10,7 +10,6 @@
 pub mod args;
 mod call;
 pub mod context;
-pub mod docs;
 pub mod error;
 pub mod families;
 pub mod key_usage;

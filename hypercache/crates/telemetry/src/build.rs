@@ -193,8 +193,20 @@ pub(super) fn recorder() -> Result<PrometheusRecorder, TelemetryError> {
             .map_err(|error| TelemetryError::Buckets(error.to_string()))?;
     }
     let recorder = builder.build_recorder();
-    catalogue::describe(&recorder);
+    describe(&recorder);
     Ok(recorder)
+}
+
+/// Describes the facade's metrics to a recorder.
+fn describe(recorder: &dyn metrics::Recorder) {
+    for metric in catalogue::CATALOGUE.iter().filter(|metric| metric.source == Source::Facade) {
+        let (name, help) = (metrics::KeyName::from(metric.name), metrics::SharedString::from(metric.help));
+        match metric.kind {
+            Kind::Counter => recorder.describe_counter(name, None, help),
+            Kind::Gauge => recorder.describe_gauge(name, None, help),
+            Kind::Histogram => recorder.describe_histogram(name, None, help),
+        }
+    }
 }
 
 fn outputs(

@@ -4,11 +4,7 @@
 //! `docs/reference/telemetry.md`, and the tests of dashboards and alert rules.
 
 pub mod costs;
-mod listing;
 pub mod search;
-
-pub(super) use listing::describe;
-pub use listing::markdown;
 
 use crate::buckets::{COUNTS, LAG_SECONDS, LATENCY_SECONDS, POWERS};
 use crate::definition::{CounterDef, GaugeDef, HistogramDef, MetricInfo, catalogue, join};

@@ -36,7 +36,6 @@ pub mod process;
 mod processor;
 mod recent;
 mod redaction;
-pub mod reference;
 mod sampler;
 mod slow_traces;
 mod spans;

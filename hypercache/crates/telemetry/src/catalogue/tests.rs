@@ -90,10 +90,3 @@ fn names_are_unique_and_well_formed() {
         assert!(!metric.labels.contains(&"le"), "{name}: le is reserved");
     }
 }
-
-#[test]
-fn the_table_has_a_line_for_each_metric() {
-    let text = markdown();
-    let rows = text.lines().filter(|line| line.starts_with("| `")).count();
-    assert_eq!(rows, CATALOGUE.len());
-}

@@ -23,8 +23,6 @@ pub mod store;
 pub mod telemetry;
 pub mod tls;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crate::event::EventInfo;
 use crate::operation;
 
@@ -57,59 +55,6 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
     ]
     .into_iter()
     .flatten()
-}
-
-/// The events for `docs/reference/telemetry.md`, as Markdown: a table for each stream and level, and the field types.
-pub fn markdown() -> String {
-    let severity = |level| ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"].iter().position(|it| *it == level);
-    let mut events = Vec::from_iter(catalogue());
-    events.sort_by_key(|event| (event.stream as u8, severity(event.level), event.action()));
-    let mut text = String::new();
-    for table in events.chunk_by(|one, next| (one.stream, one.level) == (next.stream, next.level)) {
-        text.extend(["\n### ", table[0].level, " in the ", table[0].stream.label(), " stream\n\n"]);
-        text.push_str("| `event.action` | Message | Fields |\n| --- | --- | --- |\n");
-        for event in table {
-            let fields = Vec::from_iter(event.fields.iter().map(|(name, _)| format!("`{name}`")));
-            text.extend([
-                "| `",
-                &event.action(),
-                "` | `",
-                &pattern(event),
-                "` | ",
-                &fields.join(", "),
-                " |\n",
-            ]);
-        }
-    }
-    text + &field_types()
-}
-
-/// An event's message for readers, without the format options.
-fn pattern(event: &EventInfo) -> String {
-    let mut text = event.message.to_owned();
-    for (name, (_, kind)) in event.arguments.iter().zip(event.fields) {
-        let plain = format!("{{{name}}}");
-        if *kind == "boolean" {
-            text = text.replace(&plain, "");
-        }
-        let in_words = if *kind == "integer" { format!("{plain} {name}") } else { plain };
-        text = text.replace(&format!("{{{name}:#}}"), &in_words);
-    }
-    text
-}
-
-/// Lists the fields that are not strings. A field has the same type in all events.
-fn field_types() -> String {
-    let mut types: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-    for (name, kind) in catalogue().flat_map(|event| event.fields).filter(|(_, kind)| *kind != "string") {
-        types.entry(kind).or_default().insert(format!("`{name}`"));
-    }
-    let mut text = String::from("\n### Field types\n\nA field is a string unless it is listed here.\n\n");
-    text.push_str("| Type | Fields |\n| --- | --- |\n");
-    for (kind, names) in types {
-        text.extend(["| ", kind, " | ", &Vec::from_iter(names).join(", "), " |\n"]);
-    }
-    text
 }
 
 #[cfg(test)]
@@ -219,14 +164,6 @@ mod tests {
                 assert_eq!(known, kind, "{field} in {}", event.name);
                 assert!(*field != "level" && field.contains('.'), "{field} in {}", event.name);
             }
-        }
-    }
-
-    #[test]
-    fn the_table_has_a_line_for_each_event() {
-        let text = markdown();
-        for event in catalogue() {
-            assert_eq!(text.matches(&format!("\n| `{}` |", event.action())).count(), 1, "{}", event.name);
         }
     }
 }
