@@ -1,5 +1,6 @@
 //! Checks dashboards, rules, the index template and the docs against the telemetry catalogue.
 
+mod messages;
 mod reference;
 
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@ use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::HeaderValue;
-use hyper::{Request, Response, Uri, header};
+use hyper::{HeaderMap, Request, Response, Uri, header};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -114,7 +114,9 @@ impl Client {
         *request.uri_mut() =
             format!("{}{query}", request.uri().path()).parse().map_err(|_| Error::InvalidUrl)?;
         let host = HeaderValue::from_str(&self.server.authority).map_err(|_| Error::InvalidUrl)?;
-        request.headers_mut().entry(header::HOST).or_insert(host);
+        // `Host` comes first, as RFC 9110 recommends. One that the request has replaces it.
+        let given = std::mem::replace(request.headers_mut(), HeaderMap::from_iter([(header::HOST, host)]));
+        request.headers_mut().extend(given);
         let mut connection = self.connect().await?;
         let response = connection.send_request(request.map(Full::new)).await.map_err(Error::Http)?;
         self.connection = Some((connection, Instant::now()));

@@ -11,11 +11,7 @@ use hypercache_telemetry::operation::OPERATIONS;
 
 /// Metrics, events and operations as Markdown.
 pub fn markdown() -> String {
-    let mut text = format!(
-        "## Metric reference\n{}\n## Events\n{}\n## Operations\n\n",
-        metrics(),
-        events()
-    );
+    let mut text = format!("## Metric reference\n{}\n## Events\n{}\n## Operations\n\n", metrics(), events());
     for operation in OPERATIONS {
         let threshold = if operation.span_above.is_zero() {
             String::new()
@@ -71,7 +67,7 @@ fn events() -> String {
 }
 
 /// An event's message for readers, without the format options.
-fn pattern(event: &EventInfo) -> String {
+pub fn pattern(event: &EventInfo) -> String {
     let mut text = event.message.to_owned();
     for (name, (_, kind)) in event.arguments.iter().zip(event.fields) {
         let plain = format!("{{{name}}}");

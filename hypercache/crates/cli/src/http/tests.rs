@@ -34,7 +34,7 @@ fn a_response_has_a_status_and_a_body() {
     let (mut client, server) = serve(&["HTTP/1.1 503 Service Unavailable\r\nA: b\r\n\r\nbody\r\n\r\n"]);
     assert_eq!(get(&mut client, 100), (503, "body\r\n\r\n".to_owned()));
     let host = client.url().trim_start_matches("http://");
-    let expected = format!("GET /a?b=c HTTP/1.1\r\nUser-Agent: hypercache\r\nHost: {host}\r\n\r\n");
+    let expected = format!("GET /a?b=c HTTP/1.1\r\nHost: {host}\r\nUser-Agent: hypercache\r\n\r\n");
     assert_eq!(server.join().unwrap(), expected);
 }
 

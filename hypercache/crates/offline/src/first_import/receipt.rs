@@ -176,7 +176,7 @@ impl Receipt {
 
     /// When the receipt was written, since the Unix epoch.
     pub fn written(&self) -> Duration {
-        since_epoch(modified(&self.directory.join(RECEIPT)))
+        unix_time(modified(&self.directory.join(RECEIPT)))
     }
 
     /// Whether all of the node's data was written to Redis's files, and the node has not run since.
@@ -289,7 +289,7 @@ pub fn hash_text(hasher: &Xxh3) -> String {
 
 /// The size and the modification time.
 pub fn stamp(source: &Path) -> String {
-    format!("{} bytes, modified at {} ns", size(source), since_epoch(modified(source)).as_nanos())
+    format!("{} bytes, modified at {} ns", size(source), unix_time(modified(source)).as_nanos())
 }
 
 /// The bytes of an RDB file or an AOF.
@@ -308,11 +308,11 @@ fn released_stamp(path: &Path) -> io::Result<String> {
         None => vec![fs::metadata(path)?],
     };
     let bytes: u64 = files.iter().map(fs::Metadata::len).sum();
-    let modified = since_epoch(files.iter().filter_map(|file| file.modified().ok()).max());
+    let modified = unix_time(files.iter().filter_map(|file| file.modified().ok()).max());
     Ok(format!("{bytes} bytes, modified at {}", modified.as_secs()))
 }
 
-fn since_epoch(time: Option<SystemTime>) -> Duration {
+fn unix_time(time: Option<SystemTime>) -> Duration {
     time.map(since_epoch).unwrap_or_default()
 }
 
