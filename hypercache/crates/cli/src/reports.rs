@@ -4,9 +4,10 @@ use std::ffi::OsString;
 use std::io::{ErrorKind, Write as _};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
-use std::time::UNIX_EPOCH;
+use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_report_text::clients::Clients;
 use hypercache_report_text::coverage::{Coverage, MissingNode};
 use hypercache_report_text::prefixes::Prefixes;
@@ -188,5 +189,5 @@ pub(crate) fn print(report: &Reply, lines: &[String], as_json: bool) -> Result<(
 
 /// The time in Unix milliseconds.
 pub(crate) fn now() -> u64 {
-    UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis() as u64)
+    since_epoch(SystemTime::now()).as_millis() as u64
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hypercache_config::human::count;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_protocol::epoch::since_epoch;
 use hypercache_report_text::findings;
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_telemetry::{ChangeEvent, ChangeKind};
@@ -94,7 +95,7 @@ fn translate(event: ChangeEvent, store_name: impl Fn(&str) -> Option<String>) ->
         store = store.as_deref().and_then(store_name);
         detail.extend(store.iter().map(|store| format!(" of the store {store}")));
     }
-    let time = u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
+    let time = u64::try_from(since_epoch(time).as_millis()).ok()?;
     let client = client.map(|(address, name, user)| describe_client(address, &name, &user));
     Some(Change { time, kind, store, client, detail, subject, keys })
 }

@@ -1,13 +1,14 @@
 //! `RULE LIST`.
 
 use hypercache_config::human::{count, counted, span};
+use hypercache_protocol::table::Align;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::coverage::MissingNode;
 use crate::names::{join, name, or_empty};
 use crate::page::Page;
-use crate::table::{Align, Table};
+use crate::table::Table;
 
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Rules {

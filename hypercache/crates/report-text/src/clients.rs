@@ -1,13 +1,14 @@
 //! `CLIENT COSTS`.
 
 use hypercache_config::human::{bytes, count, counted, duration, rate, rounded_percent};
+use hypercache_protocol::table::Align;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::coverage::MissingNode;
 use crate::names::{name, or_empty};
 use crate::page::Page;
-use crate::table::{Align, Table};
+use crate::table::Table;
 
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Clients {

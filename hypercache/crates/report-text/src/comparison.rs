@@ -1,6 +1,7 @@
 //! `DIAGNOSE COMPARE`.
 
 use hypercache_config::human::{bytes, duration, period, rate, rounded_percent};
+use hypercache_protocol::table::Align;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -8,7 +9,7 @@ use crate::findings::{Actor, Change, noun};
 use crate::history::Unit;
 use crate::names::{escape, join, or_empty, prefixed};
 use crate::page::Page;
-use crate::table::{Align, Table};
+use crate::table::Table;
 use crate::timeline::events;
 
 #[derive(Serialize, Deserialize, ToSchema)]

@@ -1,13 +1,14 @@
 //! `QUEUES`.
 
 use hypercache_config::human::{ago, count, counted, rate, span};
+use hypercache_protocol::table::Align;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::coverage::MissingNode;
 use crate::names::{in_store, name, or_empty};
 use crate::page::Page;
-use crate::table::{Align, Table};
+use crate::table::Table;
 
 /// A backlog counts as steady while its two rates differ by less than this share.
 const STEADY: f64 = 0.05;

@@ -1,7 +1,7 @@
-//! Aligns cells in columns.
+//! Builds a table column by column.
 
 use hypercache_config::human::NOTHING;
-use unicode_width::UnicodeWidthStr as _;
+use hypercache_protocol::table::{self, Align};
 
 use crate::names::{escape, name, unless_default};
 
@@ -12,22 +12,17 @@ pub(crate) type Format = fn(f64) -> String;
 pub(crate) struct Table<'a, R> {
     rows: &'a [R],
     /// The titles, and then the rows.
-    lines: Vec<String>,
-}
-
-#[derive(Clone, Copy)]
-pub(crate) enum Align {
-    Left,
-    Right,
+    cells: Vec<Vec<String>>,
+    columns: Vec<Align>,
 }
 
 impl<'a, R> Table<'a, R> {
     pub(crate) fn of(rows: &'a [R]) -> Self {
-        Self { rows, lines: vec![String::new(); rows.len() + 1] }
+        Self { rows, cells: vec![Vec::new(); rows.len() + 1], columns: Vec::new() }
     }
 
     pub(crate) fn column(mut self, title: &str, align: Align, cell: impl Fn(&R) -> String) -> Self {
-        append(&mut self.lines, title, align, self.rows.iter().map(cell).collect());
+        self.append(title, align, self.rows.iter().map(cell).collect());
         self
     }
 
@@ -58,22 +53,17 @@ impl<'a, R> Table<'a, R> {
 
     /// A table without rows has no lines.
     pub(crate) fn lines(self) -> Vec<String> {
-        self.lines.iter().map(|line| line.trim_end().to_owned()).filter(|line| !line.is_empty()).collect()
+        if self.columns.is_empty() { Vec::new() } else { table::lines(&self.columns, &self.cells) }
     }
-}
 
-fn append(lines: &mut [String], title: &str, align: Align, cells: Vec<String>) {
-    if cells.iter().all(String::is_empty) {
-        return;
-    }
-    let cells = cells.iter().map(|cell| if cell.is_empty() { NOTHING } else { cell.as_str() });
-    let cells: Vec<_> = [title].into_iter().chain(cells).map(|cell| escape(cell.as_bytes())).collect();
-    let width = cells.iter().map(|cell| cell.width()).max().unwrap_or_default();
-    for (line, cell) in lines.iter_mut().zip(&cells) {
-        let padding = " ".repeat(width - cell.width());
-        line.extend(match align {
-            Align::Left => [cell, padding.as_str(), "  "],
-            Align::Right => [padding.as_str(), cell, "  "],
-        });
+    fn append(&mut self, title: &str, align: Align, cells: Vec<String>) {
+        if cells.iter().all(String::is_empty) {
+            return;
+        }
+        let cells = cells.iter().map(|cell| if cell.is_empty() { NOTHING } else { cell.as_str() });
+        for (row, cell) in self.cells.iter_mut().zip([title].into_iter().chain(cells)) {
+            row.push(escape(cell.as_bytes()));
+        }
+        self.columns.push(align);
     }
 }

@@ -1,6 +1,7 @@
 //! The post-mortem report: one HTML page without scripts or links to anything else.
 
 use hypercache_config::human::utc;
+use hypercache_protocol::chart::STYLE as CHART_STYLE;
 use hypercache_report_text::comparison::{Comparison, Flow, Shift};
 use hypercache_report_text::coverage::Coverage;
 use hypercache_report_text::findings::{Change, Forecast};
@@ -120,7 +121,7 @@ pub(super) fn page(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>HyperCache report, {period}</title>\n<style>\n{STYLE}</style>\n\
+         <title>HyperCache report, {period}</title>\n<style>\n{STYLE}{CHART_STYLE}</style>\n\
          <h1>HyperCache report</h1>\n<p class=\"note\">{period}{nodes}</p>\n<p>{}</p>\n{}</html>\n",
         escape(&timeline.summary),
         sections.concat()
