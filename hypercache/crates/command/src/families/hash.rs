@@ -5,7 +5,6 @@ use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::families::element_scan;
-use crate::families::element_scan::ElementScan;
 use crate::spec::{Access, Flags, Group, Handler, Spec, Tip, Usage};
 use crate::{Context, Outcome, ReplyError, sampling};
 
@@ -256,27 +255,9 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
 }
 
 fn hscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let scan = ElementScan::begin(args)?;
-    let Some(hash) = cx.read_collection::<Hash>(&args[1])? else {
-        element_scan::write_nothing(reply);
-        return Ok(());
-    };
-    let scan = scan.options(args, Group::Hash)?;
-    let (mut found, mut parts) = (reply.part(), 0);
-    let next = scan.from.and_then(|from| {
-        hash.scan(from, scan.count, |pair| {
-            if !scan.wants(pair.field) {
-                return;
-            }
-            write_element(&mut found, pair.field);
-            if !scan.no_values {
-                write_element(&mut found, pair.value);
-            }
-            parts += if scan.no_values { 1 } else { 2 };
-        })
-    });
-    element_scan::write(reply, next, parts, &found);
-    Ok(())
+    element_scan::scan(cx, args, reply, Group::Hash, |hash: &Hash, from, count, page| {
+        hash.scan(from, count, |pair| page.offer(pair.field, |found| write_element(found, pair.value)))
+    })
 }
 
 #[cfg(test)]

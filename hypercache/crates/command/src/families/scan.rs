@@ -6,9 +6,9 @@ use hypercache_data::value::glob;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::args::Cursor;
-use crate::families::element_scan;
+use crate::families::element_scan::{ScanOptions, parse_cursor};
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec, Tip};
-use crate::{Context, Outcome, ReplyError, error};
+use crate::{Context, Outcome};
 
 /// The command table entries.
 pub const COMMANDS: &[Spec] = &[
@@ -41,16 +41,12 @@ pub const COMMANDS: &[Spec] = &[
         ),
 ];
 
-/// The default `COUNT` of `SCAN`.
-const SCAN_COUNT: usize = 10;
 /// The number of keys that `KEYS` reads before it releases the shard lock.
 const KEYS_STEP: usize = 1000;
 /// The most expired keys that one `SCAN` removes. The rest are left to the expiry sweep.
 const EXPIRED_MAX: usize = 1000;
 /// The number of samples that `RANDOMKEY` tries before it scans for a live key.
 const RANDOM_TRIES: usize = 100;
-
-const BAD_CURSOR: ReplyError = ReplyError::err("invalid cursor");
 
 fn keys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (now, pattern) = (cx.now(), &args[1]);
@@ -97,56 +93,15 @@ fn randomkey(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-struct ScanOptions<'a> {
-    pattern: Option<&'a [u8]>,
-    count: usize,
-    type_name: Option<&'a [u8]>,
-}
-
-impl<'a> ScanOptions<'a> {
-    fn parse(args: Args<'a>) -> Result<Self, ReplyError> {
-        let mut options = Self { pattern: None, count: SCAN_COUNT, type_name: None };
-        let mut cursor = Cursor::at(args, 2);
-        while cursor.remaining() > 0 {
-            if cursor.word("MATCH") {
-                options.pattern = Some(cursor.required()?);
-            } else if cursor.word("COUNT") {
-                options.count = count(&mut cursor)?;
-            } else if cursor.word("TYPE") {
-                options.type_name = Some(cursor.required()?);
-            } else if cursor.word("NOVALUES") {
-                return Err(element_scan::ONLY_FOR_HASHES);
-            } else if cursor.word("NOSCORES") {
-                return Err(element_scan::ONLY_FOR_SORTED_SETS);
-            } else {
-                return Err(error::SYNTAX);
-            }
-        }
-        Ok(options)
-    }
-
-    fn want(&self, entry: &Entry) -> bool {
-        let named = |name: &[u8]| entry.type_name().as_bytes().eq_ignore_ascii_case(name);
-        self.pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
-            && self.type_name.is_none_or(named)
-    }
-}
-
-/// Parses the value of `COUNT`.
-pub(super) fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
-    let count = usize::try_from(cursor.integer()?).map_err(|_| error::SYNTAX)?;
-    Some(count).filter(|count| *count > 0).ok_or(error::SYNTAX)
-}
-
-/// Parses a cursor. It may lie past all keys.
-pub(super) fn parse_cursor(cursor: &[u8]) -> Result<u64, ReplyError> {
-    let digits = std::str::from_utf8(cursor).ok().filter(|text| !text.starts_with('+'));
-    digits.and_then(|text| text.parse().ok()).ok_or(BAD_CURSOR)
+fn is_wanted(options: &ScanOptions<'_>, entry: &Entry) -> bool {
+    let named = |name: &[u8]| entry.type_name().as_bytes().eq_ignore_ascii_case(name);
+    options.pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
+        && options.type_name.is_none_or(named)
 }
 
 fn scan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (now, cursor, keyspace) = (cx.now(), parse_cursor(&args[1])?, cx.store().keyspace());
-    let options = ScanOptions::parse(args)?;
+    let options = ScanOptions::parse(Cursor::at(args, 2), Group::Generic)?;
     let (mut found, mut count) = (reply.part(), 0);
     let mut over: Vec<Box<[u8]>> = Vec::new();
     let next = if cursor > POSITION_MAX {
@@ -157,7 +112,7 @@ fn scan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
                 if over.len() < EXPIRED_MAX {
                     over.push(entry.key().into());
                 }
-            } else if options.want(&entry) {
+            } else if is_wanted(&options, &entry) {
                 found.bulk(entry.key());
                 count += 1;
             }

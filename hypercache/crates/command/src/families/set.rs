@@ -7,7 +7,6 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::context::memory::element_bytes;
-use crate::families::element_scan::ElementScan;
 use crate::families::{element_scan, several_keys};
 use crate::spec::{Access, Flags, Group, Keys, Spec, Tip, Usage};
 use crate::{Context, Outcome, error, sampling};
@@ -233,23 +232,9 @@ fn srandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
 }
 
 fn sscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let scan = ElementScan::begin(args)?;
-    let Some(set) = cx.read_collection::<Set>(&args[1])? else {
-        element_scan::write_nothing(reply);
-        return Ok(());
-    };
-    let scan = scan.options(args, Group::Set)?;
-    let (mut found, mut parts) = (reply.part(), 0);
-    let next = scan.from.and_then(|from| {
-        set.scan(from, scan.count, |member| {
-            if scan.wants(member) {
-                write_element(&mut found, member);
-                parts += 1;
-            }
-        })
-    });
-    element_scan::write(reply, next, parts, &found);
-    Ok(())
+    element_scan::scan(cx, args, reply, Group::Set, |set: &Set, from, count, page| {
+        set.scan(from, count, |member| page.offer(member, |_| {}))
+    })
 }
 
 #[cfg(test)]

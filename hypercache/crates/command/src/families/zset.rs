@@ -6,7 +6,6 @@ use hypercache_protocol::resp::{Args, Protocol, ReplyWriter, double_text};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::element_scan;
-use crate::families::element_scan::ElementScan;
 use crate::families::zset_bounds::{Members, Scores};
 use crate::spec::{Access, Flags, Group, Spec, Tip, Usage};
 use crate::{Context, Outcome, ReplyError, error, sampling};
@@ -203,26 +202,11 @@ fn zrandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
 }
 
 fn zscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let scan = ElementScan::begin(args)?;
-    let Some(zset) = cx.read_collection::<ZSet>(&args[1])? else {
-        element_scan::write_nothing(reply);
-        return Ok(());
-    };
-    let scan = scan.options(args, Group::SortedSet)?;
-    let (mut found, mut parts) = (reply.part(), 0);
-    let next = scan.from.and_then(|from| {
-        zset.scan(from, scan.count, |pair| {
-            if scan.wants(pair.member) {
-                write_element(&mut found, pair.member);
-                if !scan.no_values {
-                    double_text(pair.score, |score| found.bulk(score));
-                }
-                parts += if scan.no_values { 1 } else { 2 };
-            }
+    element_scan::scan(cx, args, reply, Group::SortedSet, |zset: &ZSet, from, count, page| {
+        zset.scan(from, count, |pair| {
+            page.offer(pair.member, |found| double_text(pair.score, |score| found.bulk(score)))
         })
-    });
-    element_scan::write(reply, next, parts, &found);
-    Ok(())
+    })
 }
 
 #[cfg(test)]
