@@ -6,7 +6,7 @@ use hypercache_data::value::string::{BYTES_MAX, Str, StrRef};
 use hypercache_data::value::{bits, number};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
-use crate::args::{Cursor, index_range, integer};
+use crate::args::{Cursor, index_range, integer, integer_in};
 use crate::context::EventClass;
 use crate::families::bit::operator::Operator;
 use crate::spec::{Access, Flags, Group, Keys, Spec};
@@ -58,8 +58,7 @@ const BAD_BIT: ReplyError = ReplyError::err("bit is not an integer or out of ran
 
 /// Parses a bit offset, which must lie within the maximum string length.
 pub(super) fn bit_offset(argument: &[u8]) -> Result<u64, ReplyError> {
-    let offset = number::decimal(argument).and_then(|offset| u64::try_from(offset).ok());
-    offset.filter(|offset| offset / 8 < BYTES_MAX as u64).ok_or(BAD_OFFSET)
+    integer_in(argument, ..8 * BYTES_MAX as u64).ok_or(BAD_OFFSET)
 }
 
 /// A string's mutable bytes, padded with zeros to include the bit `last`.

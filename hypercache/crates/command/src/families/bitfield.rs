@@ -147,25 +147,21 @@ fn parse(args: Args<'_>, read_only: bool) -> Result<Operations, ReplyError> {
     let (mut operations, mut overflow) = (Operations::new(), Overflow::Wrap);
     let mut cursor = Cursor::at(args, 2);
     while cursor.remaining() > 0 {
-        let get = cursor.word("GET");
-        let set = !get && cursor.word("SET");
-        let add = !get && !set && cursor.word("INCRBY");
-        let needed = if get { 2 } else { 3 };
-        if (get || set || add) && cursor.remaining() >= needed {
+        if cursor.remaining() > 2 && cursor.word("GET") {
+            operations.push((Field::parse(cursor.required()?, cursor.required()?)?, Operation::Get));
+        } else if cursor.remaining() > 3
+            && let Some(is_set) = cursor.one_of([("SET", true), ("INCRBY", false)])
+        {
             let field = Field::parse(cursor.required()?, cursor.required()?)?;
-            if !get && read_only {
+            if read_only {
                 return Err(ReplyError::err("BITFIELD_RO only supports the GET subcommand"));
             }
-            if !get && field.last_bit() / 8 >= BYTES_MAX as u64 {
+            if field.last_bit() / 8 >= BYTES_MAX as u64 {
                 return Err(BAD_OFFSET);
             }
-            let operation = match (get, set) {
-                (true, _) => Operation::Get,
-                (_, true) => Operation::Set(cursor.integer()?, overflow),
-                _ => Operation::Add(cursor.integer()?, overflow),
-            };
-            operations.push((field, operation));
-        } else if !get && !set && !add && cursor.remaining() >= 2 && cursor.word("OVERFLOW") {
+            let operation = if is_set { Operation::Set } else { Operation::Add };
+            operations.push((field, operation(cursor.integer()?, overflow)));
+        } else if cursor.remaining() > 1 && cursor.word("OVERFLOW") {
             let words = [("WRAP", Overflow::Wrap), ("SAT", Overflow::Saturate), ("FAIL", Overflow::Fail)];
             overflow = cursor.one_of(words).ok_or(ReplyError::err("Invalid OVERFLOW type specified"))?;
         } else {

@@ -5,7 +5,7 @@ use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::families::element_scan;
-use crate::spec::{Access, Flags, Group, Handler, Spec, Tip, Usage};
+use crate::spec::{Access, Flags, Group, Handler, Spec, Tip, Usage, bind};
 use crate::{Context, Outcome, ReplyError, sampling};
 
 /// The command table entries.
@@ -42,12 +42,11 @@ pub const COMMANDS: &[Spec] = &[
             "key",
             "O(N) where N is the size of the hash",
         ),
-    Spec::read("HKEYS", 2, Group::Hash, hkeys).with(Flags::SORTED).on_replicas().tips(&[Tip::Unordered]).doc(
-        "2.0.0",
-        "Returns all fields in a hash.",
-        "key",
-        "O(N) where N is the size of the hash",
-    ),
+    Spec::read("HKEYS", 2, Group::Hash, bind!(write_parts, |pair| pair.field))
+        .with(Flags::SORTED)
+        .on_replicas()
+        .tips(&[Tip::Unordered])
+        .doc("2.0.0", "Returns all fields in a hash.", "key", "O(N) where N is the size of the hash"),
     Spec::read("HLEN", 2, Group::Hash, hlen).with(Flags::FAST).access(Access::METADATA).on_replicas().doc(
         "2.0.0",
         "Returns the number of fields in a hash.",
@@ -98,7 +97,7 @@ pub const COMMANDS: &[Spec] = &[
         .access(Access::METADATA)
         .on_replicas()
         .doc("3.2.0", "Returns the length of the value of a field.", "key field", "O(1)"),
-    Spec::read("HVALS", 2, Group::Hash, hvals)
+    Spec::read("HVALS", 2, Group::Hash, bind!(write_parts, |pair| pair.value))
         .with(Flags::SORTED)
         .on_replicas()
         .tips(&[Tip::Unordered])
@@ -148,14 +147,6 @@ fn hgetall(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         write_element(reply, pair.value);
     }
     Ok(())
-}
-
-fn hkeys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_parts(cx, args, reply, |pair| pair.field)
-}
-
-fn hvals(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_parts(cx, args, reply, |pair| pair.value)
 }
 
 fn write_parts(

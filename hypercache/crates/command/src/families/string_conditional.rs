@@ -4,7 +4,7 @@ use hypercache_data::value::number;
 use hypercache_data::value::string::StrRef;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
-use crate::args::Cursor;
+use crate::args::{Cursor, keyword};
 use crate::context::EventClass;
 use crate::families::hash::pairs;
 use crate::families::string::comparison::{Comparison, digest_of};
@@ -72,7 +72,7 @@ fn delex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         4 => match cx.read(&args[1]) {
             Some(entry) => {
                 let value = entry.value()?.as_str().ok_or(NOT_A_STRING)?;
-                Comparison::parse(&args[2]).ok_or(BAD_CONDITION)?.holds(value, &args[3])?
+                keyword(&args[2], Comparison::OPTIONS).ok_or(BAD_CONDITION)?.holds(value, &args[3])?
             }
             None => false,
         },

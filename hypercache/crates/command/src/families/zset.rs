@@ -7,7 +7,7 @@ use hypercache_protocol::resp::{Args, Protocol, ReplyWriter, double_text};
 use crate::context::{EventClass, QueueEvent};
 use crate::families::element_scan;
 use crate::families::zset_bounds::{Members, Scores};
-use crate::spec::{Access, Flags, Group, Spec, Tip, Usage};
+use crate::spec::{Access, Flags, Group, Spec, Tip, Usage, bind};
 use crate::{Context, Outcome, ReplyError, error, sampling};
 
 /// The command table entries.
@@ -44,7 +44,8 @@ pub const COMMANDS: &[Spec] = &[
         "key [count [WITHSCORES]]",
         "O(N*log(M)) where N is the number of members returned and M the number of members in the sorted set",
     ),
-    Spec::read("ZRANK", -3, Group::SortedSet, zrank).with(Flags::FAST).on_replicas().doc(
+    Spec::read("ZRANK", -3, Group::SortedSet, bind!(write_rank, "zrank", |rank, _| rank))
+        .with(Flags::FAST).on_replicas().doc(
         "2.0.0",
         "Returns the index of a member in a sorted set ordered by ascending scores.",
         "key member [WITHSCORE]",
@@ -57,7 +58,8 @@ pub const COMMANDS: &[Spec] = &[
         "key member [member ...]",
         "O(M*log(N)) where N is the number of members in the sorted set and M the number to be removed",
     ),
-    Spec::read("ZREVRANK", -3, Group::SortedSet, zrevrank).with(Flags::FAST).on_replicas().doc(
+    Spec::read("ZREVRANK", -3, Group::SortedSet, bind!(write_rank, "zrevrank", |rank, len| len - 1 - rank))
+        .with(Flags::FAST).on_replicas().doc(
         "2.0.0",
         "Returns the index of a member in a sorted set ordered by descending scores.",
         "key member [WITHSCORE]",
@@ -143,14 +145,6 @@ fn zrem(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     }
     reply.count(removed);
     Ok(())
-}
-
-fn zrank(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_rank(cx, args, reply, "zrank", |rank, _| rank)
-}
-
-fn zrevrank(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_rank(cx, args, reply, "zrevrank", |rank, len| len - 1 - rank)
 }
 
 fn write_rank(

@@ -156,6 +156,9 @@ enum Aggregate {
 }
 
 impl Aggregate {
+    const WORDS: [(&str, Self); 4] =
+        [("SUM", Self::Sum), ("MIN", Self::Min), ("MAX", Self::Max), ("COUNT", Self::Count)];
+
     /// What one source contributes to the score of a member.
     fn weighted(self, score: f64, weight: f64) -> f64 {
         if matches!(self, Self::Count) { weight } else { score * weight }
@@ -244,13 +247,7 @@ impl<'c> Inputs<'c> {
                     *weight = zset_bounds::score(cursor.required()?).ok_or(NOT_A_WEIGHT)?;
                 }
             } else if allowed.weights && cursor.word("AGGREGATE") {
-                self.aggregate = match cursor.required()? {
-                    word if word.eq_ignore_ascii_case(b"SUM") => Aggregate::Sum,
-                    word if word.eq_ignore_ascii_case(b"MIN") => Aggregate::Min,
-                    word if word.eq_ignore_ascii_case(b"MAX") => Aggregate::Max,
-                    word if word.eq_ignore_ascii_case(b"COUNT") => Aggregate::Count,
-                    _ => return Err(error::SYNTAX),
-                };
+                self.aggregate = cursor.one_of(Aggregate::WORDS).ok_or(error::SYNTAX)?;
             } else if allowed.scores && cursor.word("WITHSCORES") {
                 self.with_scores = true;
             } else if allowed.limit && cursor.remaining() > 1 && cursor.word("LIMIT") {

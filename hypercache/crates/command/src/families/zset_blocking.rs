@@ -1,5 +1,6 @@
 //! Blocking sorted set commands.
 
+use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
@@ -7,7 +8,7 @@ use crate::args::Cursor;
 use crate::context::wait;
 use crate::context::wait::Awaited;
 use crate::families::{first_ready, several_keys, zset_pop};
-use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Timeout, Usage};
+use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Timeout, Usage, bind};
 use crate::{Context, Outcome};
 
 /// The command table entries.
@@ -20,14 +21,14 @@ pub const COMMANDS: &[Spec] = &[
             "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
             "O(K)+O(M*log(N)) where K is the number of keys, N the number of members and M the number popped",
         ),
-    popper("BZPOPMAX", bzpopmax).usage(Usage::Pop).blocks(Timeout::Last).doc(
+    popper("BZPOPMAX", bind!(pop, End::Right)).usage(Usage::Pop).blocks(Timeout::Last).doc(
         "5.0.0",
         "Removes and returns the member with the highest score from one or more sorted sets. Blocks until a member is \
          available otherwise. Deletes the sorted set if the last element was popped.",
         "key [key ...] timeout",
         "O(log(N)) where N is the number of members in the sorted set",
     ),
-    popper("BZPOPMIN", bzpopmin).usage(Usage::Pop).blocks(Timeout::Last).doc(
+    popper("BZPOPMIN", bind!(pop, End::Left)).usage(Usage::Pop).blocks(Timeout::Last).doc(
         "5.0.0",
         "Removes and returns the member with the lowest score from one or more sorted sets. Blocks until a member is \
          available otherwise. Deletes the sorted set if the last element was popped.",
@@ -43,19 +44,11 @@ const fn popper(name: &'static str, handler: Handler) -> Spec {
         .access(Access::POP)
 }
 
-fn bzpopmin(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    pop(cx, args, reply, false)
-}
-
-fn bzpopmax(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    pop(cx, args, reply, true)
-}
-
-fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, greatest: bool) -> Outcome {
+fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, end: End) -> Outcome {
     first_ready::pop::<ZSet>(cx, args, reply, Awaited::ZSet, |cx, key, reply| {
         reply.array(3);
         reply.bulk(key);
-        zset_pop::take(cx, key, 1, greatest, false, reply)
+        zset_pop::take(cx, key, 1, end, false, reply)
     })
 }
 

@@ -1,13 +1,14 @@
-//! Commands that pop the members with the lowest or highest scores.
+//! Commands that pop the members with the lowest scores, at the left end, or with the highest.
 
 use hypercache_data::value::element::write_element;
+use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
 use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
 
 use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::several_keys;
-use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Usage};
+use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Usage, bind};
 use crate::{Context, Outcome, ReplyError, error};
 
 /// The command table entries.
@@ -20,14 +21,14 @@ pub const COMMANDS: &[Spec] = &[
             "numkeys key [key ...] <MIN | MAX> [COUNT count]",
             "O(K)+O(M*log(N)) where K is the number of keys, N the number of members and M the number popped",
         ),
-    popper("ZPOPMAX", zpopmax).usage(Usage::Pop).doc(
+    popper("ZPOPMAX", bind!(pop, End::Right)).usage(Usage::Pop).doc(
         "5.0.0",
         "Returns the highest-scoring members from a sorted set after removing them. Deletes the sorted set if the last \
          member was popped.",
         "key [count]",
         TIME,
     ),
-    popper("ZPOPMIN", zpopmin).usage(Usage::Pop).doc(
+    popper("ZPOPMIN", bind!(pop, End::Left)).usage(Usage::Pop).doc(
         "5.0.0",
         "Returns the lowest-scoring members from a sorted set after removing them. Deletes the sorted set if the last \
          member was popped.",
@@ -42,15 +43,7 @@ const fn popper(name: &'static str, handler: Handler) -> Spec {
     Spec::write(name, -2, Group::SortedSet, handler).with(Flags::FAST).access(Access::POP)
 }
 
-fn zpopmin(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    pop(cx, args, reply, false)
-}
-
-fn zpopmax(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    pop(cx, args, reply, true)
-}
-
-fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, greatest: bool) -> Outcome {
+fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, end: End) -> Outcome {
     let count = match args.get(2) {
         _ if args.len() > 3 => return Err(error::SYNTAX),
         Some(count) => Some(several_keys::taken(count)?),
@@ -60,7 +53,7 @@ fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, greatest: 
     let popped = count.unwrap_or(1).min(len);
     let nested = count.is_some() && reply.protocol() == Protocol::Resp3;
     reply.array(if nested { popped } else { 2 * popped });
-    take(cx, &args[1], popped, greatest, nested, reply)
+    take(cx, &args[1], popped, end, nested, reply)
 }
 
 /// Pops `count` pairs, which must exist, and writes them without an outer array header.
@@ -68,7 +61,7 @@ pub(super) fn take(
     cx: &mut Context<'_>,
     key: &[u8],
     count: usize,
-    greatest: bool,
+    end: End,
     nested: bool,
     reply: &mut ReplyWriter,
 ) -> Outcome {
@@ -77,6 +70,7 @@ pub(super) fn take(
         return Ok(());
     }
     let memory = cx.memory();
+    let greatest = end == End::Right;
     let popped = cx.change_present_collection(key, |zset: &mut ZSet| -> Outcome {
         let ranks = if greatest { zset.len() - count..zset.len() } else { 0..count };
         memory.reply(reply, |reply| {
@@ -115,10 +109,7 @@ pub(super) fn pop_first(
     mut cursor: Cursor<'_>,
     reply: &mut ReplyWriter,
 ) -> Result<bool, ReplyError> {
-    let greatest = cursor.word("MAX");
-    if !greatest && !cursor.word("MIN") {
-        return Err(error::SYNTAX);
-    }
+    let end = cursor.one_of([("MIN", End::Left), ("MAX", End::Right)]).ok_or(error::SYNTAX)?;
     let count = several_keys::count(&mut cursor)?;
     cx.note_queues::<ZSet>(keys.iter(), QueueEvent::Popped(0));
     for key in keys.iter() {
@@ -127,7 +118,7 @@ pub(super) fn pop_first(
         reply.array(2);
         reply.bulk(key);
         reply.array(popped);
-        take(cx, key, popped, greatest, true, reply)?;
+        take(cx, key, popped, end, true, reply)?;
         return Ok(true);
     }
     Ok(false)

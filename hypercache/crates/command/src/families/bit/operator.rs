@@ -1,43 +1,37 @@
 //! The operators of `BITOP`.
 
 use hypercache_data::value::bits::combine;
+use hypercache_protocol::named_enum;
 
 use crate::{ReplyError, error};
 
 const NOT_UNARY: ReplyError = ReplyError::err("BITOP NOT must be called with a single source key.");
 
-/// Decides which bits are set in the result.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Operator {
-    And,
-    Or,
-    Xor,
-    Not,
-    /// Those set in the first source and in no other.
-    Diff,
-    /// Those set in another source but not in the first.
-    Diff1,
-    /// Those set in the first source and in another.
-    AndOr,
-    /// Those set in exactly one source.
-    One,
+named_enum! {
+    /// Decides which bits are set in the result.
+    pub(super) enum Operator as name {
+        And = "AND",
+        Or = "OR",
+        Xor = "XOR",
+        Not = "NOT",
+        /// Those set in the first source and in no other.
+        Diff = "DIFF",
+        /// Those set in another source but not in the first.
+        Diff1 = "DIFF1",
+        /// Those set in the first source and in another.
+        AndOr = "ANDOR",
+        /// Those set in exactly one source.
+        One = "ONE",
+    }
 }
-
-const NAMES: [(&str, Operator); 8] = [
-    ("AND", Operator::And),
-    ("OR", Operator::Or),
-    ("XOR", Operator::Xor),
-    ("NOT", Operator::Not),
-    ("DIFF", Operator::Diff),
-    ("DIFF1", Operator::Diff1),
-    ("ANDOR", Operator::AndOr),
-    ("ONE", Operator::One),
-];
 
 impl Operator {
     /// Parses an operator, and checks that it takes this number of sources.
     pub(super) fn parse(word: &[u8], sources: usize) -> Result<Self, ReplyError> {
-        let found = NAMES.into_iter().find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
+        let found = Self::ALL
+            .map(|it| (it.name(), it))
+            .into_iter()
+            .find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
         match found.ok_or(error::SYNTAX)? {
             (_, Self::Not) if sources != 1 => Err(NOT_UNARY),
             (name, Self::Diff | Self::Diff1 | Self::AndOr) if sources < 2 => {

@@ -18,17 +18,13 @@ pub enum Comparison {
 }
 
 impl Comparison {
-    /// The comparison that an option names.
-    pub fn parse(word: &[u8]) -> Option<Self> {
-        [
-            ("IFEQ", Self::Equal),
-            ("IFNE", Self::NotEqual),
-            ("IFDEQ", Self::DigestEqual),
-            ("IFDNE", Self::DigestNotEqual),
-        ]
-        .into_iter()
-        .find_map(|(name, comparison)| word.eq_ignore_ascii_case(name.as_bytes()).then_some(comparison))
-    }
+    /// The options that select each comparison.
+    pub const OPTIONS: [(&str, Self); 4] = [
+        ("IFEQ", Self::Equal),
+        ("IFNE", Self::NotEqual),
+        ("IFDEQ", Self::DigestEqual),
+        ("IFDNE", Self::DigestNotEqual),
+    ];
 
     /// Whether it holds for a value that differs from the operand.
     pub fn is_negated(self) -> bool {

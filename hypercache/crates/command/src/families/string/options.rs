@@ -149,7 +149,7 @@ impl<'a> SetOptions<'a> {
                 && !options.expiry.time_option(&mut cursor)?
                 && !options.expiry.other_option(&mut cursor, "KEEPTTL", Expiry::Keep)?
             {
-                let comparison = Comparison::parse(cursor.required()?).ok_or(error::SYNTAX)?;
+                let comparison = cursor.one_of(Comparison::OPTIONS).ok_or(error::SYNTAX)?;
                 options.condition.choose(Condition::Value(comparison, cursor.required()?))?;
             }
         }
