@@ -9,6 +9,7 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 use crate::args::Cursor;
 use crate::context::EventClass;
 use crate::families::counter_bounded::arithmetic::{Bounds, Float, Number};
+use crate::families::expiry::remove_deadline;
 use crate::families::string::options::Expiry;
 use crate::spec::{Flags, Group, Spec};
 use crate::{Context, Outcome, ReplyError, error};
@@ -103,9 +104,8 @@ fn add<'a, N: Number<'a>>(
         Some((sum, applied)) => {
             let deadline = deadline.filter(|_| !options.keeps_ttl || cx.deadline(key).is_none());
             store(cx, key, sum.as_value(), N::EVENT, deadline)?;
-            if options.expiry == Expiry::Never && cx.deadline(key).is_some() {
-                cx.set_deadline(key, None);
-                cx.notify(EventClass::Generic, "persist", key);
+            if options.expiry == Expiry::Never {
+                remove_deadline(cx, key);
             }
             (sum, applied)
         }

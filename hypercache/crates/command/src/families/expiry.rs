@@ -3,9 +3,9 @@
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
-use crate::args::{Cursor, integer};
+use crate::args::{integer, keyword};
 use crate::context::EventClass;
-use crate::spec::{Access, Flags, Group, Handler, ReadKind, Spec, Tip, Ttl, Usage, bind};
+use crate::spec::{Access, Flags, Group, Handler, ReadKind, Spec, Tip, Ttl, Usage, bind, has_option};
 use crate::{Context, Outcome, ReplyError, propagate};
 
 /// The command table entries.
@@ -22,7 +22,7 @@ pub const COMMANDS: &[Spec] = &[
         "key unix-time-seconds [NX | XX | GT | LT]",
         "O(1)",
     ),
-    getter("EXPIRETIME", bind!(reply_deadline, |deadline| (deadline + 500) / 1000)).doc(
+    getter("EXPIRETIME", bind!(reply_deadline, Ttl::EXAT)).doc(
         "7.0.0",
         "Returns the expiration time of a key as a Unix timestamp.",
         "key",
@@ -41,19 +41,19 @@ pub const COMMANDS: &[Spec] = &[
         "key unix-time-milliseconds [NX | XX | GT | LT]",
         "O(1)",
     ),
-    getter("PEXPIRETIME", bind!(reply_deadline, |deadline| deadline)).doc(
+    getter("PEXPIRETIME", bind!(reply_deadline, Ttl::PXAT)).doc(
         "7.0.0",
         "Returns the expiration time of a key as a Unix milliseconds timestamp.",
         "key",
         "O(1)",
     ),
-    getter("PTTL", pttl).tips(&[Tip::Nondeterministic]).doc(
+    getter("PTTL", bind!(reply_deadline, Ttl::PX)).tips(&[Tip::Nondeterministic]).doc(
         "2.6.0",
         "Returns the expiration time in milliseconds of a key.",
         "key",
         "O(1)",
     ),
-    getter("TTL", ttl).tips(&[Tip::Nondeterministic]).doc(
+    getter("TTL", bind!(reply_deadline, Ttl::EX)).tips(&[Tip::Nondeterministic]).doc(
         "1.0.0",
         "Returns the expiration time in seconds of a key.",
         "key",
@@ -76,56 +76,43 @@ const fn getter(name: &'static str, handler: Handler) -> Spec {
     Spec::read(name, 2, Group::Generic, handler).with(Flags::FAST).read_kind(ReadKind::Inspection)
 }
 
-/// The `NX`, `XX`, `GT` and `LT` conditions of `EXPIRE` and its variants.
-#[derive(Default)]
-struct Conditions {
-    only_without: bool,
-    only_with: bool,
-    only_later: bool,
-    only_earlier: bool,
+/// `NX`, `XX`, `GT` or `LT`: a condition for setting the deadline of a key or a field.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Condition {
+    Without,
+    With,
+    Later,
+    Earlier,
 }
 
-impl Conditions {
-    fn parse(args: Args<'_>) -> Result<Self, ReplyError> {
-        let mut conditions = Self::default();
-        let mut cursor = Cursor::at(args, 3);
-        while cursor.remaining() > 0 {
-            if cursor.word("NX") {
-                conditions.only_without = true;
-            } else if cursor.word("XX") {
-                conditions.only_with = true;
-            } else if cursor.word("GT") {
-                conditions.only_later = true;
-            } else if cursor.word("LT") {
-                conditions.only_earlier = true;
-            } else {
-                let option = cursor.required()?;
-                return Err(ReplyError::text(format!(
-                    "Unsupported option {}",
-                    String::from_utf8_lossy(option)
-                )));
-            }
-        }
-        let Self { only_without, only_with, only_later, only_earlier } = conditions;
-        if only_without && (only_with || only_later || only_earlier) {
-            return Err(ReplyError::err("NX and XX, GT or LT options at the same time are not compatible"));
-        }
-        if only_later && only_earlier {
-            return Err(ReplyError::err("GT and LT options at the same time are not compatible"));
-        }
-        Ok(conditions)
+impl Condition {
+    pub(super) fn parse(word: &[u8]) -> Option<Self> {
+        keyword(word, [("NX", Self::Without), ("XX", Self::With), ("GT", Self::Later), ("LT", Self::Earlier)])
     }
 
-    /// Whether `new` may replace `old`. A missing deadline counts as infinitely late.
-    fn hold(&self, old: Option<UnixMillis>, new: i64) -> bool {
-        let refused = match old.map(UnixMillis::cast_signed) {
-            None => self.only_with || self.only_later,
-            Some(old) => {
-                self.only_without || (self.only_later && new <= old) || (self.only_earlier && new >= old)
-            }
-        };
-        !refused
+    /// Whether `new` may replace `old`. No deadline counts as infinitely late.
+    pub(super) fn holds(self, old: Option<UnixMillis>, new: i64) -> bool {
+        match self {
+            Self::Without => old.is_none(),
+            Self::With => old.is_some(),
+            Self::Later => old.is_some_and(|old| new > old.cast_signed()),
+            Self::Earlier => old.is_none_or(|old| new < old.cast_signed()),
+        }
     }
+}
+
+/// Validates the conditions of `EXPIRE` and its variants.
+fn check_conditions(words: Args<'_>) -> Outcome {
+    if let Some(word) = words.iter().find(|word| Condition::parse(word).is_none()) {
+        return Err(ReplyError::text(format!("Unsupported option {}", String::from_utf8_lossy(word))));
+    }
+    if has_option(words, &["NX"]) && has_option(words, &["XX", "GT", "LT"]) {
+        return Err(ReplyError::err("NX and XX, GT or LT options at the same time are not compatible"));
+    }
+    if has_option(words, &["GT"]) && has_option(words, &["LT"]) {
+        return Err(ReplyError::err("GT and LT options at the same time are not compatible"));
+    }
+    Ok(())
 }
 
 fn set_deadline(
@@ -135,10 +122,14 @@ fn set_deadline(
     unit: Ttl,
     command: &str,
 ) -> Outcome {
-    let conditions = Conditions::parse(args)?;
+    let conditions = args.from(3);
+    if !conditions.is_empty() {
+        check_conditions(conditions)?;
+    }
     let (key, amount) = (&args[1], integer(&args[2])?);
     let deadline = unit.deadline(amount, cx.now()).ok_or_else(|| ReplyError::invalid_expire(command))?;
-    let allowed = cx.peek(key).is_some() && (args.len() == 3 || conditions.hold(cx.deadline(key), deadline));
+    let allowed = cx.peek(key).is_some()
+        && conditions.iter().filter_map(Condition::parse).all(|it| it.holds(cx.deadline(key), deadline));
     if allowed {
         match u64::try_from(deadline) {
             Ok(deadline) if deadline > cx.now() => {
@@ -146,10 +137,7 @@ fn set_deadline(
                 cx.set_deadline(key, Some(deadline));
                 cx.notify(EventClass::Generic, "expire", key);
             }
-            _ => {
-                cx.remove(key);
-                cx.notify(EventClass::Generic, "del", key);
-            }
+            _ => _ = cx.delete(key),
         }
     }
     reply.integer(allowed.into());
@@ -157,36 +145,26 @@ fn set_deadline(
 }
 
 fn persist(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let expires = cx.peek(&args[1]).is_some() && cx.deadline(&args[1]).is_some();
-    if expires {
-        cx.set_deadline(&args[1], None);
-        cx.notify(EventClass::Generic, "persist", &args[1]);
-    }
-    reply.integer(expires.into());
+    reply.integer((cx.peek(&args[1]).is_some() && remove_deadline(cx, &args[1])).into());
     Ok(())
 }
 
-fn ttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let now = cx.now();
-    reply_deadline(cx, args, reply, |deadline| (deadline - now + 500) / 1000)
+/// Removes the deadline of an existing key, and emits the event. Returns whether it had one.
+pub(super) fn remove_deadline(cx: &mut Context<'_>, key: &[u8]) -> bool {
+    let expires = cx.deadline(key).is_some();
+    if expires {
+        cx.set_deadline(key, None);
+        cx.notify(EventClass::Generic, "persist", key);
+    }
+    expires
 }
 
-fn pttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let now = cx.now();
-    reply_deadline(cx, args, reply, |deadline| deadline - now)
-}
-
-/// Replies with `part` applied to the key's deadline, -1 if it has none, or -2 if the key does not exist.
-fn reply_deadline(
-    cx: &mut Context<'_>,
-    args: Args<'_>,
-    reply: &mut ReplyWriter,
-    part: impl Fn(UnixMillis) -> UnixMillis,
-) -> Outcome {
+/// Replies with the key's deadline, rounded to `unit`, -1 if it has none, or -2 if the key does not exist.
+fn reply_deadline(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, unit: Ttl) -> Outcome {
     let found = cx.inspect(&args[1]).is_some();
     // An expired key counts as missing, although a replica of a Redis primary still holds the key and its deadline.
     reply.integer(match cx.deadline(&args[1]).filter(|_| found) {
-        Some(deadline) => part(deadline).cast_signed(),
+        Some(deadline) => ((deadline - unit.base(cx.now()) + unit.unit_ms / 2) / unit.unit_ms).cast_signed(),
         None if found => -1,
         None => -2,
     });

@@ -2,14 +2,13 @@
 
 mod options;
 
-use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::families::hash::pairs;
 use crate::families::hash_expiry::options::{
-    Condition, Expiry, Overwrite, SetOptions, field_deadline, named_fields,
+    Expiry, SetOptions, field_deadline, named_fields, parse_hexpire,
 };
 use crate::spec::{Access, Flags, Group, Handler, Spec, Tip, Ttl, Usage, bind};
 use crate::{Context, Outcome, ReplyError, error, propagate};
@@ -30,7 +29,7 @@ pub const COMMANDS: &[Spec] = &[
         "key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    getter("HEXPIRETIME", bind!(reply_deadlines, |deadline| deadline.div_ceil(1000))).doc(
+    getter("HEXPIRETIME", bind!(reply_deadlines, Ttl::EXAT)).doc(
         "7.4.0",
         "Returns the expiration time of fields of a hash as a Unix timestamp.",
         "key FIELDS numfields field [field ...]",
@@ -67,13 +66,13 @@ pub const COMMANDS: &[Spec] = &[
         "key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    getter("HPEXPIRETIME", bind!(reply_deadlines, |deadline| deadline)).doc(
+    getter("HPEXPIRETIME", bind!(reply_deadlines, Ttl::PXAT)).doc(
         "7.4.0",
         "Returns the expiration time of fields of a hash as a Unix milliseconds timestamp.",
         "key FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    getter("HPTTL", hpttl).tips(&[Tip::Nondeterministic]).doc(
+    getter("HPTTL", bind!(reply_deadlines, Ttl::PX)).tips(&[Tip::Nondeterministic]).doc(
         "7.4.0",
         "Returns the expiration time in milliseconds of fields of a hash.",
         "key FIELDS numfields field [field ...]",
@@ -88,7 +87,7 @@ pub const COMMANDS: &[Spec] = &[
          FIELDS numfields field value [field value ...]",
         N_FIELDS,
     ),
-    getter("HTTL", httl).tips(&[Tip::Nondeterministic]).doc(
+    getter("HTTL", bind!(reply_deadlines, Ttl::EX)).tips(&[Tip::Nondeterministic]).doc(
         "7.4.0",
         "Returns the expiration time in seconds of fields of a hash.",
         "key FIELDS numfields field [field ...]",
@@ -124,17 +123,18 @@ fn set_deadlines(
 ) -> Outcome {
     cx.peek_collection::<Hash>(&args[1])?;
     let deadline = field_deadline(cx, &args[2], unit, command)?;
-    let (condition, fields) = Condition::parse_hexpire(args)?;
+    let (condition, fields) = parse_hexpire(args)?;
     let now = cx.now();
     let event = if deadline <= now { "hdel" } else { "hexpire" };
     if deadline <= now {
         cx.admit_field_removal(&args[1], fields)?;
     }
-    let may_be_first = deadline > now && condition.is_none_or(|condition| condition.holds(None, deadline));
+    let may_be_first =
+        deadline > now && condition.is_none_or(|condition| condition.holds(None, deadline.cast_signed()));
     let _reserved = cx.admit_field_deadlines(&args[1], fields, may_be_first)?;
     each_field(cx, &args[1], fields, reply, event, |hash, field| {
         let Some(pair) = hash.pair(field) else { return NO_FIELD };
-        if condition.is_some_and(|condition| !condition.holds(pair.deadline, deadline)) {
+        if condition.is_some_and(|condition| !condition.holds(pair.deadline, deadline.cast_signed())) {
             REFUSED
         } else if deadline <= now {
             hash.remove(field);
@@ -183,22 +183,8 @@ fn each_field(
     Ok(())
 }
 
-fn httl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let now = cx.now();
-    reply_deadlines(cx, args, reply, |deadline| deadline.saturating_sub(now).div_ceil(1000))
-}
-
-fn hpttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let now = cx.now();
-    reply_deadlines(cx, args, reply, |deadline| deadline.saturating_sub(now))
-}
-
-fn reply_deadlines(
-    cx: &mut Context<'_>,
-    args: Args<'_>,
-    reply: &mut ReplyWriter,
-    part: impl Fn(UnixMillis) -> UnixMillis,
-) -> Outcome {
+fn reply_deadlines(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, unit: Ttl) -> Outcome {
+    let base = unit.base(cx.now());
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     let fields = named_fields(args)?;
     let hash = hash.map(|hash| hash.for_lookups(fields.len()));
@@ -207,7 +193,7 @@ fn reply_deadlines(
         reply.integer(match hash.as_ref().and_then(|hash| hash.pair(field)).map(|pair| pair.deadline) {
             None => NO_FIELD,
             Some(None) => NO_DEADLINE,
-            Some(Some(deadline)) => part(deadline).cast_signed(),
+            Some(Some(deadline)) => deadline.saturating_sub(base).div_ceil(unit.unit_ms).cast_signed(),
         });
     }
     Ok(())
@@ -279,12 +265,14 @@ fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn hsetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let SetOptions { expiry, key_rule, field_rule, rest } = SetOptions::parse(cx, args)?;
+    let SetOptions { expiry, key_exists, fields_exist, rest } = SetOptions::parse(cx, args)?;
     let (key, limits, has_passed) = (&args[1], cx.limits(), expiry.has_passed(cx.now()));
     let hash: Option<&Hash> = cx.peek_collection(key)?;
     let fields = || rest.iter().step_by(2);
-    let allows = |field| field_rule.allows(hash.is_some_and(|hash| hash.get(field).is_some()));
-    if !key_rule.allows(hash.is_some()) || (field_rule != Overwrite::Any && !fields().all(allows)) {
+    let has = |field| hash.is_some_and(|hash| hash.get(field).is_some());
+    if key_exists.is_some_and(|wanted| hash.is_some() != wanted)
+        || fields_exist.is_some_and(|wanted| fields().any(|field| has(field) != wanted))
+    {
         reply.integer(0);
         return Ok(());
     }

@@ -9,6 +9,7 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 
 use crate::args::Cursor;
 use crate::context::EventClass;
+use crate::families::expiry::remove_deadline;
 use crate::families::string::options::{Condition, Expiry, SetOptions};
 use crate::spec::{Access, Flags, Group, Keys, Merge, Route, Spec, Tip, Ttl, Usage, bind, has_option};
 use crate::{Context, Outcome, ReplyError, error, propagate};
@@ -185,18 +186,12 @@ fn getex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let (memory, value) = (cx.memory(), cx.peek_string(key)?);
     memory.reply(reply, |reply| write_string(reply, value))?;
     match deadline {
-        Some(deadline) if deadline <= cx.now() => {
-            cx.remove(key);
-            cx.notify(EventClass::Generic, "del", key);
-        }
+        Some(deadline) if deadline <= cx.now() => _ = cx.delete(key),
         Some(deadline) => {
             cx.set_deadline(key, Some(deadline));
             cx.notify(EventClass::Generic, "expire", key);
         }
-        None if expiry == Expiry::Never && cx.deadline(key).is_some() => {
-            cx.set_deadline(key, None);
-            cx.notify(EventClass::Generic, "persist", key);
-        }
+        None if expiry == Expiry::Never => _ = remove_deadline(cx, key),
         None => {}
     }
     Ok(())

@@ -79,10 +79,15 @@ impl Ttl {
     pub(crate) const OPTIONS: [(&str, Self); 4] =
         [("EX", Self::EX), ("PX", Self::PX), ("EXAT", Self::EXAT), ("PXAT", Self::PXAT)];
 
+    /// The time from which its amounts count.
+    #[inline]
+    pub(crate) fn base(self, now: u64) -> u64 {
+        if self.is_absolute { 0 } else { now }
+    }
+
     /// The Unix time in milliseconds that `amount` stands for, or `None` on overflow.
     #[inline]
     pub(crate) fn deadline(self, amount: i64, now: u64) -> Option<i64> {
-        let base = if self.is_absolute { 0 } else { now.cast_signed() };
-        amount.checked_mul(self.unit_ms.cast_signed())?.checked_add(base)
+        amount.checked_mul(self.unit_ms.cast_signed())?.checked_add(self.base(now).cast_signed())
     }
 }

@@ -1,10 +1,10 @@
 //! Parses the arguments of the commands on field TTLs.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_data::value::number;
 use hypercache_protocol::resp::Args;
 
-use crate::args::{Cursor, integer, integer_in, keyword};
+use crate::args::{Cursor, integer, integer_in};
+use crate::families::expiry::Condition;
 use crate::spec::Ttl;
 use crate::{Context, Outcome, ReplyError, error};
 
@@ -52,47 +52,22 @@ pub(super) fn named_fields(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
     if count == fields.len() { Ok(fields) } else { Err(FIELDS_MISCOUNTED) }
 }
 
-/// `NX`, `XX`, `GT` or `LT`: the condition for setting a deadline.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Condition {
-    Without,
-    With,
-    Later,
-    Earlier,
-}
-
-impl Condition {
-    /// Reads the condition and the fields of `HEXPIRE` and its variants.
-    pub(super) fn parse_hexpire(args: Args<'_>) -> Result<(Option<Self>, Args<'_>), ReplyError> {
-        let (mut condition, mut conflicts) = (None, false);
-        let count = |cursor: &mut Cursor<'_>| match cursor.remaining() {
-            0 | 1 => Err(FIELDS_EMPTY),
-            _ => field_count(cursor.required()?).ok_or(BAD_NUMFIELDS),
-        };
-        let fields = fields_and_options(args, 3, count, |cursor| {
-            let word = cursor.required()?;
-            let next = Self::parse(word).ok_or_else(|| unknown(word))?;
-            if let Some(previous) = condition.replace(next) {
-                conflicts |= previous != next;
-            }
-            Ok(())
-        })?;
-        if conflicts { Err(MULTIPLE_CONDITIONS) } else { Ok((condition, fields)) }
-    }
-
-    fn parse(word: &[u8]) -> Option<Self> {
-        keyword(word, [("NX", Self::Without), ("XX", Self::With), ("GT", Self::Later), ("LT", Self::Earlier)])
-    }
-
-    /// Whether `new` may replace `old`. No deadline counts as infinitely late.
-    pub(super) fn holds(self, old: Option<UnixMillis>, new: UnixMillis) -> bool {
-        match self {
-            Self::Without => old.is_none(),
-            Self::With => old.is_some(),
-            Self::Later => old.is_some_and(|old| new > old),
-            Self::Earlier => old.is_none_or(|old| new < old),
+/// Reads the condition and the fields of `HEXPIRE` and its variants.
+pub(super) fn parse_hexpire(args: Args<'_>) -> Result<(Option<Condition>, Args<'_>), ReplyError> {
+    let (mut condition, mut conflicts) = (None, false);
+    let count = |cursor: &mut Cursor<'_>| match cursor.remaining() {
+        0 | 1 => Err(FIELDS_EMPTY),
+        _ => field_count(cursor.required()?).ok_or(BAD_NUMFIELDS),
+    };
+    let fields = fields_and_options(args, 3, count, |cursor| {
+        let word = cursor.required()?;
+        let next = Condition::parse(word).ok_or_else(|| unknown(word))?;
+        if let Some(previous) = condition.replace(next) {
+            conflicts |= previous != next;
         }
-    }
+        Ok(())
+    })?;
+    if conflicts { Err(MULTIPLE_CONDITIONS) } else { Ok((condition, fields)) }
 }
 
 /// The expiry option of `HGETEX` and `HSETEX`.
@@ -106,58 +81,31 @@ pub(super) enum Expiry {
     At(UnixMillis),
 }
 
-/// Which keys or fields `HSETEX` may write.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Overwrite {
-    Any,
-    /// `NX` or `FNX`.
-    Absent,
-    /// `XX` or `FXX`.
-    Present,
-}
-
-impl Overwrite {
-    pub(super) fn allows(self, exists: bool) -> bool {
-        self == Self::Any || exists == (self == Self::Present)
-    }
-
-    fn parse(cursor: &mut Cursor<'_>, absent: &str, present: &str) -> Option<Self> {
-        if cursor.word(absent) { Some(Self::Absent) } else { cursor.word(present).then_some(Self::Present) }
-    }
-}
-
 /// The arguments of `HSETEX`.
 pub(super) struct SetOptions<'a> {
     pub(super) expiry: Expiry,
-    pub(super) key_rule: Overwrite,
-    pub(super) field_rule: Overwrite,
+    /// `XX` or `NX`: whether the key must exist, or must not.
+    pub(super) key_exists: Option<bool>,
+    /// `FXX` or `FNX`: the same for all fields.
+    pub(super) fields_exist: Option<bool>,
     /// Alternating fields and values.
     pub(super) rest: Args<'a>,
 }
 
 impl<'a> SetOptions<'a> {
     pub(super) fn parse(cx: &Context<'_>, args: Args<'a>) -> Result<Self, ReplyError> {
-        let (mut expiry, mut key_rule, mut field_rule) =
-            (Expiry::Unspecified, Overwrite::Any, Overwrite::Any);
+        let (mut expiry, mut key_exists, mut fields_exist) = (Expiry::Unspecified, None, None);
         let count = |cursor: &mut Cursor<'_>| Ok(2 * required_count(cursor, "hsetex")?);
         let rest = fields_and_options(args, 2, count, |cursor| {
-            if let Some(rule) = Overwrite::parse(cursor, "FNX", "FXX") {
-                if field_rule != Overwrite::Any {
-                    return Err(TWO_CONDITIONS);
-                }
-                field_rule = rule;
-                Ok(())
-            } else if let Some(rule) = Overwrite::parse(cursor, "NX", "XX") {
-                if key_rule != Overwrite::Any && key_rule != rule {
-                    return Err(error::SYNTAX);
-                }
-                key_rule = rule;
-                Ok(())
+            if let Some(wanted) = cursor.one_of([("FNX", false), ("FXX", true)]) {
+                if fields_exist.replace(wanted).is_some() { Err(TWO_CONDITIONS) } else { Ok(()) }
+            } else if let Some(wanted) = cursor.one_of([("NX", false), ("XX", true)]) {
+                if key_exists.replace(wanted) == Some(!wanted) { Err(error::SYNTAX) } else { Ok(()) }
             } else {
                 expiry.option(cx, cursor, ("KEEPTTL", Expiry::Keep), "hsetex")
             }
         })?;
-        Ok(Self { expiry, key_rule, field_rule, rest })
+        Ok(Self { expiry, key_exists, fields_exist, rest })
     }
 }
 
@@ -233,8 +181,7 @@ fn required_count(cursor: &mut Cursor<'_>, command: &str) -> Result<usize, Reply
 }
 
 fn field_count(argument: &[u8]) -> Option<usize> {
-    let count = i32::try_from(number::decimal(argument)?).ok()?;
-    usize::try_from(count).ok().filter(|count| *count > 0)
+    integer_in(argument, 1..=i32::MAX as usize)
 }
 
 fn unknown(argument: &[u8]) -> ReplyError {
