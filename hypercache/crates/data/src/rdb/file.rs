@@ -2,7 +2,6 @@
 //!
 //! Files are streamed one value at a time, from any reader and to any writer.
 
-mod extent;
 mod read;
 pub mod window;
 mod write;

@@ -5,7 +5,6 @@ use std::io;
 use std::io::Read;
 
 use crate::rdb::crc64::crc64;
-use crate::rdb::file::extent::{Extent, LENGTH_BYTES_MAX};
 use crate::rdb::file::window::Window;
 use crate::rdb::file::{
     ARRAY, CHECKSUM_SINCE, COMPRESSED, Entry, Foreign, HEADER_BYTES, Item, PATH_HASH, REDIS, ReadError,
@@ -14,9 +13,12 @@ use crate::rdb::file::{
 use crate::rdb::load::{EMPTY, UNKNOWN};
 use crate::rdb::payload::{UnknownType, is_array, is_path_hash};
 use crate::rdb::template::Templates;
-use crate::rdb::{Loss, Malformed, Reader, kind, module, read_value_of, search, skip, version};
+use crate::rdb::{CUT_OFF, Loss, Malformed, Reader, kind, module, read_value_of, search, skip, version};
 use crate::value::Value;
 use crate::value::limits::Limits;
+
+/// Maximum size of an encoded length.
+const LENGTH_BYTES_MAX: usize = 9;
 
 const FUNCTION_EARLY: Malformed =
     Malformed("functions in the format of the Redis 7.0 release candidates are not supported");
@@ -94,29 +96,34 @@ impl<R: Read> FileReader<R> {
         self.window
     }
 
-    /// Takes a part whose end `walk` finds.
-    fn part(
-        &mut self,
-        walk: impl FnOnce(&mut Extent<'_, R>) -> Result<(), ReadError>,
-    ) -> Result<Reader<'_>, ReadError> {
-        let mut extent = Extent::new(&mut self.window);
-        walk(&mut extent)?;
-        let count = extent.bytes;
-        let bytes = self.window.take(count);
-        self.checksum = crc64(self.checksum, bytes);
-        Ok(Reader::new(bytes))
+    /// Takes a number or a string, which `read` decodes from the window. Nothing is consumed if that fails.
+    fn part<T>(&mut self, read: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>) -> Result<T, ReadError> {
+        let mut wanted = 1;
+        loop {
+            let ahead = self.window.ahead(wanted)?;
+            let mut reader = Reader::new(ahead);
+            match read(&mut reader) {
+                Ok(part) => {
+                    let count = ahead.len() - reader.remaining();
+                    self.checksum = crc64(self.checksum, self.window.take(count));
+                    return Ok(part);
+                }
+                Err(CUT_OFF) if ahead.len() >= wanted => wanted = ahead.len() + 1,
+                Err(fault) => return Err(fault.into()),
+            }
+        }
     }
 
     fn byte(&mut self) -> Result<u8, ReadError> {
-        Ok(self.part(|extent| extent.skip(1))?.byte()?)
+        self.part(|reader| reader.byte())
     }
 
     fn length(&mut self) -> Result<u64, ReadError> {
-        Ok(self.part(|extent| extent.length().map(|_| ()))?.length()?)
+        self.part(|reader| reader.length())
     }
 
     fn string(&mut self) -> Result<Vec<u8>, ReadError> {
-        Ok(self.part(|extent| extent.string())?.string()?.into_owned())
+        self.part(|reader| Ok(reader.string()?.into_owned()))
     }
 
     /// Lets `read` decode straight from the file.
@@ -181,11 +188,11 @@ impl<R: Read> FileReader<R> {
                     self.decode_with_templates(Templates::define)?
                 }
                 mark::DEADLINE => {
-                    let deadline = self.part(|extent| extent.skip(8))?.number()?;
+                    let deadline = self.part(|reader| reader.number())?;
                     about.deadline = Some(checked_deadline(deadline.cast_signed())?);
                 }
                 mark::DEADLINE_SECONDS => {
-                    let seconds = i32::from_le_bytes(self.part(|extent| extent.skip(4))?.array()?);
+                    let seconds = i32::from_le_bytes(self.part(|reader| reader.array())?);
                     about.deadline = Some(checked_deadline(i64::from(seconds) * 1000)?);
                 }
                 mark::IDLE => about.idle = Some(self.length()?),
@@ -265,7 +272,7 @@ impl<R: Read> FileReader<R> {
         if self.version < CHECKSUM_SINCE {
             return Ok(());
         }
-        let declared = self.part(|extent| extent.skip(8))?.number()?;
+        let declared = self.part(|reader| reader.number())?;
         if declared == 0 || declared == checksum { Ok(()) } else { Err(ReadError::Checksum) }
     }
 }
