@@ -31,10 +31,6 @@ impl ModuleType for Bloom {
         let header = BloomHeader::read(&module::read_string(reader)?).ok_or(DAMAGED)?;
         Ok(header.with_data(parts(reader, header.link_bytes())?))
     }
-
-    fn expansion_max(_: u64) -> usize {
-        2
-    }
 }
 
 /// The header, and the bytes of each table.
@@ -49,10 +45,6 @@ impl ModuleType for Cuckoo {
     fn read(_: u64, reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let header = CuckooHeader::read(&module::read_string(reader)?).ok_or(DAMAGED)?;
         Ok(header.with_data(parts(reader, header.table_bytes())?))
-    }
-
-    fn expansion_max(_: u64) -> usize {
-        2
     }
 }
 

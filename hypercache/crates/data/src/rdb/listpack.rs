@@ -85,18 +85,6 @@ impl Listpack {
     }
 }
 
-/// A listpack of `elements` followed by the `count` already encoded elements in `written`.
-pub fn write_before<'a>(
-    elements: impl Iterator<Item = Element<'a>>,
-    written: &[u8],
-    count: usize,
-) -> Vec<u8> {
-    let mut listpack = Listpack::with_room(2 * written.len());
-    elements.for_each(|element| listpack.push(element));
-    listpack.push_entries(count, |entries| entries.extend_from_slice(written));
-    listpack.finish()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

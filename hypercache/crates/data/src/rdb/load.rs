@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use crate::rdb::stream::read_stream;
 use crate::rdb::{Loss, Malformed, Reader, kind, listpack, module, template, version, ziplist, zipmap};
 use crate::value::element::Element;
+use crate::value::element::compact::read_signed;
 use crate::value::hash::{Hash, Pair};
 use crate::value::limits::Limits;
 use crate::value::list::{End, List};
@@ -169,9 +170,7 @@ fn visit_integers(
     }
     let mut before = None;
     for bytes in reader.bytes(reader.remaining())?.chunks_exact(width) {
-        let mut wide = [0; 8];
-        wide[8 - width..].copy_from_slice(bytes);
-        let number = i64::from_le_bytes(wide) >> (64 - 8 * width);
+        let number = read_signed(bytes);
         if before.is_some_and(|before| before >= number) {
             return Err(NO_INTEGERS);
         }

@@ -20,6 +20,9 @@ pub const FLOAT: u64 = 3;
 pub const DOUBLE: u64 = 4;
 pub const STRING: u64 = 5;
 
+/// See [`ModuleType::expansion_max`].
+const USUAL_EXPANSION: usize = 2;
+
 pub const CORRUPT: Malformed = Malformed("corrupt module data");
 
 /// The serialized form of a type under `modules` in the table of data types. Snapshots, full syncs, backups,
@@ -38,7 +41,9 @@ pub trait ModuleType: DataType + Into<Value> {
     fn read(id: u64, reader: &mut Reader<'_>) -> Result<Self, Malformed>;
 
     /// The most memory that loading one byte of a string item takes. `RESTORE` reserves that much.
-    fn expansion_max(id: u64) -> usize;
+    fn expansion_max(_id: u64) -> usize {
+        USUAL_EXPANSION
+    }
 }
 
 /// Which other servers can load a module type. It decides about export, import and Redis replicas.
@@ -105,7 +110,7 @@ pub fn is_importable(type_name: &str) -> bool {
 
 /// See [`ModuleType::expansion_max`].
 pub(super) fn expansion_max(id: u64) -> usize {
-    Module::find(id).map_or(2, |module| (module.expansion_max)(id))
+    Module::find(id).map_or(USUAL_EXPANSION, |module| (module.expansion_max)(id))
 }
 
 /// The ID of one encoding version of a type.

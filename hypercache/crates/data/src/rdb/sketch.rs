@@ -67,10 +67,6 @@ impl ModuleType for Sketch {
         module::read_end(reader)?;
         Ok(sketch)
     }
-
-    fn expansion_max(_: u64) -> usize {
-        2
-    }
 }
 
 fn write_grid<const CELL: usize>(grid: &Grid<CELL>, writer: &mut Writer) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::rdb::listpack::Listpack;
 use crate::rdb::{Format, Malformed, Reader, Writer, kind, listpack};
 use crate::value::element::Element;
 use crate::value::element::listpack as entry;
@@ -79,9 +80,11 @@ pub(super) fn write_block(
     (first, counts, written, elements): (Id, [usize; 2], Vec<u8>, usize),
     writer: &mut Writer,
 ) {
-    let counts = counts.map(|count| Element::Int(i64::try_from(count).expect("less than memory has bytes")));
+    let mut listpack = Listpack::with_room(2 * written.len());
+    counts.iter().for_each(|count| listpack.push(Element::Int(*count as i64)));
+    listpack.push_entries(elements, |entries| entries.extend_from_slice(&written));
     writer.string(&id_bytes(first));
-    writer.string(&listpack::write_before(counts.into_iter(), &written, elements));
+    writer.string(&listpack.finish());
 }
 
 fn write_group(kind: u8, group: &Group, writer: &mut Writer) {
@@ -191,7 +194,7 @@ pub(super) fn read_retention(reader: &mut Reader<'_>) -> Result<Retention, Malfo
 }
 
 pub(super) fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), Malformed> {
-    let first = id_of(&reader.string()?).ok_or(DAMAGED)?;
+    let first = id_of(reader.string()?[..].try_into().map_err(|_| DAMAGED)?);
     let bytes = reader.string()?;
     let (mut written, declared) = listpack::open(&bytes)?;
     let mut counts = [0; 2];
@@ -232,7 +235,7 @@ fn read_group(kind: u8, stream: &mut Stream, reader: &mut Reader<'_>) -> Result<
 fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<(), Malformed> {
     let mut unassigned = BTreeMap::new();
     for _ in 0..reader.length()? {
-        let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
+        let id = id_of(reader.array()?);
         let (delivered, deliveries) = (read_time(reader)?, reader.length()?);
         if unassigned.insert(id, (delivered, deliveries)).is_some() {
             return Err(NO_GROUP);
@@ -250,7 +253,7 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
         };
         let consumer = group.create_consumer(&name, seen).ok_or(NO_GROUP)?;
         for _ in 0..reader.length()? {
-            let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
+            let id = id_of(reader.array()?);
             let (delivered, deliveries) = unassigned.remove(&id).ok_or(NO_GROUP)?;
             group.give(id, Pending { consumer, delivered, deliveries }, seen);
         }
@@ -258,7 +261,7 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
     }
     if kind == kind::STREAM_RELEASED {
         for _ in 0..reader.length()? {
-            let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
+            let id = id_of(reader.array()?);
             let (_, deliveries) = unassigned.remove(&id).ok_or(NO_GROUP)?;
             group.release(id, deliveries);
         }
@@ -279,7 +282,7 @@ pub(super) fn read_id(reader: &mut Reader<'_>) -> Result<Id, Malformed> {
     Ok(Id { ms: reader.length()?, seq: reader.length()? })
 }
 
-fn id_of(bytes: &[u8]) -> Option<Id> {
-    let bytes = u128::from_be_bytes(*bytes.first_chunk::<ID_BYTES>().filter(|_| bytes.len() == ID_BYTES)?);
-    Some(Id { ms: (bytes >> 64) as u64, seq: bytes as u64 })
+fn id_of(bytes: [u8; ID_BYTES]) -> Id {
+    let number = u128::from_be_bytes(bytes);
+    Id { ms: (number >> 64) as u64, seq: number as u64 }
 }

@@ -3,6 +3,7 @@
 
 use crate::rdb::{CUT_OFF, Malformed};
 use crate::value::element::Element;
+use crate::value::element::compact::read_signed;
 
 const HEADER_BYTES: usize = 10;
 const END: u8 = 0xff;
@@ -59,11 +60,7 @@ fn content(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
         let end = head.checked_add(length)?;
         Some((Element::Bytes(bytes.get(head..end)?), end))
     };
-    let number = |width: usize| {
-        let mut wide = [0; 8];
-        wide[8 - width..].copy_from_slice(bytes.get(1..=width)?);
-        Some((Element::Int(i64::from_le_bytes(wide) >> (64 - 8 * width)), 1 + width))
-    };
+    let number = |width: usize| Some((Element::Int(read_signed(bytes.get(1..=width)?)), 1 + width));
     match *bytes.first()? {
         mark @ 0..0x40 => text(1, mark.into()),
         mark @ 0x40..0x80 => text(2, usize::from(mark & 0x3f) << 8 | usize::from(*bytes.get(1)?)),

@@ -1,6 +1,6 @@
 //! An element of a collection: a byte string, which may be held as a number or as packed hexadecimal digits.
 
-pub(in crate::value) mod compact;
+pub(crate) mod compact;
 mod hex;
 pub mod listpack;
 

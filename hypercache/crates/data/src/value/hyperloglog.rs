@@ -114,8 +114,8 @@ pub fn add_to_damaged(bytes: &mut Vec<u8>, element: &[u8]) {
 fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, sparse_bytes_max: usize) -> bool {
     if bytes[ENCODING_AT] == SPARSE {
         match sparse::raise(bytes, register, rank, sparse_bytes_max) {
-            sparse::Raised::Done(changed) => return changed,
-            sparse::Raised::NeedsDense => make_dense(bytes),
+            Some(changed) => return changed,
+            None => make_dense(bytes),
         }
     }
     dense::raise(&mut bytes[HEADER_BYTES..], register, rank)

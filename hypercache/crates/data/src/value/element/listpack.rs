@@ -115,56 +115,32 @@ fn write_length(put: &mut impl FnMut(&[u8]), length: usize) -> usize {
     }
 }
 
-/// Like `first`, for untrusted input. Returns `None` unless the entry, including its trailing length, is
-/// complete and valid.
+/// Decodes the first entry of untrusted input, and returns it with its size. Returns `None` unless the entry,
+/// including its trailing length, is complete and valid.
 pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
-    let short = |at: usize| bytes.get(at).map(|byte| usize::from(*byte));
-    let length = match *bytes.first()? {
-        0..SHORT_TEXT => 1,
-        mark @ SHORT_TEXT..INT_13 => 1 + usize::from(mark & 0x3f),
-        INT_13..TEXT_12 => 2,
-        mark @ TEXT_12..TEXT_32 => 2 + (usize::from(mark & 0x0f) << 8 | short(1)?),
-        TEXT_32 => {
-            let length = u32::from_le_bytes(*bytes.get(1..)?.first_chunk()?);
-            5_usize.checked_add(usize::try_from(length).ok()?)?
+    let number = |width: usize| Some((Element::Int(compact::read_signed(bytes.get(1..=width)?)), 1 + width));
+    let text =
+        |head: usize, length: usize| Some((Element::Bytes(bytes.get(head..)?.get(..length)?), head + length));
+    let (element, length) = match *bytes.first()? {
+        mark @ 0..SHORT_TEXT => (Element::Int(mark.into()), 1),
+        mark @ SHORT_TEXT..INT_13 => text(1, usize::from(mark & 0x3f))?,
+        mark @ INT_13..TEXT_12 => {
+            let bits = u16::from(mark & 0x1f) << 8 | u16::from(*bytes.get(1)?);
+            (Element::Int(i64::from((bits << 3).cast_signed() >> 3)), 2)
         }
-        INT_16 => 3,
-        INT_24 => 4,
-        INT_32 => 5,
-        INT_64 => 9,
+        mark @ TEXT_12..TEXT_32 => text(2, usize::from(mark & 0x0f) << 8 | usize::from(*bytes.get(1)?))?,
+        TEXT_32 => text(5, u32::from_le_bytes(*bytes.get(1..)?.first_chunk()?) as usize)?,
+        INT_16 => number(2)?,
+        INT_24 => number(3)?,
+        INT_32 => number(4)?,
+        INT_64 => number(8)?,
         _ => return None,
     };
-    let end = length.checked_add(varint::width(length))?;
+    let end = length + varint::width(length);
     let back = bytes.get(length..end)?;
     let declared = back.iter().fold(0, |declared, byte| declared << 7 | usize::from(byte & 0x7f));
     let marked = back.iter().enumerate().all(|(at, byte)| (byte & 0x80 != 0) == (at > 0));
-    (declared == length && marked).then(|| first(bytes))
-}
-
-/// Decodes the first entry and returns it with its size.
-fn first(bytes: &[u8]) -> (Element<'_>, usize) {
-    let mark = bytes[0];
-    let number = |width: usize| {
-        let mut wide = [0; 8];
-        wide[8 - width..].copy_from_slice(&bytes[1..=width]);
-        (Element::Int(i64::from_le_bytes(wide) >> (64 - 8 * width)), 1 + width)
-    };
-    let text = |head: usize, length: usize| (Element::Bytes(&bytes[head..head + length]), head + length);
-    let (element, length) = match mark {
-        0..SHORT_TEXT => (Element::Int(mark.into()), 1),
-        SHORT_TEXT..INT_13 => text(1, usize::from(mark & 0x3f)),
-        INT_13..TEXT_12 => {
-            let bits = u16::from(mark & 0x1f) << 8 | u16::from(bytes[1]);
-            (Element::Int(i64::from((bits << 3).cast_signed() >> 3)), 2)
-        }
-        TEXT_12..TEXT_32 => text(2, usize::from(mark & 0x0f) << 8 | usize::from(bytes[1])),
-        TEXT_32 => text(5, u32::from_le_bytes([bytes[1], bytes[2], bytes[3], bytes[4]]) as usize),
-        INT_16 => number(2),
-        INT_24 => number(3),
-        INT_32 => number(4),
-        _ => number(8),
-    };
-    (element, length + varint::width(length))
+    (declared == length && marked).then_some((element, end))
 }
 
 #[cfg(test)]
@@ -216,7 +192,6 @@ mod tests {
             let mut entry = Vec::new();
             element.write(&mut entry);
             assert_eq!((entry.len(), element.listpack_bytes()), (length, length));
-            assert_eq!(first(&entry), (element, length));
             assert_eq!(checked_first(&entry), Some((element, length)));
             for cut in [0, 1, length / 2, length - 1] {
                 assert_eq!(checked_first(&entry[..cut]), None, "{length} cut at {cut}");

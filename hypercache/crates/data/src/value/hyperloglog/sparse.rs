@@ -98,18 +98,11 @@ pub fn format(bytes: &[u8]) -> String {
     runs.collect::<Vec<_>>().join(" ")
 }
 
-/// The result of raising a register.
-pub enum Raised {
-    /// Whether the register changed.
-    Done(bool),
-    /// The update needs the dense encoding. Nothing was changed.
-    NeedsDense,
-}
-
-/// Raises a register to at least `rank`. `bytes` is a valid HyperLogLog, including its header.
-pub fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, bytes_max: usize) -> Raised {
+/// Raises a register to at least `rank`. `bytes` is a valid HyperLogLog, including its header. Returns
+/// whether the register changed, or `None` without a change if the update needs the dense encoding.
+pub fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, bytes_max: usize) -> Option<bool> {
     if rank > VALUE_MAX {
-        return Raised::NeedsDense;
+        return None;
     }
     let (mut at, mut first, mut before) = (HEADER_BYTES, 0, None);
     let run = loop {
@@ -121,18 +114,18 @@ pub fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, bytes_max: usize) -
         (at, first) = (at + run.width, first + run.len);
     };
     if run.rank >= rank {
-        return Raised::Done(false);
+        return Some(false);
     }
     let mut parts = Vec::with_capacity(5);
     Run::push(&mut parts, run.rank, register - first);
     Run::push(&mut parts, rank, 1);
     Run::push(&mut parts, run.rank, first + run.len - 1 - register);
     if parts.len() > run.width && bytes.len() + parts.len() - run.width > bytes_max {
-        return Raised::NeedsDense;
+        return None;
     }
     bytes.splice(at..at + run.width, parts);
     join(bytes, before.unwrap_or(HEADER_BYTES));
-    Raised::Done(true)
+    Some(true)
 }
 
 /// Merges adjacent runs with the same value, starting at `at`.
