@@ -7,10 +7,9 @@ mod trim;
 
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
-use hypercache_data::value::stream::log::Log;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
-use crate::args::{Cursor, integer};
+use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::{stream_id, stream_reply};
 use crate::spec::{Access, Flags, Group, Spec, Tip, Usage};
@@ -166,78 +165,51 @@ fn write_range(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, re
     Ok(())
 }
 
-/// The parsed arguments of `XSETID`.
-struct SetId {
-    last: Id,
-    added: Option<i64>,
-    greatest_deleted: Id,
-}
-
-impl SetId {
-    fn read(args: Args<'_>) -> Result<Self, ReplyError> {
-        let last = stream_id::strict(&args[2])?;
-        let (mut added, mut greatest_deleted) = (None, Id::ZERO);
-        let mut cursor = Cursor::at(args, 3);
-        while cursor.remaining() > 0 {
-            if cursor.remaining() > 1 && cursor.word("ENTRIESADDED") {
-                added = Some(integer(cursor.required()?)?);
-                if added < Some(0) {
-                    return Err(ReplyError::err("entries_added must be positive"));
-                }
-            } else if cursor.remaining() > 1 && cursor.word("MAXDELETEDID") {
-                greatest_deleted = stream_id::strict(cursor.required()?)?;
-                if last < greatest_deleted {
-                    return Err(ReplyError::err(
-                        "The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
-                    ));
-                }
-            } else {
-                return Err(error::SYNTAX);
-            }
-        }
-        Ok(Self { last, added, greatest_deleted })
-    }
-
-    fn check(&self, log: &Log) -> Result<(), ReplyError> {
-        if self.last < log.greatest_deleted_id {
-            return Err(ReplyError::err(
-                "The ID specified in XSETID is smaller than current max_deleted_entry_id",
-            ));
-        }
-        if log.last_present_id().is_some_and(|present| self.last < present) {
-            return Err(ReplyError::err(
-                "The ID specified in XSETID is smaller than the target stream top item",
-            ));
-        }
-        let len = i64::try_from(log.len()).unwrap_or(i64::MAX);
-        if self.added.is_some_and(|added| added < len) {
-            return Err(ReplyError::err(
-                "The entries_added specified in XSETID is smaller than the target stream length",
-            ));
-        }
-        Ok(())
-    }
-
-    fn apply(&self, log: &mut Log) {
-        log.set_last_id(self.last);
-        if let Some(added) = self.added {
-            log.added = added;
-        }
-        if self.greatest_deleted != Id::ZERO {
-            log.greatest_deleted_id = self.greatest_deleted;
-        }
-    }
-}
-
 fn xsetid(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (key, wanted) = (&args[1], SetId::read(args)?);
-    let stream: &Stream = cx.peek_collection(key)?.ok_or(error::NO_SUCH_KEY)?;
-    wanted.check(stream.log())?;
-    cx.change_present_collection(key, |stream: &mut Stream| wanted.apply(stream.log_mut()))?;
+    let (key, last) = (&args[1], stream_id::strict(&args[2])?);
+    let (mut added, mut greatest_deleted) = (None, Id::ZERO);
+    let mut cursor = Cursor::at(args, 3);
+    while cursor.remaining() > 0 {
+        if cursor.remaining() > 1 && cursor.word("ENTRIESADDED") {
+            added = Some(cursor.integer()?);
+            if added < Some(0) {
+                return Err(ReplyError::err("entries_added must be positive"));
+            }
+        } else if cursor.remaining() > 1 && cursor.word("MAXDELETEDID") {
+            greatest_deleted = stream_id::strict(cursor.required()?)?;
+            if last < greatest_deleted {
+                return Err(too_small("ID", "the provided max_deleted_entry_id"));
+            }
+        } else {
+            return Err(error::SYNTAX);
+        }
+    }
+    let log = cx.peek_collection::<Stream>(key)?.ok_or(error::NO_SUCH_KEY)?.log();
+    if last < log.greatest_deleted_id {
+        return Err(too_small("ID", "current max_deleted_entry_id"));
+    }
+    if log.last_present_id().is_some_and(|present| last < present) {
+        return Err(too_small("ID", "the target stream top item"));
+    }
+    if added.is_some_and(|added| added.unsigned_abs() < log.len() as u64) {
+        return Err(too_small("entries_added", "the target stream length"));
+    }
+    cx.change_present_collection(key, |stream: &mut Stream| {
+        let log = stream.log_mut();
+        log.set_last_id(last);
+        log.added = added.unwrap_or(log.added);
+        if greatest_deleted != Id::ZERO {
+            log.greatest_deleted_id = greatest_deleted;
+        }
+    })?;
     cx.changed(1);
     cx.announce(EventClass::Stream, "xsetid", key);
     reply.ok();
     Ok(())
+}
+
+fn too_small(argument: &str, bound: &str) -> ReplyError {
+    ReplyError::text(format!("The {argument} specified in XSETID is smaller than {bound}"))
 }
 
 #[cfg(test)]

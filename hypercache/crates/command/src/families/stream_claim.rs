@@ -69,20 +69,6 @@ struct Claimant {
 }
 
 impl Claimant {
-    /// Looks the consumer up, or creates it.
-    fn enter(
-        group: &mut group::Group,
-        name: &[u8],
-        (now, idle_min, just_id): (u64, u64, bool),
-        done: &mut Done,
-    ) -> Option<Self> {
-        let present = group.find_consumer(name);
-        let consumer = present.or_else(|| group.create_consumer(name, now))?;
-        done.consumer_created = present.is_none();
-        group.note_seen(consumer, now);
-        Some(Self { consumer, now, idle_min, just_id })
-    }
-
     fn may_take(&self, pending: Pending) -> bool {
         pending.is_idle(self.idle_min, self.now)
     }
@@ -109,15 +95,15 @@ impl Claimant {
     }
 }
 
-/// Runs `change` on an existing group, then counts and propagates the changes. `forced` lists the entries that `change`
-/// may make pending.
+/// Runs `change` on an existing group with the claiming consumer, which is created if necessary. Then counts and
+/// propagates the changes. `forced` lists the entries that `change` may make pending.
 fn change_group(
     cx: &mut Context<'_>,
     args: Args<'_>,
     forced: &[Id],
-    change: impl FnOnce(&mut group::Group, &Log, &mut Done),
+    change: impl FnOnce(&mut group::Group, &Log, ConsumerNumber, &mut Done),
 ) -> Outcome {
-    let (key, name) = (&args[1], &args[2]);
+    let (key, name, now) = (&args[1], &args[2], cx.now());
     let bytes = cx.seen_collection::<Stream>(key).and_then(|stream| stream.group(name)).map_or(0, |group| {
         let new = forced.iter().filter(|id| !group.pending().contains_key(id)).count();
         group.consumer_growth(&args[3]) + new * Pending::BYTES_MAX
@@ -125,7 +111,11 @@ fn change_group(
     let _reserved = cx.admit_group_change(key, name, bytes)?;
     let mut done = Done::default();
     cx.change_present_collection(key, |stream: &mut Stream| {
-        stream.change_group(name, |group, log| change(group, log, &mut done))
+        stream.change_group(name, |group, log| {
+            let consumer;
+            (consumer, done.consumer_created) = group.enter(&args[3], now);
+            change(group, log, consumer, &mut done);
+        })
     })?;
     if done.consumer_created {
         cx.changed(1);
@@ -176,10 +166,9 @@ pub(crate) fn xclaim_with(
     if let Some(stream) = cx.seen_collection::<Stream>(key) {
         cx.memory().reply_of(reply, reply_bytes(stream.log(), claim.ids.iter(), claim.just_id))?;
     }
-    change_group(cx, args, if claim.force { &claim.ids[..] } else { &[] }, |group, log, done| {
+    change_group(cx, args, if claim.force { &claim.ids[..] } else { &[] }, |group, log, consumer, done| {
         let skipped = group.skip_to(claim.last_id);
-        let settings = (now, claim.idle_min, claim.just_id);
-        let Some(claimant) = Claimant::enter(group, &args[3], settings, done) else { return };
+        let claimant = Claimant { consumer, now, idle_min: claim.idle_min, just_id: claim.just_id };
         stream_reply::write_counted(reply, |reply| {
             let ids = claim.ids.iter();
             ids.filter(|id| claim_one(&claimant, &claim, **id, group, log, done, reply)).count()
@@ -239,9 +228,8 @@ fn xautoclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         let ids = idle.take(claim.count).map(|(id, _)| id);
         cx.memory().reply_of(reply, reply_bytes(stream.log(), ids, claim.just_id))?;
     }
-    change_group(cx, args, &[], |group, log, done| {
-        let settings = (now, claim.idle_min, claim.just_id);
-        let Some(claimant) = Claimant::enter(group, &args[3], settings, done) else { return };
+    change_group(cx, args, &[], |group, log, consumer, done| {
+        let claimant = Claimant { consumer, now, idle_min: claim.idle_min, just_id: claim.just_id };
         let (mut claimed, mut entries) = (0, reply.part());
         let (mut from, mut gone) = (Bound::Included(claim.start), Vec::new());
         for _ in 0..claim.count.saturating_mul(ATTEMPTS_PER_CLAIM) {

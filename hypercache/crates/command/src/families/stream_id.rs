@@ -1,6 +1,6 @@
 //! Parses stream IDs in command arguments.
 
-use hypercache_data::value::stream::id::{Id, Parts, Seq};
+use hypercache_data::value::stream::id::Id;
 use hypercache_protocol::resp::Args;
 use smallvec::SmallVec;
 
@@ -24,7 +24,7 @@ pub(super) enum NewId {
 
 /// Parses an ID. The sequence number defaults to 0. `-` and `+` are invalid.
 pub(super) fn strict(argument: &[u8]) -> Result<Id, ReplyError> {
-    read(argument, 0).ok_or(INVALID)
+    Id::parse(argument, 0).ok_or(INVALID)
 }
 
 /// The IDs of one command.
@@ -57,15 +57,11 @@ pub(super) fn extended(argument: &[u8]) -> Result<Id, ReplyError> {
 
 /// Parses the ID argument of `XADD`.
 pub(super) fn new(argument: &[u8]) -> Result<NewId, ReplyError> {
-    if argument == b"*" {
-        return Ok(NewId::Auto);
+    match argument {
+        b"*" => Ok(NewId::Auto),
+        _ if let Some(ms) = Id::parse_open(argument) => Ok(NewId::Within(ms)),
+        _ => strict(argument).map(NewId::NewValue),
     }
-    let parts = Parts::read(argument).ok_or(INVALID)?;
-    Ok(match parts.seq {
-        Seq::Next => NewId::Within(parts.ms),
-        Seq::NewValue(seq) => NewId::NewValue(Id { ms: parts.ms, seq }),
-        Seq::Missing => NewId::NewValue(Id { ms: parts.ms, seq: 0 }),
-    })
 }
 
 /// Parses the start of a range. A leading `(` makes it exclusive.
@@ -80,7 +76,7 @@ pub(super) fn start(argument: &[u8]) -> Result<Id, ReplyError> {
 pub(super) fn end(argument: &[u8]) -> Result<Id, ReplyError> {
     match argument {
         [b'(', open @ ..] if !open.is_empty() => {
-            read(open, u64::MAX).ok_or(INVALID)?.previous().ok_or(INVALID_END)
+            Id::parse(open, u64::MAX).ok_or(INVALID)?.previous().ok_or(INVALID_END)
         }
         _ => inclusive(argument, u64::MAX),
     }
@@ -90,16 +86,6 @@ fn inclusive(argument: &[u8], missing: u64) -> Result<Id, ReplyError> {
     match argument {
         b"-" => Ok(Id::ZERO),
         b"+" => Ok(Id::MAX),
-        _ => read(argument, missing).ok_or(INVALID),
+        _ => Id::parse(argument, missing).ok_or(INVALID),
     }
-}
-
-fn read(argument: &[u8], missing: u64) -> Option<Id> {
-    let parts = Parts::read(argument)?;
-    let seq = match parts.seq {
-        Seq::NewValue(seq) => seq,
-        Seq::Missing => missing,
-        Seq::Next => return None,
-    };
-    Some(Id { ms: parts.ms, seq })
 }

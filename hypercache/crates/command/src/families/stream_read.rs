@@ -220,9 +220,7 @@ fn read_as_consumer(
     let (mut delivered, mut skipped) = (0, 0);
     let read = cx.change_present_collection(key, |stream: &mut Stream| {
         stream.change_group(request.group, |group, log| {
-            let present = group.find_consumer(request.consumer);
-            let consumer = present.or_else(|| group.create_consumer(request.consumer, now))?;
-            group.note_seen(consumer, now);
+            let (consumer, created) = group.enter(request.consumer, now);
             let mut reader = Reader { consumer, request, now, touched };
             let served = match wanted {
                 Start::New => {
@@ -247,11 +245,11 @@ fn read_as_consumer(
                     true
                 }
             };
-            Some((served, present.is_none(), reader.touched))
+            (served, created, reader.touched)
         })
     })?;
     cx.note_queue::<Stream>(key, QueueEvent::Delivered { group: request.group, count: delivered, skipped });
-    let (served, created, touched) = read.flatten().flatten().unwrap_or_default();
+    let (served, created, touched) = read.flatten().unwrap_or_default();
     if let Some(touched) = touched.filter(|_| served || created)
         && let Some(mut propagation) = cx.propagation(cx.store().index())
     {

@@ -5,7 +5,7 @@ use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
 use hypercache_protocol::resp::{Args, ReplyWriter};
 
-use crate::args::integer;
+use crate::args::{integer, keyword};
 use crate::families::stream_id::Ids;
 use crate::families::{stream_id, stream_reply};
 use crate::{Context, Outcome, ReplyError};
@@ -23,10 +23,10 @@ enum Deliveries {
     Set(u64),
 }
 
-const MODES: [(&[u8], Deliveries); 3] = [
-    (b"SILENT", Deliveries::Subtract(1)),
-    (b"FAIL", Deliveries::Subtract(0)),
-    (b"FATAL", Deliveries::Set(Pending::DELIVERIES_MAX)),
+const MODES: [(&str, Deliveries); 3] = [
+    ("SILENT", Deliveries::Subtract(1)),
+    ("FAIL", Deliveries::Subtract(0)),
+    ("FATAL", Deliveries::Set(Pending::DELIVERIES_MAX)),
 ];
 
 struct Release {
@@ -37,8 +37,7 @@ struct Release {
 
 impl Release {
     fn read(args: Args<'_>) -> Result<Self, ReplyError> {
-        let mode = MODES.into_iter().find(|(word, _)| args[3].eq_ignore_ascii_case(word));
-        let (_, mut deliveries) = mode.ok_or(BAD_MODE)?;
+        let mut deliveries = keyword(&args[3], MODES).ok_or(BAD_MODE)?;
         let (mut rest, mut ids, mut force) = (args.from(4), None, false);
         while let Some(word) = rest.get(0) {
             rest = rest.from(1);
@@ -61,13 +60,9 @@ impl Release {
 pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, name) = (&args[1], &args[2]);
     let no_group = || stream_reply::no_key_or_group(key, name, "");
-    let Release { mut ids, deliveries, force } = Release::read(args).or_else(|error| {
-        // Redis reports a missing group first.
-        cx.peek_collection::<Stream>(key)?.and_then(|stream| stream.group(name)).ok_or_else(no_group)?;
-        Err(error)
-    })?;
     let group =
         cx.peek_collection::<Stream>(key)?.and_then(|stream| stream.group(name)).ok_or_else(no_group)?;
+    let Release { mut ids, deliveries, force } = Release::read(args)?;
     let is_new = |id: &&Id| group.pending().get(*id).map_or(force, |pending| !pending.is_released());
     let bytes = ids.iter().filter(is_new).count() * Pending::BYTES_MAX;
     let _reserved = cx.admit_group_change(key, name, bytes)?;

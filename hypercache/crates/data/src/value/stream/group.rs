@@ -200,9 +200,12 @@ impl Group {
         Some(consumer.pending.len())
     }
 
-    /// Sets a consumer's seen time.
-    pub fn note_seen(&mut self, consumer: ConsumerNumber, now: u64) {
+    /// Looks a consumer up or creates it, and sets its seen time. Also returns whether it is new.
+    pub fn enter(&mut self, name: &[u8], now: u64) -> (ConsumerNumber, bool) {
+        let present = self.find_consumer(name);
+        let consumer = present.or_else(|| self.create_consumer(name, now)).expect("the name is free");
         self.consumers.get_mut(consumer).seen = now;
+        (consumer, present.is_none())
     }
 
     /// Sets when a consumer was last active.

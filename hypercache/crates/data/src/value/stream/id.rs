@@ -14,31 +14,25 @@ pub struct Id {
     pub seq: u64,
 }
 
-/// A parsed ID, whose sequence number may be missing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Parts {
-    /// Before the hyphen.
-    pub ms: u64,
-    /// After it.
-    pub seq: Seq,
-}
-
-/// The sequence part of a parsed ID.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seq {
-    /// An explicit number.
-    NewValue(u64),
-    /// Omitted.
-    Missing,
-    /// `*`: the next free one.
-    Next,
-}
-
 impl Id {
     /// The minimum ID, which no entry can have.
     pub const ZERO: Self = Self { ms: 0, seq: 0 };
     /// The maximum ID.
     pub const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
+
+    /// Parses `ms-seq`, or `ms` with the sequence number `missing`.
+    pub fn parse(text: &[u8], missing: u64) -> Option<Self> {
+        if text.len() > TEXT_BYTES_MAX {
+            return None;
+        }
+        let mut parts = text.splitn(2, |byte| *byte == b'-');
+        Some(Self { ms: unsigned(parts.next()?)?, seq: parts.next().map_or(Some(missing), unsigned)? })
+    }
+
+    /// The milliseconds of `ms-*`.
+    pub fn parse_open(text: &[u8]) -> Option<u64> {
+        unsigned(text.strip_suffix(b"-*").filter(|_| text.len() <= TEXT_BYTES_MAX)?)
+    }
 
     /// The next ID, or `None` after the maximum.
     pub fn next(self) -> Option<Self> {
@@ -66,23 +60,6 @@ impl Id {
     }
 }
 
-impl Parts {
-    /// Parses `ms`, `ms-seq` or `ms-*`. Returns `None` for any other text.
-    pub fn read(text: &[u8]) -> Option<Self> {
-        if text.len() > TEXT_BYTES_MAX {
-            return None;
-        }
-        let Some(hyphen) = text.iter().position(|byte| *byte == b'-') else {
-            return Some(Self { ms: unsigned(text)?, seq: Seq::Missing });
-        };
-        let seq = match &text[hyphen + 1..] {
-            b"*" => Seq::Next,
-            digits => Seq::NewValue(unsigned(digits)?),
-        };
-        Some(Self { ms: unsigned(&text[..hyphen])?, seq })
-    }
-}
-
 /// Accepts leading whitespace, a plus sign and leading zeros, like the C function that Redis uses.
 fn unsigned(text: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(text).ok()?;
@@ -105,19 +82,20 @@ mod tests {
     #[test]
     fn ids_are_parsed_as_in_redis() {
         let longest = format!("{}-{}", u64::MAX, u64::MAX);
-        for (text, ms, seq) in [
-            ("5", 5, Seq::Missing),
-            ("5-7", 5, Seq::NewValue(7)),
-            ("5-*", 5, Seq::Next),
-            ("005- +7", 5, Seq::NewValue(7)),
-            (&longest, u64::MAX, Seq::NewValue(u64::MAX)),
-        ] {
-            assert_eq!(Parts::read(text.as_bytes()), Some(Parts { ms, seq }), "{text}");
+        for (text, ms, seq) in [("5", 5, 9), ("5-7", 5, 7), ("005- +7", 5, 7), (&longest, u64::MAX, u64::MAX)]
+        {
+            assert_eq!(Id::parse(text.as_bytes(), 9), Some(Id { ms, seq }), "{text}");
+            assert_eq!(Id::parse_open(text.as_bytes()), None, "{text}");
         }
-        for text in ["", "-", "+", "*", "5-", "-5", "5--7", "5-7-", "x", "18446744073709551616", "5-**"] {
-            assert_eq!(Parts::read(text.as_bytes()), None, "{text}");
+        assert_eq!(Id::parse_open(b"5-*"), Some(5));
+        assert_eq!(Id::parse(b"5-*", 0), None);
+        let (long, long_open) = ("0".repeat(128), "0".repeat(126) + "-*");
+        let invalid =
+            ["", "-", "+", "*", "5-", "-5", "5--7", "5-7-", "x", "18446744073709551616", "5-**", "5-7-*"];
+        for text in invalid.into_iter().chain([long.as_str(), &long_open]) {
+            assert_eq!(Id::parse(text.as_bytes(), 0), None, "{text}");
+            assert_eq!(Id::parse_open(text.as_bytes()), None, "{text}");
         }
-        assert_eq!(Parts::read("0".repeat(128).as_bytes()), None);
         assert_eq!(Id::MAX.text().as_slice(), longest.as_bytes());
     }
 }
