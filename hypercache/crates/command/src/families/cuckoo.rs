@@ -62,13 +62,13 @@ pub const COMMANDS: &[Spec] = &[
         LOOKING,
     ),
     read("CF.INFO", 2, info).on_replicas().doc("1.0.0", "Returns information about a cuckoo filter.", "key", "O(1)"),
-    Spec::write("CF.INSERT", -4, Group::Cuckoo, insert).with(Flags::DENYOOM).doc(
+    Spec::write("CF.INSERT", -4, Group::Cuckoo, bind!(insert, &INSERT)).with(Flags::DENYOOM).doc(
         "1.0.0",
         "Adds items to a cuckoo filter. Creates the filter if it doesn't exist.",
         "key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...]",
         ADDING_EACH,
     ),
-    Spec::write("CF.INSERTNX", -4, Group::Cuckoo, insertnx).with(Flags::DENYOOM).doc(
+    Spec::write("CF.INSERTNX", -4, Group::Cuckoo, bind!(insert, &INSERTNX)).with(Flags::DENYOOM).doc(
         "1.0.0",
         "Adds items to a cuckoo filter unless they may already be present. Creates the filter if it \
          doesn't exist.",
@@ -159,6 +159,8 @@ struct Adding {
 
 const ADD: Adding = Adding { is_unique: false, capacity: Some(USUAL_CAPACITY), event: "cf.add" };
 const ADDNX: Adding = Adding { is_unique: true, event: "cf.addnx", ..ADD };
+const INSERT: Adding = Adding { event: "cf.insert", ..ADD };
+const INSERTNX: Adding = Adding { event: "cf.insertnx", ..ADDNX };
 
 /// Adds items and counts the command as one change if it changed anything.
 fn add_all<'a>(
@@ -219,32 +221,19 @@ fn add_one(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, adding
     Ok(())
 }
 
-fn insert(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn insert(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, adding: &Adding) -> Outcome {
     let Insertion { capacity, items } = Insertion::parse(args)?;
-    let adding = Adding { is_unique: false, capacity, event: "cf.insert" };
-    let added = add_all(cx, &args[1], items.iter(), &adding)?;
+    let added = add_all(cx, &args[1], items.iter(), &Adding { capacity, ..*adding })?;
+    // `CF.INSERTNX` returns integers in RESP3 too, because it has three possible results.
+    let as_boolean = !adding.is_unique && reply.protocol() == Protocol::Resp3;
     reply.array(added.len());
     for added in added {
-        match (added, reply.protocol()) {
-            (Added::No(_), Protocol::Resp2) => reply.integer(-1),
-            (added, _) => reply.boolean(added == Added::Yes),
+        match added {
+            _ if as_boolean => reply.boolean(added == Added::Yes),
+            Added::Yes => reply.integer(1),
+            Added::Exists => reply.integer(0),
+            Added::No(_) => reply.integer(-1),
         }
-    }
-    Ok(())
-}
-
-fn insertnx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let Insertion { capacity, items } = Insertion::parse(args)?;
-    let adding = Adding { is_unique: true, capacity, event: "cf.insertnx" };
-    let added = add_all(cx, &args[1], items.iter(), &adding)?;
-    reply.array(added.len());
-    for added in added {
-        // Integers in RESP3 too, because there are three possible results.
-        reply.integer(match added {
-            Added::Yes => 1,
-            Added::Exists => 0,
-            Added::No(_) => -1,
-        });
     }
     Ok(())
 }

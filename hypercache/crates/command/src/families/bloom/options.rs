@@ -5,7 +5,7 @@ use hypercache_data::value::number;
 use hypercache_protocol::resp::Args;
 
 use crate::ReplyError;
-use crate::args::Cursor;
+use crate::args::{Cursor, integer_in};
 
 /// The maximum capacity, as in RedisBloom.
 const CAPACITY_MAX: u64 = 1 << 30;
@@ -22,14 +22,6 @@ const CANNOT_EXPAND: ReplyError = ReplyError::new("Nonscaling", "filters cannot 
 /// Validates and caps an error rate.
 fn rate_in_range(rate: f64) -> Option<f64> {
     (rate > 0.0 && rate < 1.0).then(|| rate.min(RATE_CAP))
-}
-
-fn capacity_in_range(number: i64) -> Option<u64> {
-    u64::try_from(number).ok().filter(|capacity| (1..=CAPACITY_MAX).contains(capacity))
-}
-
-fn expansion_in_range(number: i64) -> Option<u32> {
-    u32::try_from(number).ok().filter(|expansion| *expansion <= EXPANSION_MAX)
 }
 
 /// The parameters of a new filter.
@@ -63,8 +55,8 @@ impl Reservation {
         let rate = number::float(&args[2]).ok_or(ReplyError::err("bad error rate"))?;
         reservation.settings.rate = rate_in_range(rate)
             .ok_or(ReplyError::err("error rate must be in the range (0.000000, 1.000000)"))?;
-        let capacity = number::decimal(&args[3]).ok_or(ReplyError::err("bad capacity"))?;
-        reservation.capacity = capacity_in_range(capacity)
+        number::decimal(&args[3]).ok_or(ReplyError::err("bad capacity"))?;
+        reservation.capacity = integer_in(&args[3], 1..=CAPACITY_MAX)
             .ok_or_else(|| ReplyError::text(format!("capacity must be in the range [1, {CAPACITY_MAX}]")))?;
         let (mut cursor, mut expansion) = (Cursor::at(args, 4), None);
         while cursor.remaining() > 0 {
@@ -81,7 +73,8 @@ impl Reservation {
             if number != 0 && !reservation.settings.scales {
                 return Err(CANNOT_EXPAND);
             }
-            reservation.expand(expansion_in_range(number).ok_or_else(|| {
+            let expansion = u32::try_from(number).ok().filter(|expansion| *expansion <= EXPANSION_MAX);
+            reservation.expand(expansion.ok_or_else(|| {
                 ReplyError::text(format!("expansion must be in the range [0, {EXPANSION_MAX}]"))
             })?);
         }
@@ -107,14 +100,13 @@ impl<'a> Insertion<'a> {
         let mut cursor = Cursor::at(args, 2);
         while !cursor.word("ITEMS") {
             if cursor.word("CAPACITY") {
-                let capacity = number::decimal(cursor.next().ok_or_else(arity)?).and_then(capacity_in_range);
+                let capacity = integer_in(cursor.next().ok_or_else(arity)?, 1..=CAPACITY_MAX);
                 reservation.capacity = capacity.ok_or(ReplyError::new("Bad", "capacity"))?;
             } else if cursor.word("ERROR") {
                 let rate = number::float(cursor.next().ok_or_else(arity)?).and_then(rate_in_range);
                 reservation.settings.rate = rate.ok_or(ReplyError::new("Bad", "error rate"))?;
             } else if cursor.word("EXPANSION") {
-                let expansion =
-                    number::decimal(cursor.next().ok_or_else(arity)?).and_then(expansion_in_range);
+                let expansion = integer_in(cursor.next().ok_or_else(arity)?, ..=EXPANSION_MAX);
                 reservation.expand(expansion.ok_or(ReplyError::new("Bad", "expansion"))?);
             } else if cursor.word("NOCREATE") {
                 creates = false;
