@@ -510,7 +510,9 @@ fn list(functions: &Functions, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     }
     let wanted: Vec<&Library> = functions
         .libraries()
-        .filter(|library| pattern.is_none_or(|pattern| is_like(pattern, library.name.as_bytes())))
+        .filter(|library| {
+            pattern.is_none_or(|pattern| glob::matches_ignoring_case(pattern, library.name.as_bytes()))
+        })
         .collect();
     reply.array(wanted.len());
     for library in wanted {
@@ -530,11 +532,6 @@ fn list(functions: &Functions, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         }
     }
     Ok(())
-}
-
-/// Whether a library name matches a glob pattern, ignoring case.
-fn is_like(pattern: &[u8], name: &[u8]) -> bool {
-    glob::matches(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
 }
 
 #[cfg(test)]

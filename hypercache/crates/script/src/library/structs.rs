@@ -116,13 +116,8 @@ impl Format<'_> {
     }
 
     fn read_integer(&self, bytes: &[u8], signed: bool) -> f64 {
-        let mut value: u64 = 0;
-        let mut add = |byte: &u8| value = value << 8 | u64::from(*byte);
-        if self.little_endian {
-            bytes.iter().rev().for_each(&mut add)
-        } else {
-            bytes.iter().for_each(&mut add)
-        }
+        let add = |value: u64, byte: &u8| value << 8 | u64::from(*byte);
+        let value = if self.little_endian { bytes.iter().rfold(0, add) } else { bytes.iter().fold(0, add) };
         if !signed {
             return value as f64;
         }
