@@ -88,11 +88,6 @@ impl Bloom {
         Some(filter)
     }
 
-    /// A filter with RedisBloom's defaults.
-    pub fn usual() -> Self {
-        Self::new(USUAL_CAPACITY, Settings::USUAL).expect("a small filter with the usual rate can be made")
-    }
-
     fn push(&mut self, link: Link) {
         self.bit_bytes += link.data().len();
         self.links.push(link);

@@ -95,11 +95,6 @@ impl Cuckoo {
         Some(shape)
     }
 
-    /// A filter with RedisBloom's defaults.
-    pub fn usual() -> Self {
-        Self::new(USUAL_CAPACITY, Settings::usual()).expect("a small filter with the usual rate can be made")
-    }
-
     /// The filter's parameters.
     pub fn settings(&self) -> Settings {
         self.settings
@@ -119,12 +114,6 @@ impl Cuckoo {
         self.deleted
     }
 
-    /// The false positive rate when all tables are full.
-    pub fn full_rate(&self) -> f64 {
-        let rate = |table: &Table| rate::of_table(self.settings.bucket_size, table.shape().width);
-        self.tables.iter().map(rate).sum()
-    }
-
     /// Whether the item may be present.
     pub fn contains(&self, item: &[u8]) -> bool {
         let print = Print::of(item);
@@ -137,12 +126,8 @@ impl Cuckoo {
         self.tables.iter().map(|table| table.count(print)).sum()
     }
 
-    /// Inserts one occurrence of an item. An error leaves the filter unchanged.
-    pub fn insert(&mut self, item: &[u8]) -> Result<(), Full> {
-        self.insert_with(item, |_| Some(()))
-    }
-
-    /// Like `insert`, but adds a table only if `reserve` grants its bytes.
+    /// Inserts one occurrence of an item, and adds a table only if `reserve` grants its bytes. An error leaves the
+    /// filter unchanged.
     pub fn insert_with<R>(
         &mut self,
         item: &[u8],

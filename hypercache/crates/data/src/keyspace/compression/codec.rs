@@ -99,10 +99,6 @@ impl Encoder {
         }
     }
 
-    pub fn dictionary(&self) -> &Dictionary {
-        &self.dictionary
-    }
-
     /// Appends the blocks for `plain` to `out`. Returns whether that is a single block without its header, or `None`
     /// if zstd has no memory.
     pub(super) fn compress(&self, plain: &[u8], is_dense: bool, out: &mut Vec<u8>) -> Option<bool> {

@@ -137,3 +137,10 @@ fn a_known_item_has_known_bits() {
     let wanted = bits.fold(0_u64, |word, bit| word | 1 << bit);
     assert_eq!(*filter.links()[0].data().contiguous(), wanted.to_le_bytes());
 }
+
+impl Bloom {
+    /// A filter with RedisBloom's defaults.
+    pub(crate) fn usual() -> Self {
+        Self::new(super::USUAL_CAPACITY, super::Settings::USUAL).unwrap()
+    }
+}

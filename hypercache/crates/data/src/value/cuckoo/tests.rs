@@ -256,3 +256,22 @@ fn a_known_item_has_a_known_bucket_and_fingerprint() {
     // XXH3 of it is 0x9555e8555c62dcfd.
     assert_eq!((print.bucket, print.fingerprint), (0x55_5c62_dcfd, 0x953f));
 }
+
+impl Cuckoo {
+    /// A filter with RedisBloom's defaults.
+    pub(crate) fn usual() -> Self {
+        Self::new(super::USUAL_CAPACITY, Settings::usual()).unwrap()
+    }
+
+    pub(crate) fn insert(&mut self, item: &[u8]) -> Result<(), super::Full> {
+        self.insert_with(item, |_| Some(()))
+    }
+
+    /// The false positive rate when all tables are full.
+    fn full_rate(&self) -> f64 {
+        self.tables
+            .iter()
+            .map(|table| super::rate::of_table(self.settings.bucket_size, table.shape().width))
+            .sum()
+    }
+}
