@@ -1,55 +1,39 @@
 //! Which servers a value or a file is written for.
 
+use hypercache_protocol::named_enum;
+
 use crate::rdb::module::Export;
 use crate::rdb::{module, version};
 use crate::value::view::ValueRef;
 
-/// The oldest server that must be able to read the output. Later versions of the same server can read it too,
-/// and Valkey 8 reads the Redis 7.2 format. An older server refuses the whole file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    /// Redis 5.0 to 6.2, which have no functions.
-    Redis5,
-    Redis7_0,
-    /// Redis 7.2, and all versions of Valkey.
-    Redis7_2,
-    /// Redis 7.4: hash fields may have TTLs.
-    Redis7_4,
-    /// Redis 8.8: streams may have idempotency records and released entries.
-    Redis8_8,
-    /// Valkey 9: hash fields may have TTLs.
-    Valkey9,
+named_enum! {
+    /// The oldest server that must be able to read the output. Later versions of the same server can read it too,
+    /// and Valkey 8 reads the Redis 7.2 format. An older server refuses the whole file.
+    pub enum Format as name {
+        /// Redis 5.0 to 6.2, which have no functions.
+        Redis5 = "redis-5.0",
+        Redis7_0 = "redis-7.0",
+        /// Redis 7.2, and all versions of Valkey.
+        Redis7_2 = "redis-7.2",
+        /// Redis 7.4: hash fields may have TTLs.
+        Redis7_4 = "redis-7.4",
+        /// Redis 8.8: streams may have idempotency records and released entries.
+        Redis8_8 = "redis-8.8",
+        /// Valkey 9: hash fields may have TTLs.
+        Valkey9 = "valkey-9",
+    }
 }
 
 impl Format {
-    /// Each format with the name by which users select it.
-    pub const NAMED: [(&'static str, Self); 6] = [
-        ("redis-5.0", Self::Redis5),
-        ("redis-7.0", Self::Redis7_0),
-        ("redis-7.2", Self::Redis7_2),
-        ("redis-7.4", Self::Redis7_4),
-        ("redis-8.8", Self::Redis8_8),
-        ("valkey-9", Self::Valkey9),
-    ];
-
     /// The format of this name. The error lists the names.
     pub fn named(text: &str) -> Result<Self, String> {
-        let found = Self::NAMED.iter().find(|(name, _)| *name == text);
-        let names = || Self::NAMED.map(|(name, _)| name).join(", ");
-        found.map(|(_, format)| *format).ok_or_else(|| format!("expected one of {}", names()))
-    }
-
-    pub fn name(self) -> &'static str {
-        Self::NAMED.iter().find(|(_, format)| *format == self).map_or("", |(name, _)| name)
+        let found = Self::ALL.into_iter().find(|format| format.name() == text);
+        found.ok_or_else(|| format!("expected one of {}", Self::ALL.map(Self::name).join(", ")))
     }
 
     /// The newest format that is read by the server that writes this RDB version.
     pub fn readable_by(version: u16) -> Self {
-        Self::NAMED
-            .iter()
-            .map(|(_, format)| *format)
-            .rfind(|it| it.version() <= version)
-            .unwrap_or(Self::Redis5)
+        Self::ALL.into_iter().rfind(|it| it.version() <= version).unwrap_or(Self::Redis5)
     }
 
     /// Why this format cannot hold a function library, or `None` if it can.

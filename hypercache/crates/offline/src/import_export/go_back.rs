@@ -49,7 +49,7 @@ pub enum GoBackError {
     #[error(
         "{GO_BACK_VARIABLE}: {0:?} is unknown; use yes, or a list with commas of json, allow-partial, recent-keys, \
          ignore-memory and one of {names}",
-        names = Format::NAMED.map(|(name, _)| name).join(", ")
+        names = Format::ALL.map(Format::name).join(", ")
     )]
     Word(String),
     #[error("{GO_BACK_VARIABLE} requires the arguments of redis-server")]
