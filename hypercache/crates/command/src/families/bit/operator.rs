@@ -128,8 +128,8 @@ mod tests {
     proptest! {
         #[test]
         fn each_bit_follows_from_the_sources_that_have_it(sources in vec(vec(any::<u8>(), 0..5), 1..7)) {
-            for (name, operator) in NAMES {
-                let sources = if name == "NOT" { &sources[..1] } else { &sources[..] };
+            for operator in Operator::ALL {
+                let sources = if operator == Operator::Not { &sources[..1] } else { &sources[..] };
                 let len = sources.iter().map(Vec::len).max().unwrap();
                 let result = operator.apply(sources, len);
                 prop_assert_eq!(result.len(), len);
@@ -146,7 +146,7 @@ mod tests {
                         Operator::AndOr => first && count > 1,
                         Operator::One => count == 1,
                     };
-                    prop_assert_eq!(get(&result, bit), expected, "{} {}", name, bit);
+                    prop_assert_eq!(get(&result, bit), expected, "{:?} {}", operator, bit);
                 }
             }
         }
