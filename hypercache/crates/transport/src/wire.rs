@@ -203,9 +203,6 @@ impl Wire {
         };
         match timeout(HANDSHAKE_TIMEOUT, greeting).await {
             Ok(Some(HelloError::Duplicate)) => Occupant::Duplicate,
-            Ok(Some(HelloError::Refused(reason))) if reason.ends_with(hello::DUPLICATE) => {
-                Occupant::Duplicate
-            }
             Ok(_) => Occupant::None,
             Err(_) => Occupant::Stalled,
         }

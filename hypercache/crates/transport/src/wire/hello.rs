@@ -33,9 +33,8 @@ const BYTES_MAX: usize = 4096;
 /// A peer's reason for a refusal is truncated to this length.
 const REASON_CHARS_MAX: usize = 300;
 
-/// The end of the refusal text for a peer that has this node's ID. Builds that send no claim have no other way to
-/// report a duplicate ID.
-pub const DUPLICATE: &str = "one data directory is a copy of the other";
+/// The end of the refusal text for a peer that has this node's ID.
+const DUPLICATE: &str = "one data directory is a copy of the other";
 /// The refusal of a connection from this very process.
 pub const SELF: &str = "the node has reached itself";
 
