@@ -130,8 +130,8 @@ async fn messages_and_events_reach_subscribers_of_all_nodes() {
             ("PUBSUB NUMSUB news none", "*4 $4 news :2 $4 none :0"),
             ("MULTI", "+OK"),
             ("PUBLISH news b", "+QUEUED"),
-            // In a transaction, the message is relayed without waiting for the receiver counts.
-            ("EXEC", "*1 :0"),
+            // A transaction does not wait for the other nodes, and counts their subscribers from its mirror.
+            ("EXEC", "*1 :2"),
         ])
         .await;
     for subscriber in [&mut first, &mut second] {

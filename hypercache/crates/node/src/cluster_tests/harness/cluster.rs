@@ -80,6 +80,16 @@ fn member(id: NodeId, cluster: &TcpListener) -> Member {
     }
 }
 
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        // The nodes' timers would otherwise slow down all later tests.
+        for node in self.nodes.values() {
+            node.handler.iter().for_each(|handler| handler.stop(std::time::Duration::ZERO));
+            node.replication().iter().for_each(|replication| replication.stop());
+        }
+    }
+}
+
 impl Cluster {
     pub async fn start() -> Self {
         Self::start_with(|_| {}).await

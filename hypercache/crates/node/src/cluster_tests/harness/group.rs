@@ -221,13 +221,3 @@ impl Group {
         self.views[node as usize].lease_until(Instant::now() + Duration::from_secs(3600));
     }
 }
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        // The nodes' timers would otherwise slow down all later tests.
-        for node in self.nodes.values() {
-            node.handler.iter().for_each(|handler| handler.stop(std::time::Duration::ZERO));
-            node.replication().iter().for_each(|replication| replication.stop());
-        }
-    }
-}
