@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proptest::prelude::*;
 
 use crate::admission::Arrival;
-use crate::capacity::{Holder, Layout, Placed, Role, Size};
+use crate::capacity::{Holder, Layout, Placed, Role, Sample, Size};
 use crate::events::{Listener, Notices, Selection};
 use crate::eviction::{Evictor, Freed};
 use crate::pressure::{Level, Reading};
@@ -205,18 +205,15 @@ fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
 }
 
 /// Makes the node lead one of two partitions. Their replica has room for half of what the other leader reports.
+/// This node's present keys are the coldest.
 fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition; 1] {
     const CAPACITY: u64 = 1 << 20;
     registry.set_streams(Arc::new(Leader(1)));
     let placed = |number, role, bytes| {
         let partition = Partition { group: registry.get(0).unwrap().group(), number };
-        Placed {
-            partition,
-            role,
-            reported: Size { bytes, evictable: bytes },
-            sample: Default::default(),
-            weight: 1,
-        }
+        let last_access = if role == Role::Leader { 1 } else { 1_000_000 };
+        let sample = Sample { keys: 5000, accesses: vec![last_access; 32], deadlines: Vec::new() };
+        Placed { partition, role, reported: Size { bytes, evictable: bytes }, sample, weight: 1 }
     };
     let partitions = vec![placed(0, Role::Leader, 0), placed(1, Role::Remote, 2 * CAPACITY)];
     let own = [partitions[0].partition];
@@ -243,8 +240,10 @@ fn led_keys<'a>(registry: &'a Registry, store: &'a Store) -> impl Iterator<Item 
 fn only_writes_evict_for_a_replica_that_awaits_compression_and_only_their_own_size() {
     for awaits_compression in [true, false] {
         let (registry, evictor, _) = registry_of(&[(Rule::Lru, 0)], 0, 16, 2);
-        let (own, store) = (overfill_replica(&registry, awaits_compression), registry.get(0).unwrap());
+        let store = registry.get(0).unwrap();
+        registry.set_streams(Arc::new(Leader(1)));
         led_keys(&registry, store).take(5000).for_each(|key| set(store, &key, 100, None, 1));
+        let own = overfill_replica(&registry, awaits_compression);
         let mut freed = Freed::default();
         let reached = evictor.evict_for_replicas((store, &own, true), (100, Arrival::Write), 1, &mut freed);
         assert_eq!(reached, None);
