@@ -4,7 +4,7 @@ pub(super) mod compression;
 mod databases;
 pub mod derived;
 pub mod eviction;
-pub(super) mod initial;
+mod initial;
 pub(super) mod no_evict;
 mod parameter;
 mod parameters;

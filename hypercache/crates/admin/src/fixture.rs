@@ -197,7 +197,7 @@ impl Fixture {
             registry: Arc::clone(&registry),
             notifier,
             clients,
-            settings: Arc::new(Settings::new(&config.network)),
+            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
             pause: Arc::new(Pause::default()),
             authenticator: Arc::clone(&authenticator),
             telemetry,

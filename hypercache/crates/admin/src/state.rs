@@ -1,7 +1,5 @@
 //! The state that all parts of a node share.
 
-mod configure;
-
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 

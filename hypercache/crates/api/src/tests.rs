@@ -122,10 +122,10 @@ impl Fixture {
             executor: executor.unwrap_or_else(|| {
                 Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&profiler)))
             }),
-            registry,
+            registry: Arc::clone(&registry),
             clients: Arc::default(),
             authenticator,
-            settings: Arc::new(Settings::new(&config.network)),
+            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
             pause: Arc::default(),
             durability: Arc::default(),
             accounting: Arc::new(accounting),

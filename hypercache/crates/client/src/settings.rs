@@ -1,59 +1,51 @@
 //! Connection limits and background task switches that can change at runtime.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
-use hypercache_config as config;
+use hypercache_config::Config;
+use hypercache_config::setting::Slot;
 use hypercache_protocol::resp::request::Limits;
+use hypercache_store::Registry;
 use parking_lot::Mutex;
 
-#[derive(Debug)]
+const MAX_CONNECTIONS: Slot = Slot::of("network.max_connections");
+
 pub struct Settings {
-    max_connections: AtomicUsize,
+    /// Has the live values of the `changeable` settings.
+    registry: Arc<Registry>,
     connections_ceiling: AtomicUsize,
-    idle_timeout_ms: AtomicU64,
-    max_bulk_bytes: AtomicUsize,
-    max_query_buffer: AtomicUsize,
-    tcp_keepalive_ms: AtomicU64,
+    /// The live value has whole seconds, but the configuration may give a fraction.
+    idle_timeout: Mutex<Duration>,
     max_inline_bytes: usize,
     max_arguments: usize,
     max_queue_delay: Duration,
     active_expire: AtomicBool,
     housekeeping: AtomicBool,
-    replica_reads: AtomicBool,
     zone: Mutex<String>,
 }
 
 impl Settings {
-    pub fn new(network: &config::Network) -> Self {
-        let millis =
-            |duration: Duration| AtomicU64::new(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
+    pub fn new(Config { network, cluster, .. }: &Config, registry: Arc<Registry>) -> Self {
         Self {
-            max_connections: network.max_connections.into(),
+            registry,
             connections_ceiling: usize::MAX.into(),
-            idle_timeout_ms: millis(network.idle_timeout),
-            max_bulk_bytes: network.max_bulk_bytes.into(),
-            max_query_buffer: network.max_query_buffer.into(),
-            tcp_keepalive_ms: millis(network.tcp_keepalive),
+            idle_timeout: network.idle_timeout.into(),
             max_inline_bytes: network.max_inline_bytes,
             max_arguments: network.max_arguments,
             max_queue_delay: network.max_queue_delay,
             active_expire: true.into(),
             housekeeping: true.into(),
-            replica_reads: config::Cluster::default().replica_reads.into(),
-            zone: Mutex::default(),
+            zone: cluster.zone.clone().into(),
         }
     }
 
     /// Whether this node serves reads from its in-sync replicas.
     #[inline]
     pub fn replica_reads(&self) -> bool {
-        self.replica_reads.load(Relaxed)
-    }
-
-    pub fn set_replica_reads(&self, on: bool) {
-        self.replica_reads.store(on, Relaxed);
+        self.registry.settings().get(const { Slot::of("cluster.replica_reads") }) != 0
     }
 
     /// The availability zone that the node reports. Empty if it has none.
@@ -89,12 +81,7 @@ impl Settings {
     }
 
     pub fn max_connections(&self) -> usize {
-        self.max_connections.load(Relaxed)
-    }
-
-    /// Existing connections are not closed.
-    pub fn set_max_connections(&self, limit: usize) {
-        self.max_connections.store(limit, Relaxed);
+        self.registry.settings().get(MAX_CONNECTIONS) as usize
     }
 
     /// The most connections that the operating system allows, if known.
@@ -105,54 +92,35 @@ impl Settings {
     /// Caps the connection limit, now and for later changes.
     pub fn limit_connections(&self, ceiling: usize) {
         self.connections_ceiling.store(ceiling, Relaxed);
-        self.max_connections.fetch_min(ceiling, Relaxed);
+        self.registry.settings().set(MAX_CONNECTIONS, self.max_connections().min(ceiling) as u64);
     }
 
     /// None if idle clients are never closed.
     pub fn idle_timeout(&self) -> Option<Duration> {
-        Some(Duration::from_millis(self.idle_timeout_ms.load(Relaxed))).filter(|timeout| !timeout.is_zero())
+        Some(*self.idle_timeout.lock()).filter(|timeout| !timeout.is_zero())
     }
 
     /// Zero disables the timeout.
     pub fn set_idle_timeout(&self, timeout: Duration) {
-        self.idle_timeout_ms.store(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX), Relaxed);
+        *self.idle_timeout.lock() = timeout;
     }
 
     /// The keepalive interval for new connections, or none if probes are disabled.
     pub fn tcp_keepalive(&self) -> Option<Duration> {
-        Some(Duration::from_millis(self.tcp_keepalive_ms.load(Relaxed)))
-            .filter(|interval| !interval.is_zero())
-    }
-
-    /// Applies to new connections. Zero disables the probes.
-    pub fn set_tcp_keepalive(&self, interval: Duration) {
-        self.tcp_keepalive_ms.store(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX), Relaxed);
-    }
-
-    /// The size limit of one argument.
-    #[inline]
-    pub fn max_bulk_bytes(&self) -> usize {
-        self.max_bulk_bytes.load(Relaxed)
-    }
-
-    pub fn set_max_bulk_bytes(&self, bytes: usize) {
-        self.max_bulk_bytes.store(bytes, Relaxed);
+        let seconds = self.registry.settings().get(const { Slot::of("network.tcp_keepalive") });
+        (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
     /// The size limit of a client's unprocessed input.
     #[inline]
     pub fn max_query_buffer(&self) -> usize {
-        self.max_query_buffer.load(Relaxed)
-    }
-
-    pub fn set_max_query_buffer(&self, bytes: usize) {
-        self.max_query_buffer.store(bytes, Relaxed);
+        self.registry.settings().get(const { Slot::of("network.max_query_buffer") }) as usize
     }
 
     #[inline]
     pub fn request_limits(&self, authenticated: bool) -> Limits {
         Limits {
-            bulk_bytes: self.max_bulk_bytes(),
+            bulk_bytes: self.registry.settings().get(const { Slot::of("network.max_bulk_bytes") }) as usize,
             arguments: self.max_arguments,
             inline_bytes: self.max_inline_bytes,
             authenticated,

@@ -82,6 +82,15 @@ impl PersistenceMode {
 }
 
 impl Fsync {
+    /// The value of Redis's `appendfsync`.
+    pub fn redis_name(self) -> &'static str {
+        match self {
+            Self::Always => "always",
+            Self::Periodic => "everysec",
+            Self::Never => "no",
+        }
+    }
+
     /// Returns the more durable of two policies.
     #[must_use]
     pub fn stronger(self, other: Self) -> Self {

@@ -104,9 +104,9 @@ impl Parts {
             started: Instant::now(),
             started_unix: unix_millis() / 1000,
             notifier,
+            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
             registry,
             clients,
-            settings: settings(&config),
             sentinel_port: SentinelPort::new(&names, &config),
             names,
             pause,
@@ -154,12 +154,6 @@ fn registry(config: &Config, seed: HashSeed, membership: Option<&Membership>) ->
 fn scripting(config: &Config, registry: &Arc<Registry>) -> Result<Arc<Scripting>, NodeError> {
     let scripting = Scripting::new(Arc::clone(registry), config.node.redis_version);
     scripting.map(Arc::new).map_err(|error| NodeError::Scripts(error.to_string()))
-}
-
-fn settings(config: &Config) -> Arc<Settings> {
-    let settings = Settings::new(&config.network);
-    settings.set_zone(config.cluster.zone.clone());
-    Arc::new(settings)
 }
 
 fn profiler(config: &Config, names: &Names) -> Arc<Profiler> {

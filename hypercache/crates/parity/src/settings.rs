@@ -145,15 +145,10 @@ pub(crate) fn store_parameters(
     snapshots: Duration,
     eviction: Eviction,
 ) -> Fields {
-    let fsync = match fsync {
-        Fsync::Always => "always",
-        Fsync::Periodic => "everysec",
-        Fsync::Never => "no",
-    };
     let save = if mode.snapshots() { format!("{} 1", snapshots.as_secs().max(1)) } else { String::new() };
     let parameters = [
         ("appendonly", yes_or_no(mode.logs())),
-        ("appendfsync", fsync.to_owned()),
+        ("appendfsync", fsync.redis_name().to_owned()),
         ("save", save),
         ("maxmemory-policy", eviction.redis_name().to_owned()),
     ];

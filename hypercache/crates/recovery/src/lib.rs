@@ -7,7 +7,6 @@ mod backup;
 mod definitions;
 pub mod loading;
 mod places;
-mod settings;
 mod snapshots;
 mod startup;
 mod stores;
@@ -19,7 +18,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-use arc_swap::ArcSwap;
 pub use backup::Backup;
 use hypercache_config as config;
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -57,7 +55,8 @@ pub struct Storage {
     registry: Arc<Registry>,
     log: Arc<Log>,
     telemetry: Telemetry,
-    settings: ArcSwap<config::NodePersistence>,
+    /// The settings at startup. `rewrite_size` reads those that can change.
+    settings: config::NodePersistence,
     /// When the data directory was opened.
     opened_at: UnixMillis,
     /// The number of keys loaded at startup.

@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use arc_swap::ArcSwap;
 use hashbrown::HashMap;
 use hypercache_config::{NodePersistence, PersistenceMode, RecoverTo, Recovery};
 use hypercache_engine::replay::Destination;
@@ -455,7 +454,7 @@ impl OpenParams<'_> {
             registry: Arc::clone(self.registry),
             log,
             telemetry: self.telemetry.clone(),
-            settings: ArcSwap::from_pointee(self.settings.clone()),
+            settings: self.settings.clone(),
             opened_at: unix_millis(),
             loaded_keys: self.registry.all().map(|store| store.census().keys as u64).sum(),
             manifest: parking_lot::RwLock::new(manifest),

@@ -34,7 +34,7 @@ impl Storage {
             drop(self.log.sync());
         }
         let is_empty = !store.is_live() || store.census().keys == 0;
-        let replaces_retained = number == 0 && self.settings().retains_files;
+        let replaces_retained = number == 0 && self.settings.retains_files;
         let number = self.change_manifest(|manifest| {
             if replaces_retained {
                 manifest.stores.retain(|retained| retained.name != rules.name);
@@ -68,7 +68,7 @@ impl Storage {
     fn retains_files_of(&self, store: &Store, rules: &config::Store) -> bool {
         let follows_default = database::is_numbered(store.index(), &rules.name)
             && self.registry.get(0).is_some_and(|default| default.disk_id() == 0);
-        self.settings().retains_files && (store.index() == 0 || follows_default)
+        self.settings.retains_files && (store.index() == 0 || follows_default)
     }
 
     /// Records a store's search indexes, before they take effect.

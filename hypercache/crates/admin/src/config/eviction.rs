@@ -1,22 +1,15 @@
 //! Parameters of the memory limit and the eviction policy.
 
 use hypercache_config::Eviction;
+use hypercache_config::Eviction::{Lfu, Lru, Random, VolatileLfu, VolatileLru, VolatileRandom, VolatileTtl};
 
 use crate::NodeState;
 use crate::config::parameter::{Parameter, applied, held, settable};
 use crate::config::values::{Apply, choice};
 
 /// The policies, in Redis's order.
-const POLICIES: [(&str, Eviction); 8] = [
-    ("volatile-lru", Eviction::VolatileLru),
-    ("volatile-lfu", Eviction::VolatileLfu),
-    ("volatile-random", Eviction::VolatileRandom),
-    ("volatile-ttl", Eviction::VolatileTtl),
-    ("allkeys-lru", Eviction::Lru),
-    ("allkeys-lfu", Eviction::Lfu),
-    ("allkeys-random", Eviction::Random),
-    ("noeviction", Eviction::None),
-];
+const POLICIES: [Eviction; 8] =
+    [VolatileLru, VolatileLfu, VolatileRandom, VolatileTtl, Lru, Lfu, Random, Eviction::None];
 
 pub const PARAMETERS: &[Parameter] = &[
     applied("cache.max_memory", |node, bytes| {
@@ -44,7 +37,7 @@ pub fn policy(node: &NodeState) -> String {
 
 /// Parses Redis's name of a policy.
 pub(super) fn parse_policy(value: &str) -> Result<Eviction, String> {
-    choice(value, &POLICIES)
+    choice(value, &POLICIES.map(|policy| (policy.redis_name(), policy)))
 }
 
 fn set_policy<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {

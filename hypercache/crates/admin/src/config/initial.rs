@@ -1,22 +1,38 @@
-//! Applies the `changeable` settings and `cache.parameters` when the node starts.
+//! Applies the configured values of the settings that `CONFIG SET` can change, when the node starts.
 
+use hypercache_client::limits::ClientClass;
+use hypercache_config::SizeOrShare;
+use hypercache_store::events::Selection;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 
 use crate::NodeState;
 use crate::config::parameters;
 
-/// Sets each parameter as `CONFIG SET` would. Loading the configuration has checked the names and values.
-pub fn apply(node: &NodeState) {
-    node.registry.settings().configure(&node.config);
-    parameters::all().for_each(|parameter| parameter.start(node));
-    for (name, value) in &node.config.cache.parameters {
-        let parameter =
-            parameters::find(name).ok_or_else(|| "is not a parameter that can be set at startup".to_owned());
-        match parameter.and_then(|parameter| parameter.check(node, value)) {
-            Ok(apply) => apply(),
-            Err(message) => ConfigWarned { name, message: &message }.emit(),
+impl NodeState {
+    /// Loading the configuration has checked all names and values.
+    pub fn configure(&self) {
+        let network = &self.config.network;
+        let pool = self.clients.pool();
+        pool.set_output_limit(ClientClass::Normal, (&network.output_limits.normal).into());
+        pool.set_output_limit(ClientClass::Pubsub, (&network.output_limits.pubsub).into());
+        pool.set_memory_setting(match network.max_client_memory {
+            SizeOrShare::Size(bytes) => i64::try_from(bytes).unwrap_or(i64::MAX),
+            SizeOrShare::Share(percent) => -i64::from(percent),
+        });
+        let events = Selection::parse(self.config.cache.keyspace_events.as_bytes());
+        self.registry.interests().select(events.unwrap_or_default());
+        self.registry.settings().configure(&self.config);
+        parameters::all().for_each(|parameter| parameter.start(self));
+        for (name, value) in &self.config.cache.parameters {
+            let parameter = parameters::find(name)
+                .ok_or_else(|| "is not a parameter that can be set at startup".to_owned());
+            match parameter.and_then(|parameter| parameter.check(self, value)) {
+                Ok(apply) => apply(),
+                Err(message) => ConfigWarned { name, message: &message }.emit(),
+            }
         }
+        self.shared_settings.note_configured(self);
     }
 }
 
@@ -59,5 +75,31 @@ mod tests {
             parameters::all().map(|it| it.name).chain(UNSUPPORTED.iter().chain(IGNORED).map(|it| it.name));
         let missing: Vec<_> = names.filter(|name| !config::redis_conf::is_directive(name)).collect();
         assert!(missing.is_empty(), "add these to the table in crates/config/src/redis_conf: {missing:?}");
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_redis() {
+        let mut fixture = Fixture::new();
+        for (name, value) in [
+            ("maxmemory-clients", "0"),
+            ("tracking-table-max-keys", "1000000"),
+            ("notify-keyspace-events", ""),
+            ("busy-reply-threshold", "5000"),
+            ("slowlog-max-len", "128"),
+        ] {
+            let wanted = format!("*2\r\n${}\r\n{name}\r\n${}\r\n{value}\r\n", name.len(), value.len());
+            assert_eq!(fixture.raw(&format!("CONFIG GET {name}")), wanted);
+        }
+    }
+
+    #[test]
+    fn the_configuration_accepts_exactly_the_event_classes() {
+        for byte in 0..128_u8 {
+            let letter = char::from(byte).to_string();
+            let mut config = Config::default();
+            config.cache.keyspace_events.clone_from(&letter);
+            let known = Selection::parse(letter.as_bytes()).is_some();
+            assert_eq!(config.check().is_ok(), known, "{letter:?}");
+        }
     }
 }

@@ -70,6 +70,11 @@ pub const fn applied(key: &'static str, apply: fn(&NodeState, i64)) -> Parameter
     new(key, Get::Live, Change::Number(apply))
 }
 
+/// A `changeable` number whose change needs no action, but may be rejected.
+pub const fn checked(key: &'static str, precondition: Precondition) -> Parameter {
+    Parameter { precondition, ..applied(key, |_, _| ()) }
+}
+
 /// A number or boolean that a component initializes and holds itself.
 pub const fn held(name: &'static str, get: fn(&NodeState) -> i64, set: fn(&NodeState, i64)) -> Parameter {
     new(name, Get::Number(get), Change::Number(set))
@@ -102,10 +107,6 @@ pub(super) use setter;
 impl Parameter {
     pub const fn secret(self) -> Self {
         Self { is_secret: true, ..self }
-    }
-
-    pub const fn only_if(self, precondition: Precondition) -> Self {
-        Self { precondition, ..self }
     }
 
     pub const fn renamed(self, name: &'static str) -> Self {

@@ -8,7 +8,7 @@ use hypercache_config::{redis_conf, setting};
 use hypercache_store::events::Selection;
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, applied, fixed, held, settable, setter};
+use crate::config::parameter::{Parameter, applied, checked, fixed, held, settable, setter};
 use crate::config::values::{Apply, choice, format_path, format_secret, only, owned, word, yes_or_no};
 use crate::config::{
     compression, eviction, no_evict, persistence, prefixes, profiler, redis_replicas, replicaof, tls,
@@ -68,26 +68,14 @@ pub fn find(name: &str) -> Option<&'static Parameter> {
 
 /// The parameters that belong to no other file.
 const PARAMETERS: &[Parameter] = &[
-    applied("cluster.replica_reads", |node, on| node.settings.set_replica_reads(on != 0)),
-    applied("network.max_bulk_bytes", |node, bytes| node.settings.set_max_bulk_bytes(bytes as usize)),
-    applied("network.max_query_buffer", |node, bytes| node.settings.set_max_query_buffer(bytes as usize)),
-    applied("network.tcp_keepalive", |node, seconds| {
-        node.settings.set_tcp_keepalive(Duration::from_secs(seconds as u64));
-    }),
-    applied("network.tracking_max_keys", |node, keys| node.notifier.tracking().set_keys_max(keys as usize)),
+    applied("network.tracking_max_keys", |node, _| node.notifier.tracking().enforce_keys_max()),
     // The file may give a fraction of a second, which is reported as 1, because 0 means disabled.
     held(
         "network.idle_timeout",
         |node| node.settings.idle_timeout().map_or(0, |timeout| timeout.as_secs().max(1)) as i64,
         |node, seconds| node.settings.set_idle_timeout(Duration::from_secs(seconds as u64)),
     ),
-    // The open file limit may have lowered the configured value.
-    held(
-        "network.max_connections",
-        |node| node.settings.max_connections() as i64,
-        |node, limit| node.settings.set_max_connections(limit as usize),
-    )
-    .only_if(fits_open_file_limit),
+    checked("network.max_connections", fits_open_file_limit),
     settable(
         "cache.keyspace_events",
         |node| node.registry.interests().now().selection().to_string(),

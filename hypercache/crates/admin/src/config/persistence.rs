@@ -8,7 +8,7 @@ use hypercache_config as config;
 use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode};
 
 use crate::NodeState;
-use crate::config::parameter::{Change, Parameter, applied, text};
+use crate::config::parameter::{Change, Parameter, checked, text};
 use crate::config::values::{PersistenceChange, choice, format_bool, integer, yes_or_no};
 
 /// The store whose settings `CONFIG GET` reports.
@@ -27,20 +27,18 @@ pub const PARAMETERS: &[Parameter] = &[
     text("persistence.compression", compresses, Change::Persistence(set_compression)),
     text(
         "persistence.fsync",
-        |node| fsync_name(rules(node).fsync).to_owned(),
+        |node| rules(node).fsync.redis_name().to_owned(),
         Change::Persistence(set_fsync),
     ),
-    applied("persistence.rewrite_min_size", |node, bytes| {
-        node.durability.storage().inspect(|storage| storage.set_rewrite_min_size(bytes as u64));
-    })
-    .only_if(|node, bytes| has_wal_or(node, bytes as u64 == node.config.persistence.rewrite_min_size)),
-    applied("persistence.rewrite_percentage", |node, percent| {
-        node.durability.storage().inspect(|storage| storage.set_rewrite_percentage(percent as u32));
-    })
-    .only_if(|node, percent| has_wal_or(node, percent as u32 == node.config.persistence.rewrite_percentage)),
+    checked("persistence.rewrite_min_size", |node, bytes| {
+        has_wal_or(node, bytes as u64 == node.config.persistence.rewrite_min_size)
+    }),
+    checked("persistence.rewrite_percentage", |node, percent| {
+        has_wal_or(node, percent as u32 == node.config.persistence.rewrite_percentage)
+    }),
 ];
 
-/// Refuses a change while the storage is not open, because opening the storage reads the configured values.
+/// Refuses a change of a rewrite threshold while there is no WAL to rewrite.
 fn has_wal_or(node: &NodeState, is_unchanged: bool) -> Result<(), String> {
     if is_unchanged || node.durability.storage().is_some() { Ok(()) } else { Err(NO_WAL.to_owned()) }
 }
@@ -78,7 +76,7 @@ fn set_compression(value: &str) -> Result<PersistenceChange, String> {
 }
 
 fn set_fsync(value: &str) -> Result<PersistenceChange, String> {
-    let fsync = choice(value, &Fsync::ALL.map(|fsync| (fsync_name(fsync), fsync)))?;
+    let fsync = choice(value, &Fsync::ALL.map(|fsync| (fsync.redis_name(), fsync)))?;
     Ok(Box::new(move |rules| {
         rules.fsync = fsync;
         if fsync == Fsync::Periodic {
@@ -91,14 +89,6 @@ fn rules(node: &NodeState) -> Persistence {
     node.registry
         .get(DEFAULT_STORE)
         .map_or_else(Persistence::default, |store| store.rules().persistence.clone())
-}
-
-fn fsync_name(fsync: Fsync) -> &'static str {
-    match fsync {
-        Fsync::Always => "always",
-        Fsync::Periodic => "everysec",
-        Fsync::Never => "no",
-    }
 }
 
 fn shown_seconds(interval: Duration) -> u64 {
@@ -232,8 +222,11 @@ mod tests {
         set(&mut fixture, &["appendonly", "yes"]);
         let both = ["auto-aof-rewrite-percentage", "50", "auto-aof-rewrite-min-size", "1mb"];
         assert_eq!(set(&mut fixture, &both), "+OK\r\n");
-        let settings = fixture.node.durability.storage().unwrap().settings();
-        assert_eq!((settings.rewrite_percentage, settings.rewrite_min_size), (50, 1 << 20));
+        let storage = fixture.node.durability.storage().unwrap();
+        assert_eq!(
+            [0, 10_000_000].map(|bytes| storage.rewrite_size(bytes)),
+            [Some(1 << 20), Some(5_000_000)]
+        );
         assert_eq!(value(&mut fixture, "auto-aof-rewrite-min-size"), "1048576");
     }
 

@@ -100,7 +100,7 @@ fn set_takes_effect_immediately() {
     assert_eq!(fixture.node.settings.max_connections(), 7);
     assert_eq!(fixture.node.settings.tcp_keepalive(), None);
     assert_eq!(
-        (fixture.node.settings.max_bulk_bytes(), fixture.node.settings.max_query_buffer()),
+        (fixture.node.settings.request_limits(true).bulk_bytes, fixture.node.settings.max_query_buffer()),
         (2 << 20, 4 << 20)
     );
     assert_eq!(fixture.node.telemetry.commands().slow_threshold(), Duration::from_micros(250));

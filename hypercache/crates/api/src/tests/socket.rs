@@ -27,7 +27,7 @@ fn with_server<F: Future>(
         runtime.block_on(async {
             let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = socket.local_addr().unwrap();
-            fixture.state.settings.set_max_connections(connections);
+            fixture.state.settings.limit_connections(connections);
             let server = HttpServer::new(socket, Arc::clone(&fixture.state), fixture.router.clone());
             // If the drain used its full time, the test would time out.
             let serving = server.spawn(10 * TIMEOUT);

@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
+use hypercache_config::setting::Slot;
 use hypercache_protocol::budget::Refused;
 use hypercache_protocol::budget::tables::{self, Held};
 use hypercache_protocol::size_class::size_class;
@@ -42,8 +43,6 @@ type Prefixes = BTreeSet<Box<[u8]>>;
 pub struct Tracking {
     registry: Arc<Registry>,
     clients: Arc<Clients>,
-    /// The limit of tracked keys, or 0 for none.
-    keys_max: AtomicUsize,
     /// The length of `State::prefixes`, readable without the lock.
     prefixes: AtomicUsize,
     state: Mutex<State>,
@@ -87,7 +86,6 @@ impl Tracking {
         Self {
             registry,
             clients,
-            keys_max: AtomicUsize::new(hypercache_config::Network::default().tracking_max_keys),
             prefixes: AtomicUsize::new(0),
             state: Mutex::default(),
             relay: OnceLock::new(),
@@ -288,13 +286,13 @@ impl Tracking {
     }
 
     /// The limit of tracked keys, or 0 for none.
-    pub fn keys_max(&self) -> usize {
-        self.keys_max.load(Relaxed)
+    fn keys_max(&self) -> usize {
+        self.registry.settings().get(const { Slot::of("network.tracking_max_keys") }) as usize
     }
 
-    /// Keys beyond the new limit are evicted, and their readers get invalidations.
-    pub fn set_keys_max(&self, keys_max: usize) {
-        self.keys_max.store(keys_max, Relaxed);
+    /// Evicts the keys beyond a lowered limit. Their readers get invalidations.
+    pub fn enforce_keys_max(&self) {
+        let keys_max = self.keys_max();
         let mut more = keys_max != 0;
         while more {
             let mut state = self.state.lock();

@@ -47,13 +47,23 @@ impl Slot {
 
 /// The values as `CONFIG` has them: a duration in its `redis_unit`, and a boolean as 0 or 1. A threshold of -1
 /// is `u64::MAX`.
+///
+/// Requests read them, so they are inline, and share no cache line with a value that changes often.
 #[derive(Debug)]
-pub struct Live(Box<[AtomicU64]>);
+#[repr(align(64))]
+pub struct Live([AtomicU64; SLOTS]);
+
+/// A search that finds nothing passes every changeable setting.
+const SLOTS: usize = {
+    let mut count = 0;
+    assert!(Slot::find(File::SETTINGS, b"", &mut count).is_none());
+    count
+};
 
 impl Default for Live {
     fn default() -> Self {
         static DEFAULTS: LazyLock<Vec<u64>> = LazyLock::new(|| values(&Config::default()));
-        Self(DEFAULTS.iter().copied().map(AtomicU64::new).collect())
+        Self(std::array::from_fn(|index| DEFAULTS[index].into()))
     }
 }
 

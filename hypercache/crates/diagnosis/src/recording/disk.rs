@@ -100,17 +100,13 @@ impl Diagnoser {
     }
 
     fn read_disk(&self, storage: &Storage, space: Space) -> DiskReading {
-        let (statuses, settings) = (storage.snapshot_statuses(), storage.settings());
-        let snapshot_bytes: u64 = statuses.values().map(|status| status.bytes).sum();
-        let size = settings
-            .rewrite_min_size
-            .max((snapshot_bytes / 100).saturating_mul(settings.rewrite_percentage.into()));
+        let snapshot_bytes: u64 = storage.snapshot_statuses().values().map(|status| status.bytes).sum();
         let logged = self.stores().filter(|store| store.wal_policy().is_some());
         let interval =
             logged.map(|store| store.rules().persistence.clone()).try_fold(Duration::ZERO, |longest, it| {
                 it.mode.snapshots().then_some(it.snapshot_interval.max(longest))
             });
-        let compaction = ((settings.rewrite_percentage > 0).then_some(size), interval);
+        let compaction = (storage.rewrite_size(snapshot_bytes), interval);
         DiskReading {
             space,
             wal_bytes: storage.log().size_bytes(),

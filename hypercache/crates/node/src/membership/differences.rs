@@ -5,7 +5,7 @@ use hypercache_admin::NodeState;
 use hypercache_admin::config::shared;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_config::units::{HumanDuration, Size};
-use hypercache_config::{Config, Eviction, Fsync, PersistenceMode, Store, Word};
+use hypercache_config::{Config, Eviction, PersistenceMode, Store, Word};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 
@@ -103,12 +103,7 @@ fn of_store(wanted: &Store, mut current: Store, is_default: bool) -> Vec<String>
     let (fsync, present) = (wanted.persistence.fsync, &mut current.persistence);
     let both_persist = ![wanted.persistence.mode, present.mode].contains(&PersistenceMode::Disabled);
     if is_default && both_persist && fsync != present.fsync {
-        let word = match fsync {
-            Fsync::Always => "always",
-            Fsync::Periodic => "everysec",
-            Fsync::Never => "no",
-        };
-        let command = format!("CONFIG SET appendfsync {word}");
+        let command = format!("CONFIG SET appendfsync {}", fsync.redis_name());
         messages.push(message(&format!("FSYNC {}", present.fsync.word()), &command));
         present.fsync = fsync;
     }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
+use hypercache_config::setting::Slot;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_persistence::log::LogState;
 use hypercache_protocol::memory_policy::{RECOVERY_SLACK, WRITES};
@@ -100,11 +101,16 @@ impl Storage {
         let logged = self.logged_stores();
         let snapshots: u64 =
             logged.iter().filter_map(|index| snapshot_statuses.get(index)).map(|status| status.bytes).sum();
-        let settings = self.settings();
-        let grown = (snapshots / 100).saturating_mul(settings.rewrite_percentage.into());
-        let is_long =
-            settings.rewrite_percentage > 0 && self.log.size_bytes() > settings.rewrite_min_size.max(grown);
+        let is_long = self.rewrite_size(snapshots).is_some_and(|bytes| self.log.size_bytes() > bytes);
         (is_long && !logged.is_empty()).then_some((logged, Reason::Rewrite))
+    }
+
+    /// The size above which the WAL is rewritten, given the size of the snapshots. None if rewrites are disabled.
+    pub fn rewrite_size(&self, snapshot_bytes: u64) -> Option<u64> {
+        let settings = self.registry.settings();
+        let percentage = settings.get(const { Slot::of("persistence.rewrite_percentage") });
+        let min_size = settings.get(const { Slot::of("persistence.rewrite_min_size") });
+        (percentage > 0).then(|| min_size.max((snapshot_bytes / 100).saturating_mul(percentage)))
     }
 
     /// Whether a crash now could leave more data on disk than fits in the process. A store without a WAL reverts to its

@@ -30,11 +30,8 @@ impl Storage {
         // Taking all locks once waits for the commands that have already started.
         let outcome = Locks::of_all(&self.registry).map(drop).and_then(|()| {
             self.registry.feed().end("the data is reloaded from disk");
-            let settings = NodePersistence {
-                recover_to: None,
-                recovery: Recovery::Strict,
-                ..(*self.settings()).clone()
-            };
+            let settings =
+                NodePersistence { recover_to: None, recovery: Recovery::Strict, ..self.settings.clone() };
             let opening = OpenParams {
                 disk: Arc::clone(&self.disk),
                 directory: &self.directory,

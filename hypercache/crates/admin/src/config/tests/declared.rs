@@ -127,7 +127,11 @@ fn output_limits_have_the_ranges_of_their_keys() {
 #[test]
 fn the_hooks_pass_the_configured_values_on() {
     let mut fixture = Fixture::with(|config| {
-        (config.network.tracking_max_keys, config.cluster.replica_reads) = (7, false);
+        config.cluster.replica_reads = false;
+        config.network.max_connections = 7;
+        config.network.max_bulk_bytes = 2048;
+        config.network.max_query_buffer = 1 << 20;
+        config.network.tcp_keepalive = Duration::from_secs(9);
         config.network.idle_timeout = Duration::from_millis(100);
         config.network.output_limits.normal.soft_time = Duration::from_millis(1500);
         let logs = &mut config.telemetry.command_logs;
@@ -137,7 +141,11 @@ fn the_hooks_pass_the_configured_values_on() {
     assert_eq!(value(&mut fixture, "timeout"), "1");
     assert!(value(&mut fixture, "client-output-buffer-limit").starts_with("normal 0 0 2 "));
     let node = &fixture.node;
-    assert_eq!((node.notifier.tracking().keys_max(), node.settings.replica_reads()), (7, false));
+    assert!(!node.settings.replica_reads());
+    assert_eq!(node.settings.max_connections(), 7);
+    assert_eq!(node.settings.request_limits(true).bulk_bytes, 2048);
+    assert_eq!(node.settings.max_query_buffer(), 1 << 20);
+    assert_eq!(node.settings.tcp_keepalive(), Some(Duration::from_secs(9)));
     assert_eq!(node.settings.idle_timeout(), Some(Duration::from_millis(100)));
     let logs = [Slow, LargeRequest, LargeReply].map(|kind| node.profiler.log.of(kind));
     assert_eq!(

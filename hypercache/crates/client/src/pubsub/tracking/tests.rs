@@ -21,6 +21,11 @@ impl World {
         Self { tracking, clients, registry }
     }
 
+    fn set_keys_max(&self, keys: u64) {
+        self.registry.settings().set(Slot::of("network.tracking_max_keys"), keys);
+        self.tracking.enforce_keys_max();
+    }
+
     fn client(&self, protocol: Protocol) -> Registration {
         let here = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
         let registration = self.clients.register(here, here, 100).unwrap();
@@ -154,15 +159,15 @@ fn keys_over_the_limit_are_evicted_and_invalidated() {
     let world = World::new();
     let client = world.client(Protocol::Resp3);
     let _tracked = world.track(&client, Mode::default(), &[]);
-    world.tracking.set_keys_max(3);
+    world.set_keys_max(3);
     world.read(&client, &["a", "b", "c", "d"]);
     assert_eq!((world.tracking.totals().keys, pending_messages(&client).len()), (3, 1));
-    world.tracking.set_keys_max(1);
+    world.set_keys_max(1);
     assert_eq!((world.tracking.totals().keys, pending_messages(&client).len()), (1, 2));
-    world.tracking.set_keys_max(0);
+    world.set_keys_max(0);
     let many: Vec<String> = (0..5000).map(|n| format!("k{n}")).collect();
     world.read(&client, &many.iter().map(String::as_str).collect::<Vec<_>>());
     assert!(pending_messages(&client).is_empty());
-    world.tracking.set_keys_max(10);
+    world.set_keys_max(10);
     assert_eq!((world.tracking.totals().keys, pending_messages(&client).len()), (10, 4991));
 }
