@@ -10,7 +10,8 @@ use hypercache_dispatch::{Admin, Dispatch, Services};
 use hypercache_engine::Engine;
 use hypercache_protocol::resp::ReplyWriter;
 
-use crate::databases::creation::{self, Creations, Requester};
+use crate::databases::creation::{self, Creations};
+use crate::shared_state::Editor;
 use crate::{NodeState, Outcome, handler, indexes, role, shared_state, source_sentinel, wrapped};
 
 pub(super) struct Administration {
@@ -92,7 +93,7 @@ impl Admin for Administration {
     }
 
     fn create_database(&self, index: usize, session: &Session) -> Result<(), ReplyError> {
-        creation::create(&self.node, index, &Requester::of(session))
+        creation::create(&self.node, index, &Editor::of(session))
     }
 
     fn note_flush(&self, call: &Call<'_>, session: &mut Session) {

@@ -1,18 +1,22 @@
 //! Runs the slow part of an admin command on its own thread, while the client is parked.
 
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_client::hold::Hold;
 use hypercache_client::parked::{Answer, Parked, Waiting};
 use hypercache_client::pending_commit::PendingCommit;
 use hypercache_client::{Session, Slot};
 use hypercache_command::context::wait::Unserved;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_protocol::resp::{Args, ReplyWriter};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::watch;
 
 use crate::survey::require_wait;
-use crate::{Context, Outcome};
+use crate::{Context, NodeState, Outcome};
 
 const PANICKED: ReplyError = ReplyError::err("internal error; see the node's log");
 
@@ -38,29 +42,58 @@ impl ParkedReply {
     }
 }
 
-/// Parks the client, and returns the job that answers it.
-fn job(
+/// Parks the client, and passes the job that answers it to `spawn`.
+fn start(
     call: &Call<'_>,
     session: &mut Session,
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> io::Result<()>,
     work: impl FnOnce(&Parked, &mut ReplyWriter) -> Outcome + Send + 'static,
-) -> Box<dyn FnOnce() + Send> {
+) -> Outcome {
     let mut answer = ParkedReply::park(call, session, None);
-    Box::new(move || {
+    let spawned = spawn(Box::new(move || {
         let began = Instant::now();
         let outcome = work(&answer.parked, &mut answer.reply);
         answer.finish(outcome, began.elapsed());
-    })
+    }));
+    spawned.map(|()| Flow::Wait).map_err(no_thread).inspect_err(|_| drop(session.unpark()))
 }
 
-/// Parks the client while `work` runs on a new thread. Unlike `park`, it does not wait for forwarded commands.
+/// Starts a detached thread.
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
+}
+
+fn no_thread(error: io::Error) -> ReplyError {
+    ReplyError::with_prefix("TRYAGAIN", error.to_string())
+}
+
+/// Runs `work` on a new thread while the client is parked, or on this thread for a session that cannot be parked. Unlike
+/// `park`, it does not wait for forwarded commands.
 pub(super) fn on_thread(
     name: &str,
     call: &Call<'_>,
     session: &mut Session,
-    work: impl FnOnce(&Parked, &mut ReplyWriter) -> Outcome + Send + 'static,
-) -> std::io::Result<Flow> {
-    let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(job(call, session, work));
-    spawned.map(|_| Flow::Wait).inspect_err(|_| drop(session.unpark()))
+    reply: &mut ReplyWriter,
+    work: impl FnOnce(&Call<'_>, &mut ReplyWriter) -> Outcome + Send + 'static,
+) -> Outcome {
+    if !session.may_wait() {
+        return block_in_place(|| work(call, reply));
+    }
+    start(call, session, |job| spawn(name, job), |parked, reply| work(&parked.call(), reply))
+}
+
+/// Runs `work` on a new thread. A command that has the result as its hold runs again when `work` has ended.
+pub(super) fn hold(
+    name: &str,
+    database: usize,
+    node: &Arc<NodeState>,
+    work: impl FnOnce(&NodeState) -> Result<(), ReplyError> + Send + 'static,
+) -> Result<Hold, ReplyError> {
+    let (sender, progress) = watch::channel(None);
+    let node = Arc::clone(node);
+    let run = move || drop(sender.send_replace(Some(node.telemetry.scope(|| work(&node)))));
+    spawn(name, run).map_err(no_thread)?;
+    Ok(Hold { database, progress })
 }
 
 /// Replies with what `work` writes, given the command's arguments.
@@ -78,17 +111,13 @@ pub(super) fn park(
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     let name = cx.call.command.name.to_ascii_lowercase();
-    run_with(
-        cx,
-        |job| std::thread::Builder::new().name(name).spawn(job).map(drop),
-        |parked, reply| work(parked.args.view(), reply),
-    )
+    run_with(cx, |job| spawn(&name, job), |parked, reply| work(parked.args.view(), reply))
 }
 
 /// As `park`, on the thread that `spawn` provides. `work` can see whether the client still waits.
 pub(super) fn run_with(
     cx: &mut Context<'_>,
-    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> std::io::Result<()>,
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> io::Result<()>,
     work: impl FnOnce(&Parked, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     if cx.session.routing.outbox.is_some() {
@@ -96,20 +125,26 @@ pub(super) fn run_with(
         return Ok(Flow::Hold);
     }
     let telemetry = cx.node.telemetry.clone();
-    let job = job(cx.call, cx.session, move |parked, reply| {
+    start(cx.call, cx.session, spawn, move |parked, reply| {
         let run = AssertUnwindSafe(|| work(parked, reply));
         telemetry.scope(|| catch_unwind(run).unwrap_or(Err(PANICKED))).map(|()| Flow::Continue)
-    });
-    spawn(job).map(|()| Flow::Wait).map_err(|error| {
-        cx.session.unpark();
-        ReplyError::with_prefix("TRYAGAIN", error.to_string())
     })
+}
+
+/// Blocks this thread with work that waits for another task.
+pub(super) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
+    // The awaited task may be queued on this worker thread, so the runtime must move it to another thread.
+    if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
+        tokio::task::block_in_place(work)
+    } else {
+        work()
+    }
 }
 
 /// Runs a future on a thread of its own, because the caller's thread may belong to a runtime.
 pub(super) fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> Result<T, ReplyError> {
     let run = || Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future));
-    let result: std::io::Result<T> = std::thread::scope(|threads| {
+    let result: io::Result<T> = std::thread::scope(|threads| {
         threads.spawn(run).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     });
     result.map_err(|error| ReplyError::relayed("ERR", error.to_string()))

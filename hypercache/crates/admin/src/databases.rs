@@ -3,6 +3,8 @@
 
 pub mod creation;
 
+use std::sync::Arc;
+
 use hypercache_client::{CloseReason, Session};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
@@ -12,8 +14,8 @@ use hypercache_protocol::resp::ReplyWriter;
 use hypercache_store::Selected;
 
 use crate::administration::Administration;
-use crate::databases::creation::Requester;
-use crate::{indexes, shared_state, store};
+use crate::shared_state::Editor;
+use crate::{background, indexes, shared_state, store};
 
 impl Administration {
     /// Returns none if the command can run now.
@@ -44,13 +46,13 @@ impl Administration {
 
     /// Returns whether the database exists now. If not, the command is to be held.
     fn create(&self, index: usize, session: &mut Session) -> Result<bool, ReplyError> {
-        let requester = Requester::of(session);
+        let editor = Editor::of(session);
         if self.node.cluster.is_none() && !self.node.durability.loading.is_active() {
-            return creation::create(&self.node, index, &requester).map(|()| true);
+            return creation::create(&self.node, index, &editor).map(|()| true);
         }
         // If forwarded commands precede this command, it waits for their replies and is then checked again.
         if session.routing.outbox.is_none() {
-            session.hold = Some(Box::new(self.creations.begin(&self.node, index, requester)?));
+            session.hold = Some(Box::new(self.creations.begin(&self.node, index, editor)?));
         }
         Ok(false)
     }
@@ -92,7 +94,11 @@ impl Administration {
             return Ok(Some(Flow::Hold));
         }
         self.admit(call, session)?;
-        shared_state::run_in_background(call, session, &self.node, reply).map(Some)
+        let (node, editor) = (Arc::clone(&self.node), Editor::of(session));
+        let edit = move |call: &Call<'_>, reply: &mut ReplyWriter| {
+            node.telemetry.scope(|| shared_state::execute(call, &editor, &node, reply))
+        };
+        background::on_thread("shared-state", call, session, reply, edit).map(Some)
     }
 
     /// Does the checks and the bookkeeping of `Routed` and `Dispatch` for a command that does not reach them.

@@ -113,11 +113,10 @@ pub fn last_save(node: &NodeState) -> u64 {
 fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if let Some(file) = cx.node.rdb_file.get() {
         let save = file.begin().ok_or(RUNNING)?;
-        let run = |reply: &mut ReplyWriter| save.run().map_err(refusal).and_then(|()| ok(reply));
-        if !cx.session.may_wait() {
-            return run(reply);
-        }
-        return background::on_thread("save", cx.call, cx.session, |_, reply| run(reply)).map_err(refusal);
+        return background::on_thread("save", cx.call, cx.session, reply, |_, reply| {
+            save.run().map_err(refusal)?;
+            ok(reply)
+        });
     }
     let storage = storage(cx.node, args)?;
     if storage.running().is_some() {
@@ -128,11 +127,10 @@ fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         return ok(reply);
     }
     let storage = Arc::clone(storage);
-    let spawned = background::on_thread("save", cx.call, cx.session, move |_, reply| {
+    background::on_thread("save", cx.call, cx.session, reply, move |_, reply| {
         storage.save(&storage.persistent_stores(), Reason::Command).map_err(refusal)?;
         ok(reply)
-    });
-    spawned.map_err(refusal)
+    })
 }
 
 fn refusal(error: impl ToString) -> ReplyError {

@@ -21,7 +21,6 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_script::{Preview, Sources};
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_security::catch_up::Progress;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 
 use crate::handler::ClusterEdit;
@@ -64,6 +63,11 @@ impl Editor {
             in_transaction: session.in_transaction,
         }
     }
+
+    /// The user, address and ID, for an audit event.
+    pub(super) fn audited(&self) -> (&str, SocketAddr, u64) {
+        (&self.user, self.address, self.id)
+    }
 }
 
 /// The cluster, once this node has its metadata, which includes the users and libraries.
@@ -93,42 +97,18 @@ fn cluster_edit(call: &Call<'_>) -> Option<ClusterEdit> {
     Handler::of(call.command.spec)?.cluster_edit(call.args)
 }
 
-/// Runs an edit on a thread of its own while the client waits.
-pub fn run_in_background(
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &Arc<NodeState>,
-    reply: &mut ReplyWriter,
-) -> Outcome {
-    if !session.may_wait() {
-        return run(call, session, node, reply);
-    }
-    let (node, editor) = (Arc::clone(node), Editor::of(session));
-    let spawned = background::on_thread("shared-state", call, session, move |parked, reply| {
-        node.telemetry.scope(|| execute(&parked.call(), &editor, &node, reply))
-    });
-    if let Err(error) = spawned {
-        return Err(ReplyError::with_prefix("TRYAGAIN", error.to_string()));
-    }
-    Ok(Flow::Wait)
-}
-
 /// Runs an edit on this thread, for `EXEC` and HTTP, which cannot park a request.
 pub fn run(call: &Call<'_>, session: &Session, node: &NodeState, reply: &mut ReplyWriter) -> Outcome {
-    block_in_place(|| execute(call, &Editor::of(session), node, reply))
+    background::block_in_place(|| execute(call, &Editor::of(session), node, reply))
 }
 
-/// Blocks this thread with work that waits for another task.
-pub(super) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
-    // The awaited task may be queued on this worker thread, so the runtime must move it to another thread.
-    if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
-        tokio::task::block_in_place(work)
-    } else {
-        work()
-    }
-}
-
-fn execute(call: &Call<'_>, editor: &Editor, node: &NodeState, reply: &mut ReplyWriter) -> Outcome {
+/// Commits an edit and writes the reply. Blocks the thread.
+pub(super) fn execute(
+    call: &Call<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Outcome {
     let editors = &node.authenticator.catch_up().editors;
     editors.lock().insert(editor.id);
     let result = match call.command.spec.run {

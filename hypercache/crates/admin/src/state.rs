@@ -30,9 +30,8 @@ use hypercache_security::Authenticator;
 use hypercache_store::eviction::Evictor;
 use hypercache_store::{Registry, Store, compression, diagnostics};
 use hypercache_system::background::Yielder;
-use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::KeyHot;
-use hypercache_telemetry::{Telemetry, process};
+use hypercache_telemetry::{Event, Telemetry, process};
 use hypercache_tls::Tls;
 use tokio::sync::mpsc;
 

@@ -8,25 +8,13 @@ use std::time::{Duration, Instant};
 
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
-use hypercache_telemetry::meters::{LatencyTotals, Sums};
+use hypercache_telemetry::meters::{CommandTotals, Sums};
 use parking_lot::Mutex;
 
 /// Rates are averaged over this window, which must be longer than the tick interval.
 const RATE_WINDOW: Duration = Duration::from_secs(2);
 /// Bounds the number of samples, however often `tick` is called.
 const SAMPLES_MAX: usize = 32;
-
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct CommandCounts {
-    /// Includes rejected calls.
-    pub calls: u64,
-    /// Calls that returned an error, including rejected calls.
-    pub failed: u64,
-    /// Execution time only.
-    pub execution: LatencyTotals,
-    /// Calls that were rejected before execution.
-    pub refused: u64,
-}
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Counts {
@@ -38,21 +26,15 @@ pub struct Counts {
     pub refused: u64,
     /// Values that were freed in the background.
     pub lazily_freed: u64,
-    /// Indexed by command ID. Empty unless `with_commands` was called.
-    pub by_command: Vec<CommandCounts>,
+    /// Indexed by command ID. Empty unless `with_commands` was called. A reset affects only the figures that `INFO` shows.
+    pub by_command: Vec<CommandTotals>,
 }
 
 impl Counts {
     /// Adds the per-command counters, which are much slower to read than the others.
     #[must_use]
     pub fn with_commands(self, telemetry: &Telemetry) -> Self {
-        let by_command = telemetry.meters().totals().by_command.into_iter().map(|command| CommandCounts {
-            calls: command.calls,
-            failed: command.failed,
-            execution: command.execution,
-            refused: command.refused,
-        });
-        Self { by_command: by_command.collect(), ..self }
+        Self { by_command: telemetry.meters().totals().by_command, ..self }
     }
 
     fn since(mut self, base: &Self) -> Self {
@@ -198,7 +180,7 @@ mod tests {
         let statistics = Statistics::default();
         let mut now = commands(5);
         now.sums.errors.insert("ERR", 2);
-        now.by_command = vec![CommandCounts { calls: 5, failed: 2, ..CommandCounts::default() }];
+        now.by_command = vec![CommandTotals { calls: 5, failed: 2, ..CommandTotals::default() }];
         now.by_command[0].execution.buckets[3] = 5;
         assert_eq!(statistics.counts(now.clone()), now);
         statistics.reset(now.clone());

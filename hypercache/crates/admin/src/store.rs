@@ -1,14 +1,13 @@
 //! `STORE`: creates, alters, drops and describes stores.
 
+pub(crate) mod audit;
 pub mod clustered;
 pub mod local;
 mod placement;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use hypercache_client::Session;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, argument};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config as config;
@@ -20,13 +19,10 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_report_text::resp::{Fields, Spelling};
 use hypercache_store::Store;
 use hypercache_store::lifecycle::{Altered, Refusal};
-use hypercache_telemetry::Event;
-use hypercache_telemetry::events::store::{StoreAltered, StoreChangeRefused, StoreCreated, StoreDropped};
 use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};
 
 use crate::config::no_evict;
 use crate::config::values::memory;
-use crate::handler::ok;
 use crate::shared_state::Editor;
 use crate::{Context, Handler, NodeState, Outcome};
 
@@ -94,9 +90,6 @@ const STORE: &[Spec] = &[
 const ALIASES: [(&[u8], &[u8]); 2] =
     [(b"VALUE-COMPRESSION", b"VALUECOMPRESSION"), (b"NO-EVICT-PREFIXES", b"NOEVICTPREFIXES")];
 
-/// Log events truncate a store name to this length. Valid names are shorter.
-const SHOWN_CHARS_MAX: usize = 128;
-
 /// A change to the set of stores or to one store's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -107,22 +100,26 @@ enum Operation {
 
 /// Commits a change to the cluster metadata, or applies it directly on a standalone node.
 fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (node, editor) = (cx.node, Editor::of(cx.session));
+    let log =
+        |refused: &ReplyError| audit::refused(&String::from_utf8_lossy(&args[2]), &refused.text, &editor);
     if operation == Operation::Alter
         && rules(args).is_ok_and(|(change, _)| change.no_evict_prefixes.is_some())
-        && let Some(store) = cx.node.registry.find(&args[2])
+        && let Some(store) = node.registry.find(&args[2])
     {
-        let checked = no_evict::check_replaceable(store, &Editor::of(cx.session), cx.node);
-        log_refusal(checked.map_err(|reason| ReplyError::new("NOPERM", reason)), args, cx.session)?;
+        let checked = no_evict::check_replaceable(store, &editor, node);
+        checked.map_err(|reason| ReplyError::new("NOPERM", reason)).inspect_err(log)?;
     }
-    if let Some(cluster) = &cx.node.cluster {
-        return clustered::run(operation, cx, Arc::clone(cluster), reply);
+    if let Some(cluster) = &node.cluster {
+        let request = clustered::Request::parse(operation, args, node).inspect_err(log)?;
+        return request.run(cx, Arc::clone(cluster), editor, reply);
     }
     let result = match operation {
-        Operation::Create => create(cx, args, reply),
-        Operation::Alter => alter(cx, args, reply),
-        Operation::Drop => drop_store(cx, args, reply),
+        Operation::Create => create(args, &editor, node).map(|index| reply.count(index)),
+        Operation::Alter => alter(args, &editor, node).map(|()| reply.ok()),
+        Operation::Drop => drop_store(args, &editor, node).map(|()| reply.ok()),
     };
-    log_refusal(result, args, cx.session)
+    result.inspect_err(log).map(|()| Flow::Continue)
 }
 
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -131,32 +128,9 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(Flow::Continue)
 }
 
-/// The user, address and ID of a client, for an audit event.
-fn audited(session: &Session) -> (&str, SocketAddr, u64) {
-    (session.user_name().unwrap_or_default(), session.client.address, session.client.id)
-}
-
-/// Logs the error, if `outcome` is one.
-fn log_refusal<T>(
-    outcome: Result<T, ReplyError>,
-    args: Args<'_>,
-    session: &Session,
-) -> Result<T, ReplyError> {
-    outcome.inspect_err(|refused| {
-        let store: String = String::from_utf8_lossy(&args[2]).chars().take(SHOWN_CHARS_MAX).collect();
-        let (user, client, client_id) = audited(session);
-        StoreChangeRefused { store: &store, message: &refused.text, user, client, client_id }.emit();
-    })
-}
-
-fn create(cx: &Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (node, (user, client, client_id)) = (cx.node, audited(cx.session));
+fn create(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<usize, ReplyError> {
     let store = new_store(args, node)?;
-    let (name, rules) = (store.name.clone(), all(&store));
-    let index = local::create(node, store, None).map_err(refusal)?;
-    StoreCreated { store: &name, new: &rules, user, client, client_id }.emit();
-    reply.count(index);
-    Ok(Flow::Continue)
+    local::create(node, store.clone(), None).map_err(refusal).inspect(|_| audit::created(&store, editor))
 }
 
 /// Parses the arguments of `STORE CREATE`.
@@ -176,8 +150,7 @@ fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyErr
     Ok(store)
 }
 
-fn alter(cx: &Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (node, (user, client, client_id)) = (cx.node, audited(cx.session));
+fn alter(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyError> {
     let (change, _) = rules(args)?;
     if change.replication_factor.is_some_and(|factor| factor.0 > 1) {
         return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
@@ -191,31 +164,16 @@ fn alter(cx: &Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if let Some(sharded) = change.sharded.filter(|_| config::database::is_numbered(index, &after.name)) {
         node.registry.alter_databases(|store| store.sharded = sharded).map_err(refusal)?;
     }
-    let (old, new): (Vec<_>, Vec<_>) = before
-        .all_rules()
-        .into_iter()
-        .zip(after.all_rules())
-        .filter(|(old, new)| old != new)
-        .map(|((key, old), (_, new))| (format!("{key}: {old}"), format!("{key}: {new}")))
-        .unzip();
-    if !new.is_empty() {
-        let (old, new) = (&old.join(", "), &new.join(", "));
-        StoreAltered { store: &after.name, old, new, user, client, client_id }.emit();
-    }
-    ok(reply)
+    let pairs = before.all_rules().into_iter().zip(after.all_rules());
+    let (old, new): (Vec<_>, Vec<_>) = pairs.filter(|(old, new)| old != new).unzip();
+    audit::altered(&after.name, &old, &new, editor);
+    Ok(())
 }
 
-fn drop_store(cx: &Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (node, (user, client, client_id)) = (cx.node, audited(cx.session));
-    let (rules, census) = local::remove(node, &args[2], client_id).map_err(refusal)?;
-    let (keys, bytes) = (census.keys as u64, census.total_bytes() as u64);
-    StoreDropped { store: &rules.name, old: &all(&rules), keys, bytes, user, client, client_id }.emit();
-    ok(reply)
-}
-
-/// A store's settings on one line, for the audit log.
-pub fn all(store: &config::Store) -> String {
-    store.rules().iter().map(|(key, value)| format!("{key}: {value}")).collect::<Vec<_>>().join(", ")
+fn drop_store(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyError> {
+    let (rules, census) = local::remove(node, &args[2], editor.id).map_err(refusal)?;
+    audit::dropped(&rules, census, editor);
+    Ok(())
 }
 
 /// The error reply for a refused change.

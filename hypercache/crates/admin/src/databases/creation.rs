@@ -1,22 +1,19 @@
 //! Creates a numbered database: locally on a standalone node, through the Raft group in a cluster.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::Session;
 use hypercache_client::hold::Hold;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Change;
 use hypercache_command::ReplyError;
 use hypercache_command::error::LOADING;
-use hypercache_telemetry::Event;
-use hypercache_telemetry::events::store::{StoreChangeRefused, StoreCreated};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
-use crate::{NodeState, store};
+use crate::shared_state::Editor;
+use crate::store::audit;
+use crate::{NodeState, background, store};
 
 /// How long to wait for the node to load its data or for the cluster to form, and then for the Raft group.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,60 +27,31 @@ const NOT_APPLIED: ReplyError = ReplyError::new(
     "the cluster has created the database, but this node has not applied that yet",
 );
 
-/// The client whose command creates a database, for the audit log.
-pub struct Requester {
-    user: String,
-    address: SocketAddr,
-    id: u64,
-}
-
-impl Requester {
-    pub fn of(session: &Session) -> Self {
-        let user = session.user_name().unwrap_or_default().to_owned();
-        Self { user, address: session.client.address, id: session.client.id }
-    }
-}
-
 /// The creations in progress: one thread for each database, however many clients wait for it.
 #[derive(Default)]
 pub struct Creations(Mutex<BTreeMap<usize, Hold>>);
 
 impl Creations {
     /// Starts to create a database in the background, or joins the attempt in progress.
-    pub fn begin(
-        &self,
-        node: &Arc<NodeState>,
-        index: usize,
-        requester: Requester,
-    ) -> Result<Hold, ReplyError> {
+    pub fn begin(&self, node: &Arc<NodeState>, index: usize, editor: Editor) -> Result<Hold, ReplyError> {
         let mut running = self.0.lock();
         // A sender is dropped when its thread ends.
         running.retain(|_, hold| hold.progress.has_changed().is_ok());
         if let Some(hold) = running.get(&index) {
             return Ok(hold.clone());
         }
-        let (sender, progress) = watch::channel(None);
-        let node = Arc::clone(node);
-        let work = move || {
-            let result = node.telemetry.scope(|| create(&node, index, &requester));
-            sender.send_replace(Some(result));
-        };
-        let spawned = std::thread::Builder::new().name("database".to_owned()).spawn(work);
-        spawned.map_err(|error| ReplyError::with_prefix("TRYAGAIN", error.to_string()))?;
-        Ok(running.entry(index).or_insert(Hold { database: index, progress }).clone())
+        let hold = background::hold("database", index, node, move |node| create(node, index, &editor))?;
+        Ok(running.entry(index).or_insert(hold).clone())
     }
 }
 
 /// Creates a database unless its index has a store, and logs the outcome. Blocks the thread.
-pub fn create(node: &NodeState, index: usize, requester: &Requester) -> Result<(), ReplyError> {
-    let (user, client, client_id) = (requester.user.as_str(), requester.address, requester.id);
-    let created = create_when_ready(node, index).inspect_err(|refused| {
-        let (store, message) = (&index.to_string(), &*refused.text);
-        StoreChangeRefused { store, message, user, client, client_id }.emit();
-    })?;
+pub fn create(node: &NodeState, index: usize, editor: &Editor) -> Result<(), ReplyError> {
+    let created = create_when_ready(node, index)
+        .inspect_err(|refused| audit::refused(&index.to_string(), &refused.text, editor))?;
     let rules = node.registry.get(index).ok_or(NOT_APPLIED)?.rules();
     if created {
-        StoreCreated { store: &rules.name, new: &store::all(&rules), user, client, client_id }.emit();
+        audit::created(&rules, editor);
     }
     Ok(())
 }

@@ -78,7 +78,7 @@ impl Definitions {
         }
         let is_added = self.commit(Edit::AddWithin(index.clone(), self.indexes_max))?;
         if is_added {
-            let (user, client, client_id) = (editor.user.as_str(), editor.address, editor.id);
+            let (user, client, client_id) = editor.audited();
             IndexCreated { index: &index.label(), store: &self.store_name, user, client, client_id }.emit();
         }
         Ok(is_added)
@@ -97,7 +97,7 @@ impl Definitions {
         }
         let is_removed = self.commit(Edit::Remove(indexes.iter().map(|index| index.id).collect()))?;
         for index in indexes.iter().filter(|_| is_removed) {
-            let (user, client, client_id) = (editor.user.as_str(), editor.address, editor.id);
+            let (user, client, client_id) = editor.audited();
             let (index, store) = (&index.label(), &self.store_name);
             IndexDropped { index, store, reason, user, client, client_id }.emit();
         }

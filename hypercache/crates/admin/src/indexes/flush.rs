@@ -11,14 +11,13 @@ use hypercache_client::hold::Hold;
 use hypercache_command::families::database::is_valid_flush;
 use hypercache_command::spec::StoreAccess;
 use hypercache_command::{Call, Flow, ReplyError};
-use hypercache_telemetry::Event;
-use hypercache_telemetry::events::store::StoreChangeRefused;
-use tokio::sync::watch;
 
-use crate::NodeState;
+use crate::background::block_in_place;
 use crate::indexes::definitions;
 use crate::indexes::definitions::Definitions;
-use crate::shared_state::{Editor, block_in_place};
+use crate::shared_state::Editor;
+use crate::store::audit;
+use crate::{NodeState, background};
 
 /// The IDs of the indexes that a flush drops. A flush from a Redis primary drops none, because each full sync begins
 /// with a flush.
@@ -68,14 +67,9 @@ pub fn hold(
     }
     // If forwarded commands precede the flush, the flush waits for their replies and is then checked again.
     if session.routing.outbox.is_none() {
-        let (sender, progress) = watch::channel(None);
-        let (node, editor) = (Arc::clone(node), Editor::of(session));
-        let work = move || {
-            sender.send_replace(Some(node.telemetry.scope(|| drop_indexes(&node, &ids, &editor))));
-        };
-        let spawned = std::thread::Builder::new().name("flush".to_owned()).spawn(work);
-        spawned.map_err(|error| ReplyError::with_prefix("TRYAGAIN", error.to_string()))?;
-        session.hold = Some(Box::new(Hold { database: Hold::NO_DATABASE, progress }));
+        let editor = Editor::of(session);
+        let work = move |node: &NodeState| drop_indexes(node, &ids, &editor);
+        session.hold = Some(Box::new(background::hold("flush", Hold::NO_DATABASE, node, work)?));
     }
     Ok(Some(Flow::Hold))
 }
@@ -92,7 +86,6 @@ pub fn finish(session: &mut Session, node: &NodeState) {
     let (ids, editor) = (std::mem::take(&mut session.atomic.flushed_indexes), Editor::of(session));
     if let Err(error) = block_in_place(|| node.telemetry.scope(|| drop_indexes(node, &ids, &editor))) {
         let message = &format!("a flush has left search indexes in place: {}", error.text);
-        let (user, client, client_id) = (editor.user.as_str(), editor.address, editor.id);
-        StoreChangeRefused { store: &session.store.to_string(), message, user, client, client_id }.emit();
+        audit::refused(&session.store.to_string(), message, &editor);
     }
 }

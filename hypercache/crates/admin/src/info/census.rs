@@ -18,8 +18,8 @@ use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::NodeState;
+use crate::background::block_in_place;
 use crate::info::keyspace::Count;
-use crate::shared_state::block_in_place;
 
 /// How long `INFO` waits for the other nodes.
 const TIMEOUT: Duration = Duration::from_secs(1);

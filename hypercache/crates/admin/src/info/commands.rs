@@ -3,13 +3,12 @@
 use hypercache_command::spec::Run;
 use hypercache_command::table::table;
 use hypercache_telemetry::buckets::LATENCY_NS;
-use hypercache_telemetry::meters::LatencyTotals;
+use hypercache_telemetry::meters::{CommandTotals, LatencyTotals};
 
 use crate::info::{Facts, Page};
-use crate::statistics::CommandCounts;
 
 /// The commands that have been called, with their names. Unknown commands appear only in the error counts.
-fn called<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = (String, &'a CommandCounts)> {
+fn called<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = (String, &'a CommandTotals)> {
     let commands = table().all().iter().zip(&facts.counts.by_command);
     commands
         .filter(|(command, counts)| {
