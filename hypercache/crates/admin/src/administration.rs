@@ -30,7 +30,7 @@ impl NodeState {
             creations: Creations::default(),
         };
         let services = Services {
-            admin: Box::new(admin),
+            admin: Arc::new(admin),
             redis_version: self.config.node.redis_version,
             debug_command: self.config.security.enable_debug_command,
             registry: Arc::clone(&self.registry),

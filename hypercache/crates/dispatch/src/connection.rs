@@ -1,7 +1,6 @@
 //! Connection commands: `AUTH`, `ECHO`, `HELLO`, `PING`, `QUIT`, `RESET` and `SELECT`.
 
 use hypercache_client::Session;
-use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::pubsub::broker::Subscriptions;
 use hypercache_client::session::ReplyMode;
 use hypercache_command::args::{Cursor, integer};
@@ -9,10 +8,9 @@ use hypercache_command::spec::{Flags, Secrets, SessionCommand, Spec, StoreAccess
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
 use hypercache_security::acl::log::DenialContext;
-use hypercache_security::authenticator::Refusal;
 use hypercache_store::Selected;
 use hypercache_telemetry::Event;
-use hypercache_telemetry::events::security::{AuthenticationFailed, AuthenticationSucceeded};
+use hypercache_telemetry::events::security::AuthenticationSucceeded;
 
 use crate::handler::{Context, Handler, Outcome, ok};
 use crate::{Services, client, modules};
@@ -100,15 +98,8 @@ fn authenticate(
             Ok(())
         }
         Err(refusal) => {
-            let (meant, reason) = (refusal.user(user), refusal.label());
-            AuthenticationFailed { client, client_id, user: meant, method, reason }.emit();
-            if refusal != Refusal::NoPasswordSet {
-                let failure = Occurrence::new(Class::Authentication, reason);
-                node.clients.note_failure(&session.client, Occurrence { user: meant, ..failure });
-                let scene =
-                    if session.in_transaction { DenialContext::Multi } else { DenialContext::TopLevel };
-                node.authenticator.note_refusal(&session.client, method.as_bytes(), user, scene);
-            }
+            let scene = if session.in_transaction { DenialContext::Multi } else { DenialContext::TopLevel };
+            node.authenticator.note_refusal(refusal, (&session.client, &node.clients), method, user, scene);
             Err(refusal.reply())
         }
     }

@@ -22,7 +22,6 @@ use hypercache_engine::observed::Recorder;
 use hypercache_engine::replica_read::ReplicaRead;
 use hypercache_engine::{Engine, Executor, transaction};
 use hypercache_protocol::resp::ReplyWriter;
-use hypercache_store::script_gate::Overdue;
 use hypercache_store::streams::ForwardReason;
 
 use crate::dispatcher::scripting::Job;
@@ -71,10 +70,12 @@ impl Executor for Dispatch {
         if let Some(overdue) = self.engine.registry().script_gate().overdue()
             && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
         {
-            return Err(refuse_while_busy(call, session, overdue));
+            return Err(reject(call, session, ReplyError::busy(overdue)));
         }
         if let Err(refusal) = self.admit_now(call, session) {
-            return Err(self.refuse(call, session, refusal));
+            cold_path();
+            self.node.admin.note_refusal(session);
+            return Err(reject(call, session, refusal));
         }
         if session.transaction.is_some() && !transaction::runs_immediately(call.command) {
             cold_path();
@@ -129,16 +130,15 @@ impl Executor for Dispatch {
     }
 }
 
-/// The error for a request that arrives while a script is overdue. It fails an open transaction.
+/// Fails an open transaction because of a request that is rejected, and returns the request's error.
 #[cold]
-fn refuse_while_busy(call: &Call<'_>, session: &mut Session, overdue: Overdue) -> ReplyError {
-    let busy = ReplyError::busy(overdue);
+fn reject(call: &Call<'_>, session: &mut Session, refusal: ReplyError) -> ReplyError {
     if session.transaction.is_some() && matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) {
         session.end_transaction();
-        return busy.aborting_transaction();
+        return refusal.aborting_transaction();
     }
     session.fail_transaction();
-    busy
+    refusal
 }
 
 impl Dispatch {
@@ -160,18 +160,6 @@ impl Dispatch {
             Run::Script(command) => self.script(command, call, session, reply),
             _ => self.answer(call, session, reply),
         }
-    }
-
-    /// The error for a request that `admit_now` has rejected. It fails an open transaction.
-    #[cold]
-    fn refuse(&self, call: &Call<'_>, session: &mut Session, refusal: ReplyError) -> ReplyError {
-        self.node.admin.note_refusal(session);
-        if matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) {
-            session.end_transaction();
-            return refusal.aborting_transaction();
-        }
-        session.fail_transaction();
-        refusal
     }
 
     #[cold]

@@ -22,8 +22,9 @@ use hypercache_tls::Tls;
 use crate::{Admin, SentinelPort};
 
 /// A subset of `admin::NodeState`, which describes the fields.
+#[derive(Clone)]
 pub struct Services {
-    pub admin: Box<dyn Admin>,
+    pub admin: Arc<dyn Admin>,
     pub redis_version: RedisVersion,
     pub debug_command: DebugCommand,
     pub registry: Arc<Registry>,

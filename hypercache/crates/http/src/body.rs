@@ -2,11 +2,7 @@
 
 use std::convert::Infallible;
 use std::marker::PhantomData;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
@@ -14,7 +10,6 @@ use axum::extract::{FromRequest, Request};
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::body::{Frame, SizeHint};
 use hypercache_protocol::budget::{BUDGET, Purpose};
 use serde::de::DeserializeOwned;
 
@@ -25,35 +20,6 @@ use crate::{HttpState, browser, memory};
 const BODY_TIME_MAX: Duration = Duration::from_secs(30);
 /// No route parses values that are nested deeper than in `{"items": [{"key": …}]}`.
 const PARSED_DEPTH: usize = 3;
-
-/// A body that counts the bytes read from it.
-pub struct Counted {
-    pub body: Body,
-    pub bytes: Arc<AtomicU64>,
-}
-
-impl HttpBody for Counted {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let next = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        let data = next.as_ref().and_then(|frame| frame.as_ref().ok()).and_then(Frame::data_ref);
-        self.bytes.fetch_add(data.map_or(0, |data| data.len() as u64), Relaxed);
-        Poll::Ready(next)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
 
 /// The body of a request, not read yet, so that a handler can check the path and the query first.
 pub struct JsonBody<T> {

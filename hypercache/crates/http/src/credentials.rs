@@ -7,14 +7,13 @@ use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use hypercache_client::Client;
-use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::identity::Identity;
 use hypercache_command::ReplyError;
 use hypercache_security::acl::log::DenialContext;
 use hypercache_security::authenticator::{Refusal, TOKEN_BYTES_MIN};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::connection::ConnectionRefused;
-use hypercache_telemetry::events::security::{AuthenticationFailed, AuthenticationSucceeded};
+use hypercache_telemetry::events::security::AuthenticationSucceeded;
 
 use crate::HttpState;
 use crate::problem::Problem;
@@ -117,20 +116,8 @@ fn authenticate(
             Ok(Some(user))
         }
         Err(refusal) => {
-            AuthenticationFailed {
-                client,
-                client_id,
-                user: refusal.user(user),
-                method: "http",
-                reason: refusal.label(),
-            }
-            .emit();
-            if refusal != Refusal::NoPasswordSet {
-                let requester = Client::new(client_id, client, peer.local);
-                let failure = Occurrence::new(Class::Authentication, refusal.label());
-                state.clients.note_failure(&requester, Occurrence { user: refusal.user(user), ..failure });
-                authenticator.note_refusal(&requester, b"http", user, DenialContext::TopLevel);
-            }
+            let requester = (&Client::new(client_id, client, peer.local), &*state.clients);
+            authenticator.note_refusal(refusal, requester, "http", user, DenialContext::TopLevel);
             let text = refusal.reply().text;
             Err(match refusal {
                 Refusal::TooManyFailures => {

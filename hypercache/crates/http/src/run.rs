@@ -13,7 +13,7 @@ use hypercache_client::{Activity, Client, Session, pause};
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_routing::Outbox;
 use hypercache_security::acl::log::DenialContext;
@@ -321,12 +321,7 @@ impl<'a> Runner<'a> {
         self.bytes.1 += reply.len();
         self.reply_bytes_left =
             self.reply_bytes_left.checked_sub(reply.len()).ok_or(error::REPLY_TOO_LONG)?;
-        // The reply comes from this node, so the size limits for untrusted input do not apply.
-        let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
-        match decode(reply.bytes(), &limits) {
-            Ok(Some((frame, _))) => Ok(frame),
-            _ => Err(Problem::internal("cannot decode a command's reply")),
-        }
+        decode_own(reply.bytes()).ok_or_else(|| Problem::internal("cannot decode a command's reply"))
     }
 }
 

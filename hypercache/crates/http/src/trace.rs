@@ -11,13 +11,14 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use http_body_util::BodyExt;
+use hyper::body::{Bytes, Frame};
 use hypercache_client::Client;
 use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::identity::Identity;
 use hypercache_telemetry::events::http::RequestFailed;
 use hypercache_telemetry::{Event, HttpOutcome, HttpRequest, HttpTarget};
 
-use crate::body::Counted;
 use crate::problem::Problem;
 use crate::run::Caller;
 use crate::{HttpState, body, browser, credentials};
@@ -91,8 +92,11 @@ pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, 
                     trace: observed.context(),
                 };
                 request.extensions_mut().insert(caller);
-                let counted = |body| Body::new(Counted { body, bytes: Arc::clone(&request_bytes) });
-                next.run(request.map(counted)).await
+                let bytes = Arc::clone(&request_bytes);
+                let count = move |frame: &Frame<Bytes>| {
+                    _ = bytes.fetch_add(frame.data_ref().map_or(0, Bytes::len) as u64, Relaxed)
+                };
+                next.run(request.map(|body| Body::new(body.inspect_frame(count)))).await
             }
             Err(problem) => problem.into_response(),
         };

@@ -14,7 +14,7 @@ use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_data::value::number;
 use hypercache_durability::Durability;
 use hypercache_engine::Executor;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Selected;
 use hypercache_telemetry::{BatchSample, Sent, Telemetry};
@@ -146,10 +146,7 @@ impl LocalClient {
     pub fn call<B: AsRef<[u8]>>(&mut self, parts: impl IntoIterator<Item = B>) -> Result<Frame, Failure> {
         let args = OwnedArgs::new(parts);
         let (command, bytes) = (&table().resolve(args.view()).name, self.call_raw(args.view())?);
-        // The node wrote the reply, so any size is acceptable.
-        let limits = FrameLimits { bulk_bytes: bytes.len(), elements: bytes.len(), ..FrameLimits::default() };
-        let frame = decode(bytes, &limits).ok().flatten().map(|(frame, _)| frame);
-        frame.ok_or(Failure { command, error: merge::UNREADABLE })
+        decode_own(bytes).ok_or(Failure { command, error: merge::UNREADABLE })
     }
 
     /// As `call`, with the reply in RESP2.

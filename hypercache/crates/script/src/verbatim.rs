@@ -14,7 +14,7 @@ use hypercache_config as config;
 use hypercache_config::Config;
 use hypercache_config::setting::Slot;
 use hypercache_data::keyspace::key::HashSeed;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Registry;
 
@@ -152,8 +152,7 @@ impl Stage for Relay {
 }
 
 fn write_sorted(bytes: &[u8], reply: &mut ReplyWriter) {
-    let limits = FrameLimits { bulk_bytes: bytes.len(), elements: bytes.len(), ..FrameLimits::default() };
-    let Ok(Some((Frame::Array(items), _))) = decode(bytes, &limits) else { return reply.raw(bytes) };
+    let Some(Frame::Array(items)) = decode_own(bytes) else { return reply.raw(bytes) };
     let mut members: Vec<_> = items
         .iter()
         .filter_map(|item| if let Frame::Bulk(member) = item { Some(member) } else { None })

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::identity::Identity;
-use hypercache_client::{Client, Session};
+use hypercache_client::{Client, Clients, Session};
 use hypercache_command::error::Cause;
 use hypercache_command::families::search::no_such_index;
 use hypercache_command::{Call, Command, ReplyError, error};
@@ -20,7 +21,7 @@ use hypercache_store::clock::unix_millis;
 use hypercache_store::indexes::StoredIndex;
 use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Event;
-use hypercache_telemetry::events::security::CommandDenied;
+use hypercache_telemetry::events::security::{AuthenticationFailed, CommandDenied};
 
 use crate::acl::log::{AclLog, DenialContext, Reason};
 use crate::acl::users::Everyone;
@@ -382,10 +383,32 @@ impl Authenticator {
         Ok(Arc::clone(&found.identity))
     }
 
-    /// Records a failed login through `command` in `ACL LOG`.
-    pub fn note_refusal(&self, client: &Client, command: &[u8], user: Option<&[u8]>, scene: DenialContext) {
-        let user = user.unwrap_or(DEFAULT_USER.as_bytes());
-        self.log.add((Reason::Auth, scene), command, user, (self.describe)(client), unix_millis());
+    /// Records a failed login in the audit log, among the failures of `clients`, and in `ACL LOG`.
+    pub fn note_refusal(
+        &self,
+        refusal: Refusal,
+        (client, clients): (&Client, &Clients),
+        method: &'static str,
+        user: Option<&[u8]>,
+        scene: DenialContext,
+    ) {
+        let (meant, reason) = (refusal.user(user), refusal.label());
+        AuthenticationFailed { client: client.address, client_id: client.id, user: meant, method, reason }
+            .emit();
+        if refusal != Refusal::NoPasswordSet {
+            clients.note_failure(
+                client,
+                Occurrence { user: meant, ..Occurrence::new(Class::Authentication, reason) },
+            );
+            let user = user.unwrap_or(DEFAULT_USER.as_bytes());
+            self.log.add(
+                (Reason::Auth, scene),
+                method.as_bytes(),
+                user,
+                (self.describe)(client),
+                unix_millis(),
+            );
+        }
     }
 
     /// Checks a command against the rules of the session's user. Logs a denial by the rules. The error

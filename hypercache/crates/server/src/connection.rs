@@ -86,7 +86,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let ConnectionState { session, assignment, parser, pending, deferred_batches, closing } = *state;
-    let names = if session.on_sentinel_port() { &shared.sentinel_names } else { &shared.names };
+    let names =
+        if session.on_sentinel_port() { &shared.node.sentinel_port.names } else { &shared.node.names };
     let recent = Recent::of(names.clone());
     let mut connection = Connection {
         stream,
@@ -200,7 +201,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             };
             if matches!(step, Ok(Progress::Arrived)) {
                 round::yield_to_round().await;
-                self.buffers.round.look_ahead(&shared.registry);
+                self.buffers.round.look_ahead(&shared.node.registry);
                 step = Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, self.pending.len()))).await);
             }
             if self.caching.is_some() && self.gathering.is_none() {
@@ -269,7 +270,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if let Some(end_reason) = ended {
             self.closing.end_reason = end_reason;
             self.settle_abandoned();
-            self.session.emit_records(&self.shared.telemetry, self.sent);
+            self.session.emit_records(&self.shared.node.telemetry, self.sent);
             return None;
         }
         let Self { session, assignment, parser, pending, deferred_batches, closing, .. } = self;
@@ -295,7 +296,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.note_flush(ready);
         }
         if self.gathering.is_none() {
-            self.session.emit_records(&self.shared.telemetry, std::mem::take(&mut self.sent));
+            self.session.emit_records(&self.shared.node.telemetry, std::mem::take(&mut self.sent));
         }
     }
 
@@ -306,7 +307,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Progress::Read => self.read_more().await?,
             Progress::Run => poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await,
             Progress::Paused { writes } => {
-                let pause = Arc::clone(&self.shared.pause);
+                let pause = Arc::clone(&self.shared.node.pause);
                 Box::pin(pause.released(writes)).await;
                 poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await
             }
@@ -327,7 +328,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn account(&self) {
         let client = &self.session.client;
         client.note_query_free(self.pending.capacity() - self.pending.len());
-        self.shared.clients.account(client);
+        self.shared.node.clients.account(client);
     }
 }
 
@@ -344,6 +345,6 @@ fn continuation(step: io::Result<Progress>, client: &Client) -> Result<Progress,
 /// Accounts for the unsent replies, and waits until the client is disconnected.
 async fn wait_while_blocked(shared: &Shared, client: &Client, unsent: usize) -> CloseReason {
     client.note_unsent(unsent);
-    shared.clients.account(client);
+    shared.node.clients.account(client);
     client.until_disconnected().await
 }

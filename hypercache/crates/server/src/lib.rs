@@ -17,18 +17,8 @@ pub mod worker;
 
 use std::sync::Arc;
 
-use hypercache_client::Clients;
-use hypercache_client::pause::Pause;
-use hypercache_client::settings::Settings;
-use hypercache_command::Names;
 use hypercache_dispatch::Services;
-use hypercache_durability::Durability;
 use hypercache_engine::Executor;
-use hypercache_routing::Router;
-use hypercache_security::Authenticator;
-use hypercache_store::Registry;
-use hypercache_telemetry::Telemetry;
-use hypercache_tls::Tls;
 pub use listener::Listener;
 use tokio::sync::watch;
 
@@ -36,41 +26,16 @@ use crate::assignments::Assignments;
 
 pub struct Shared {
     pub executor: Arc<dyn Executor>,
-    pub names: Names,
-    /// The commands of the Sentinel port.
-    pub sentinel_names: Names,
-    pub registry: Arc<Registry>,
-    pub clients: Arc<Clients>,
+    /// Held by value, so that a request follows one pointer fewer.
+    pub node: Services,
     pub assignments: Arc<Assignments>,
-    pub authenticator: Arc<Authenticator>,
-    pub settings: Arc<Settings>,
-    pub pause: Arc<Pause>,
-    pub durability: Arc<Durability>,
-    /// None on a standalone node.
-    pub router: Option<Arc<Router>>,
-    pub tls: Arc<Tls>,
-    pub telemetry: Telemetry,
     /// Becomes true when the node shuts down.
     pub stopping: watch::Receiver<bool>,
 }
 
 impl Shared {
-    pub fn of(state: &Services, executor: Arc<dyn Executor>, stopping: watch::Receiver<bool>) -> Self {
-        Self {
-            executor,
-            names: state.names.clone(),
-            sentinel_names: state.sentinel_port.names.clone(),
-            registry: Arc::clone(&state.registry),
-            clients: Arc::clone(&state.clients),
-            assignments: Arc::new(Assignments::new(Arc::clone(&state.io_threads))),
-            authenticator: Arc::clone(&state.authenticator),
-            settings: Arc::clone(&state.settings),
-            pause: Arc::clone(&state.pause),
-            durability: Arc::clone(&state.durability),
-            router: state.router.clone(),
-            tls: Arc::clone(&state.tls),
-            telemetry: state.telemetry.clone(),
-            stopping,
-        }
+    pub fn of(node: &Services, executor: Arc<dyn Executor>, stopping: watch::Receiver<bool>) -> Self {
+        let assignments = Arc::new(Assignments::new(Arc::clone(&node.io_threads)));
+        Self { executor, node: node.clone(), assignments, stopping }
     }
 }

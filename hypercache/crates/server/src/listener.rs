@@ -133,30 +133,30 @@ impl Listener {
         }
         // A connection checks for a shutdown when it is woken, and a new connection checks before it does anything
         // else.
-        self.shared.clients.all().iter().for_each(|client| client.wake());
+        self.shared.node.clients.all().iter().for_each(|client| client.wake());
         self.workers
     }
 
     fn report_failure(&self, error: &io::Error) {
         let message = &error.to_string();
         ConnectionAcceptFailed { protocol: "resp", message }.emit();
-        self.shared.clients.note_refusal(None, "accept_failed", message);
+        self.shared.node.clients.note_refusal(None, "accept_failed", message);
     }
 
     fn admit(&mut self, accepted: Accepted, assignment: Assignment) {
         let Accepted { stream, address, port, is_unix } = accepted;
-        let limit = self.shared.settings.max_connections();
+        let limit = self.shared.node.settings.max_connections();
         let local = if is_unix { address } else { stream.local_addr().unwrap_or(address) };
         let refused = |reason| {
             ConnectionRefused { client: address, reason, limit, protocol: "resp" }.emit();
-            self.shared.clients.note_refusal(Some(address), reason, "");
+            self.shared.node.clients.note_refusal(Some(address), reason, "");
         };
-        if self.shared.authenticator.rejects_address(address.ip()) {
+        if self.shared.node.authenticator.rejects_address(address.ip()) {
             refused("protected_mode");
             drop((&stream).write(PROTECTED_MODE));
             return;
         }
-        let Some(registration) = self.shared.clients.register(address, local, limit) else {
+        let Some(registration) = self.shared.node.clients.register(address, local, limit) else {
             refused("max_connections");
             // Best effort: the listener never waits for a rejected client.
             drop((&stream).write(TOO_MANY_CLIENTS));
@@ -172,10 +172,8 @@ impl Listener {
             }
         }
         let admission = Admission { registration, port, assignment };
-        let arrival =
-            if is_unix { Arrival::Unix(stream, admission) } else { Arrival::Accepted(stream, admission) };
         // If the thread has exited, this drops the registration.
-        drop(self.free_worker(assignment.thread).connections.send(arrival));
+        drop(self.free_worker(assignment.thread).connections.send(Arrival::Accepted(stream, admission)));
     }
 
     /// The thread with this number, or another thread if a long-running script occupies that thread. A new client must
@@ -195,7 +193,7 @@ impl Listener {
 
     fn prepare(&self, stream: &TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        if let Some(interval) = self.shared.settings.tcp_keepalive() {
+        if let Some(interval) = self.shared.node.settings.tcp_keepalive() {
             // Linux accepts 1 to 32767 whole seconds for both.
             let [idle, retry] =
                 [interval, interval / 3].map(|it| Duration::from_secs(it.as_secs().clamp(1, 32_767)));

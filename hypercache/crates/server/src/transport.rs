@@ -77,7 +77,7 @@ impl Open {
             Err(failure) => {
                 let (reason, message) = (failure.reason, &failure.message);
                 HandshakeFailed { protocol: "resp", client: client.address, reason, message }.emit();
-                shared.clients.note_handshake(client.address, reason);
+                shared.node.clients.note_handshake(client.address, reason);
                 None
             }
         }

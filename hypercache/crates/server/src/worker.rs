@@ -32,8 +32,6 @@ const STEPS_BETWEEN_POLLS: u32 = 256;
 pub(super) enum Arrival {
     /// From the listener.
     Accepted(std::net::TcpStream, Admission),
-    /// From the Unix socket, which never uses TLS.
-    Unix(std::net::TcpStream, Admission),
     /// From another thread.
     Moved(Open),
 }
@@ -84,7 +82,7 @@ impl Worker {
 
     /// Whether a long-running script holds the thread.
     pub(super) fn is_held(&self, shared: &Shared) -> bool {
-        shared.registry.script_gate().held_thread() == Some(self.thread.thread().id())
+        shared.node.registry.script_gate().held_thread() == Some(self.thread.thread().id())
     }
 
     fn start(
@@ -141,7 +139,7 @@ struct Serving {
 
 impl Serving {
     async fn run(mut self, mut arrivals: mpsc::UnboundedReceiver<Arrival>, drain: Duration) {
-        if let Some(limit) = self.shared.settings.max_queue_delay() {
+        if let Some(limit) = self.shared.node.settings.max_queue_delay() {
             let buffers = Rc::clone(&self.buffers);
             tokio::task::spawn_local(async move { buffers.overload.watch(limit).await });
         }
@@ -176,17 +174,15 @@ impl Serving {
         match arrival {
             Arrival::Accepted(stream, admission) => {
                 let Ok(stream) = TcpStream::from_std(stream) else { return };
-                let Some(acceptor) = self.shared.tls.now().resp().cloned() else {
+                let client = Arc::clone(admission.registration.client());
+                // The Unix socket never uses TLS.
+                let acceptor = self.shared.node.tls.now().resp().cloned();
+                let Some(acceptor) = acceptor.filter(|_| client.unix_socket.get().is_none()) else {
                     return self.serve(Open::plain(stream, admission, &self.shared));
                 };
-                let client = Arc::clone(admission.registration.client());
                 let task = Open::handshake(acceptor, stream, admission, Arc::clone(&self.shared));
                 client.note_task(size_of_val(&task));
                 self.tasks.spawn_local(task);
-            }
-            Arrival::Unix(stream, admission) => {
-                let Ok(stream) = TcpStream::from_std(stream) else { return };
-                self.serve(Open::plain(stream, admission, &self.shared));
             }
             Arrival::Moved(mut open) => {
                 // On failure the connection still works, only more slowly.
@@ -200,7 +196,7 @@ impl Serving {
     /// by a script.
     fn hand_over(&mut self, open: Open) {
         let thread = open.state.assignment.thread;
-        let stays = thread == self.number || self.shared.registry.script_gate().overdue().is_some();
+        let stays = thread == self.number || self.shared.node.registry.script_gate().overdue().is_some();
         match self.others[thread].upgrade().filter(|_| !stays) {
             // A thread keeps receiving as long as a sender exists.
             Some(other) => drop(other.send(Arrival::Moved(open))),

@@ -109,6 +109,12 @@ pub fn decode(buffer: &[u8], limits: &FrameLimits) -> Result<Option<(Frame, usiz
     Ok(frame.map(|frame| (frame, position)))
 }
 
+/// Decodes a reply that this node has written, to which the size limits for untrusted input do not apply.
+pub fn decode_own(reply: &[u8]) -> Option<Frame> {
+    let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
+    decode(reply, &limits).ok()?.map(|(frame, _)| frame)
+}
+
 /// Builds the frame at `position`. Recursion is bounded because `skip` has already checked the depth.
 fn build(buffer: &[u8], position: &mut usize, limits: &FrameLimits) -> Result<Option<Frame>, FrameError> {
     loop {

@@ -15,7 +15,7 @@ use hypercache_data::keyspace::key::HashSeed;
 use hypercache_engine::replay;
 use hypercache_engine::replay::ReplayError;
 use hypercache_persistence::record::{ReplayInputs, Request};
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_routing::local::{Failure, LocalClient};
 use hypercache_store::Registry;
@@ -110,9 +110,7 @@ fn pattern_keys(args: Args<'_>, elements: &Frame) -> BTreeSet<Vec<u8>> {
 }
 
 fn read(reply: &ReplyWriter) -> Result<Frame, ReplyError> {
-    let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
-    let decoded = decode(reply.bytes(), &limits).ok().flatten();
-    decoded.map(|(frame, _)| frame).ok_or(ReplyError::err("cannot decode a command's reply"))
+    decode_own(reply.bytes()).ok_or(ReplyError::err("cannot decode a command's reply"))
 }
 
 /// Reads `key` through `run`, and returns the command that gives `target` the same state.

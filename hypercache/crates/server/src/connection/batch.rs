@@ -53,7 +53,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             let args = self.parser.args(input);
             let command = self.recent.resolve(args);
-            if shared.pause.is_active()
+            if shared.node.pause.is_active()
                 && let Some(progress) = self.instead_of(command)
             {
                 cold_path();
@@ -122,10 +122,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if self.session.transaction.is_some() && !transaction::runs_immediately(command) {
             return None;
         }
-        if self.shared.pause.refuses(command.spec) {
+        if self.shared.node.pause.refuses(command.spec) {
             return Some(Progress::End(EndReason::Shutdown));
         }
-        let writes = pause::concerns(command.spec).filter(|writes| self.shared.pause.holds(*writes))?;
+        let writes = pause::concerns(command.spec).filter(|writes| self.shared.node.pause.holds(*writes))?;
         Some(Progress::Paused { writes })
     }
 
@@ -182,7 +182,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 query_bytes: unread as u64,
             },
         );
-        self.shared.telemetry.meters().batch(BatchSample {
+        self.shared.node.telemetry.meters().batch(BatchSample {
             proto: self.session.proto(),
             commands,
             bytes_in: received as u64,
@@ -199,16 +199,21 @@ fn parse(
     shared: &Shared,
     session: &Session,
 ) -> Result<bool, ProtocolError> {
-    let limits = shared.settings.request_limits(session.user.is_some());
+    let limits = shared.node.settings.request_limits(session.user.is_some());
     let is_complete = parser.advance(input, &limits)?;
     if is_complete && parser.unread(input) > 0 {
         let command = recent.resolve(parser.args(input));
         let follows = |router: &Arc<Router>| router.follows_unsharded(session.store);
-        if command.spec.flags.has(Flags::WRITE) && shared.router.as_ref().is_some_and(follows) {
+        if command.spec.flags.has(Flags::WRITE) && shared.node.router.as_ref().is_some_and(follows) {
             // These writes are forwarded, so this thread does not look up their keys.
             parser.parse_ahead(input, &limits, ahead::TOGETHER - 1);
         } else {
-            ahead::parse_and_prefetch(command, (parser, input, &limits), &shared.registry, session.store);
+            ahead::parse_and_prefetch(
+                command,
+                (parser, input, &limits),
+                &shared.node.registry,
+                session.store,
+            );
         }
     }
     Ok(is_complete)

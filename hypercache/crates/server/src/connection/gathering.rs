@@ -55,7 +55,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let closes = |one: &Delivered| {
             one.reply
                 .as_ref()
-                .is_err_and(|error| closes_connection(error, &self.session, &self.shared.registry))
+                .is_err_and(|error| closes_connection(error, &self.session, &self.shared.node.registry))
         };
         if let Some(at) = delivered.iter().position(closes) {
             if let Err(error) = &delivered[at].reply {

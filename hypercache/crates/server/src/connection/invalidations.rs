@@ -48,7 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         // A parked command's reply is still to come.
         let batch = if self.session.waiting().is_some() { self.caching } else { self.caching.take() };
         let Some(batch) = batch.filter(|_| !self.unsent.is_empty()) else { return };
-        if let Some(router) = &self.shared.router {
+        if let Some(router) = &self.shared.node.router {
             router.await_invalidations(client).await;
         }
         let first = client.mailbox.take_before(batch.is_cacheable);

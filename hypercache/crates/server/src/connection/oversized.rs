@@ -64,7 +64,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let reply = &mut *buffers.reply.borrow_mut();
         reply.clear(REPLY_BYTES_RETAINED);
         self.session.timer.restart();
-        let limits = self.shared.settings.request_limits(self.session.user.is_some());
+        let limits = self.shared.node.settings.request_limits(self.session.user.is_some());
         let progress = match self.parser.discard(&mut self.pending, &limits) {
             Ok(false) => Progress::Read,
             Ok(true) => {

@@ -68,7 +68,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.pending.extend_from_slice(input);
             // Only for a single request, because a pipeline does its own prefetching.
             let key = KeysAhead::new(input, 1).only();
-            if let Some(place) = key.and_then(|key| Place::of(&self.shared.registry, self.session.store, key))
+            if let Some(place) =
+                key.and_then(|key| Place::of(&self.shared.node.registry, self.session.store, key))
             {
                 buffers.round.expect(place);
             }
@@ -94,7 +95,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         // Many requests may follow a short argument, so read a full chunk instead of a few at a time.
         let wanted = match &partial_argument {
             Some(argument) if argument.len() >= LARGE_ARGUMENT_BYTES => rest,
-            _ => rest.max(CHUNK_BYTES.min(self.shared.settings.max_query_buffer() / 4)),
+            _ => rest.max(CHUNK_BYTES.min(self.shared.node.settings.max_query_buffer() / 4)),
         };
         let grows_fully = before >= FULL_GROWTH_BYTES.min(wanted / FULL_GROWTH_DIVISOR);
         let capacity = if grows_fully { wanted } else { wanted.min(before.max(LARGE_ARGUMENT_BYTES)) };
@@ -110,8 +111,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             return Ok(Progress::End(EndReason::Client));
         }
         self.filled = read == capacity;
-        if self.pending.len() > self.shared.settings.max_query_buffer() {
-            self.shared.clients.pool().count_query_buffer();
+        if self.pending.len() > self.shared.node.settings.max_query_buffer() {
+            self.shared.node.clients.pool().count_query_buffer();
             return Ok(Progress::End(EndReason::QueryBuffer));
         }
         Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, read))).await)

@@ -84,10 +84,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if Subscriptions::are_unshared(&self.session) {
             Box::pin(self.share_subscriptions(client, is_owed)).await?;
         }
-        let meters = self.shared.telemetry.meters();
+        let meters = self.shared.node.telemetry.meters();
         let committed = tokio::select! {
             biased;
-            committed = self.shared.durability.commit_batch(&due, &mut self.session, meters) => committed,
+            committed = self.shared.node.durability.commit_batch(&due, &mut self.session, meters) => committed,
             reason = client.until_disconnected(), if !is_owed => return Err(EndReason::Disconnected(reason)),
         };
         committed.map_err(|uncertain| match uncertain {
@@ -102,7 +102,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits until the other nodes have counted the subscriptions that the replies confirm. If this node has not joined
     /// its cluster, the connection ends instead, so that the client subscribes again.
     async fn share_subscriptions(&mut self, client: &Client, is_owed: bool) -> Result<(), EndReason> {
-        if let Some(router) = &self.shared.router {
+        if let Some(router) = &self.shared.node.router {
             tokio::select! {
                 biased;
                 is_shared = router.share_subscriptions() => is_shared.then_some(()).ok_or(EndReason::NotReplicated)?,
@@ -131,7 +131,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Records that the kernel has accepted all replies that were ready at `ready`.
     pub(super) fn note_flush(&mut self, ready: Instant) {
         self.sent.flush_ns = nanoseconds(ready.elapsed());
-        self.shared.telemetry.meters().flushed(self.sent.flush_ns);
+        self.shared.node.telemetry.meters().flushed(self.sent.flush_ns);
     }
 
     /// Writes without blocking, and returns the number of bytes that the socket accepted.

@@ -38,12 +38,12 @@ impl ConnectionState {
         let client = Arc::clone(registration.client());
         ConnectionOpened { protocol: "resp", client: client.address, client_id: client.id }.emit();
         let mut session =
-            Session::new(client, Frontend::Resp, shared.authenticator.anonymous(), rand::random());
+            Session::new(client, Frontend::Resp, shared.node.authenticator.anonymous(), rand::random());
         session.port = port;
-        session.defers = shared.durability.can_delay();
+        session.defers = shared.node.durability.can_delay();
         let deferred_batches = if session.defers { FIRST_DEFERRED_BATCHES } else { 0 };
         let closing =
-            Closing { registration, telemetry: shared.telemetry.clone(), end_reason: EndReason::Error };
+            Closing { registration, telemetry: shared.node.telemetry.clone(), end_reason: EndReason::Error };
         Box::new(Self {
             session,
             assignment,

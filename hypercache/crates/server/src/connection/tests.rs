@@ -87,10 +87,9 @@ impl Bench {
         durability.set_log(Arc::new(opened.unwrap()));
         let (stop, stopping) = watch::channel(false);
         let executor = Arc::new(Logging { durability: Arc::clone(&durability), fsync });
-        let shared = Arc::new(Shared {
-            durability,
-            ..Shared::of(fixture.node.dispatcher().services(), executor, stopping)
-        });
+        let mut shared = Shared::of(fixture.node.dispatcher().services(), executor, stopping);
+        shared.node.durability = durability;
+        let shared = Arc::new(shared);
         Self { fixture, disk, shared, _stop: stop }
     }
 
@@ -122,7 +121,7 @@ async fn acknowledged_writes_meet_the_fsync_policy() {
         let bench = Bench::new(fsync);
         for (port, found) in [(2000, ALONE), (2001, CROWDED)] {
             assert_eq!(bench.pipeline(port, found).await, "+OK\r\n+OK\r\n");
-            let log = bench.shared.durability.log().unwrap();
+            let log = bench.shared.node.durability.log().unwrap();
             assert_eq!(log.written(), log.appended());
             assert!(fsync != Fsync::Always || log.synced() == log.appended());
         }
@@ -136,7 +135,7 @@ async fn a_write_is_not_acknowledged_if_the_wal_fails() {
             let bench = Bench::new(fsync);
             bench.disk.fail_only(call, 1, Fault::From(ErrorKind::StorageFull));
             assert_eq!(bench.pipeline(2000, found).await, "", "{fsync:?} {call} {found}");
-            assert!(bench.shared.durability.log().unwrap().check().is_err());
+            assert!(bench.shared.node.durability.log().unwrap().check().is_err());
         }
     }
 }
@@ -144,11 +143,11 @@ async fn a_write_is_not_acknowledged_if_the_wal_fails() {
 #[tokio::test(flavor = "current_thread")]
 async fn connections_that_are_ready_together_share_a_write() {
     let bench = Bench::new(Fsync::Periodic);
-    let writes = bench.shared.durability.log().unwrap().tally().writes;
+    let writes = bench.shared.node.durability.log().unwrap().tally().writes;
     let all =
         tokio::join!(bench.pipeline(2000, ALONE), bench.pipeline(2001, ALONE), bench.pipeline(2002, ALONE));
     assert_eq!([all.0, all.1, all.2], ["+OK\r\n+OK\r\n"; 3]);
-    assert!(bench.shared.durability.log().unwrap().tally().writes < writes + 3);
+    assert!(bench.shared.node.durability.log().unwrap().tally().writes < writes + 3);
 }
 
 /// Counts batches, and answers each command with its last argument.

@@ -62,7 +62,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits until the parked command is answered, and buffers input meanwhile. The end of the input ends the wait of a
     /// blocking command. Any other command, such as a script, completes, and so does the rest of its pipeline. Cancel safe.
     pub(super) async fn wait(&mut self) -> io::Result<Progress> {
-        let limit = self.shared.settings.max_query_buffer();
+        let limit = self.shared.node.settings.max_query_buffer();
         let mut has_input = true;
         while let Some(waiting) = self.session.waiting() {
             let can_buffer =
@@ -147,7 +147,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 return Progress::Waiting;
             }
             if let Some(error) = waiting.parked.error()
-                && routed::closes_connection(&error, &self.session, &self.shared.registry)
+                && routed::closes_connection(&error, &self.session, &self.shared.node.registry)
             {
                 self.measure_parked(&waiting.parked, &Err(error), Duration::ZERO, 0);
                 return Progress::End(EndReason::NotReplicated);
