@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hypercache::cli::Invocation;
 use hypercache::config::redis_conf::DataFiles;
-use hypercache::config::{Config, Loaded, Overrides, Source, environment};
+use hypercache::config::{Config, Loaded, Overrides, environment};
 use hypercache::engine::version::VERSION;
 use hypercache::import_export::{GoneBack, ImportOptions, Saver, Transfer, TransferError};
 use hypercache::node::terminal::Terminal;
@@ -171,7 +171,7 @@ fn run(mut loaded: Loaded) -> ExitCode {
         Ok(warning) => loaded.warnings.extend(warning),
         Err(refusal) => return failed(&refusal),
     }
-    let Loaded { mut config, mut warnings, source, redis_files, .. } = loaded;
+    let Loaded { mut config, mut warnings, file, redis_files, .. } = loaded;
     os::prepare_process(config.node.disable_thp);
     allocator::release_temporary_memory();
     config.persistence.retains_files = redis_files.is_some();
@@ -195,10 +195,6 @@ fn run(mut loaded: Loaded) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().thread_name("main").enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return failed(&format!("cannot start the runtime: {error}{}", advice::RESOURCES)),
-    };
-    let file = match source {
-        Source::File(file) => Some(file),
-        Source::Defaults => None,
     };
     let greeting = Greeting { terminal, repeats, as_redis: redis_files.is_some() };
     let served = runtime.block_on(serve(config, file, redis_files, telemetry, greeting));

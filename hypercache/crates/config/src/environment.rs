@@ -170,10 +170,8 @@ impl Environment {
         if let Some((name, value)) = get("OTEL_TRACES_SAMPLER") {
             match mode_of_sampler(value) {
                 Some(mode) => self.set(name, "telemetry.tracing.mode", mode),
-                None => self.ignore(
-                    name,
-                    format!("the sampler {} is not supported and is ignored", in_quotes(value)),
-                ),
+                None => self
+                    .warn(name, format!("the sampler {} is not supported and is ignored", in_quotes(value))),
             }
         }
         if let Some((name, value)) = get("OTEL_TRACES_SAMPLER_ARG") {
@@ -182,20 +180,13 @@ impl Environment {
             if by_ratio && value.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio)) {
                 self.set(name, "telemetry.tracing.max_ratio", value);
             } else {
-                self.ignore(
-                    name,
-                    format!(
-                        "{} is ignored: only the ratio samplers take an argument, from 0 to 1",
-                        in_quotes(value)
-                    ),
-                );
+                self.ignore(name, value, "is ignored: only the ratio samplers take an argument, from 0 to 1");
             }
         }
         match get("OTEL_TRACES_EXPORTER") {
             Some((name, "none")) => self.set(name, "telemetry.tracing.mode", "off"),
             None | Some((_, "otlp")) => {}
-            Some((name, value)) => self
-                .ignore(name, format!("{} is ignored: spans are exported over OTLP only", in_quotes(value))),
+            Some((name, value)) => self.ignore(name, value, "is ignored: spans are exported over OTLP only"),
         }
         if let Some((name, value)) = get("OTEL_SDK_DISABLED") {
             if value.eq_ignore_ascii_case("true") {
@@ -203,10 +194,7 @@ impl Environment {
                 self.set(name, "telemetry.otlp.metrics", "false");
                 self.set(name, "telemetry.otlp.logs", "false");
             } else if !value.eq_ignore_ascii_case("false") {
-                self.ignore(
-                    name,
-                    format!("{} is neither true nor false and is treated as false", in_quotes(value)),
-                );
+                self.ignore(name, value, "is neither true nor false and is treated as false");
             }
         }
     }
@@ -233,8 +221,7 @@ impl Environment {
         ] {
             match get(name) {
                 Some((_, value)) if Protocol::from_word(value).is_some() => self.set(name, key, value),
-                Some((_, value)) => self
-                    .ignore(name, format!("{} is ignored: expected grpc or http/protobuf", in_quotes(value))),
+                Some((_, value)) => self.ignore(name, value, "is ignored: expected grpc or http/protobuf"),
                 None => {}
             }
         }
@@ -247,19 +234,19 @@ impl Environment {
             } else if ["none", "prometheus", "console"].into_iter().any(lists) {
                 self.set(name, switch, "false");
             } else {
-                self.ignore(name, format!("{} is ignored: expected otlp or none", in_quotes(value)));
+                self.ignore(name, value, "is ignored: expected otlp or none");
             }
         }
         match get("OTEL_METRIC_EXPORT_INTERVAL") {
             Some((name, value)) if value.parse().is_ok_and(|ms: u32| !(100..=86_400_000).contains(&ms)) => {
-                self.ignore(name, format!("{} is ignored: expected 100 to 86400000", in_quotes(value)));
+                self.ignore(name, value, "is ignored: expected 100 to 86400000");
             }
             interval => self.set_number("telemetry.otlp.metrics_interval", interval, "ms"),
         }
         if let Some((name, value)) = get("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE")
             && !value.eq_ignore_ascii_case("cumulative")
         {
-            self.ignore(name, format!("{} is ignored: metrics are always cumulative", in_quotes(value)));
+            self.ignore(name, value, "is ignored: metrics are always cumulative");
         }
     }
 
@@ -275,11 +262,15 @@ impl Environment {
         let Some((name, value)) = found else { return };
         match value.parse::<u32>() {
             Ok(number) => self.set(name, key, &format!("{number}{unit}")),
-            Err(_) => self.ignore(name, format!("{} is not a whole number and is ignored", in_quotes(value))),
+            Err(_) => self.ignore(name, value, "is not a whole number and is ignored"),
         }
     }
 
-    fn ignore(&mut self, variable: &str, message: impl Into<String>) {
+    fn ignore(&mut self, variable: &str, value: &str, reason: &str) {
+        self.warn(variable, format!("{} {reason}", in_quotes(value)));
+    }
+
+    fn warn(&mut self, variable: &str, message: String) {
         self.warnings.push(Notice::new(Some(Place::Variable(variable.to_owned())), "", message));
     }
 }

@@ -53,7 +53,7 @@ pub use cluster::{ALONE, PARTITIONS_MAX};
 #[doc(hidden)]
 pub use hypercache_protocol::named_enum;
 pub use hypercache_text_file as text;
-pub use load::{Loaded, OtherDataDirs, Overrides, Source};
+pub use load::{Loaded, OtherDataDirs, Overrides};
 pub use memory_limit::{LimitSource, MemoryLimit, ProcessLimit};
 pub use no_evict::NoEvictPrefixes;
 pub use notice::{ConfigErrors, Notice, Place, escape};

@@ -1,6 +1,5 @@
 //! Merges the configuration file, environment variables and flags.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -51,30 +50,14 @@ impl Overrides {
     }
 }
 
-/// The base configuration that flags and environment variables override.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
-    /// No file: the defaults.
-    Defaults,
-    File(PathBuf),
-}
-
-impl fmt::Display for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Defaults => f.write_str("the defaults"),
-            Self::File(path) => write!(f, "{}", path.display()),
-        }
-    }
-}
-
 /// A validated configuration.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     pub config: Config,
     /// Problems that should be reported but do not prevent startup.
     pub warnings: Vec<Notice>,
-    pub source: Source,
+    /// The configuration file, if there is one.
+    pub file: Option<PathBuf>,
     /// Where Redis would persist its data, if the node is started like `redis-server`.
     pub redis_files: Option<redis_conf::DataFiles>,
     pub other_data_dirs: OtherDataDirs,
@@ -125,14 +108,13 @@ impl Config {
         }
         let mut reader = Reader { faults: environment.faults.clone(), places: Default::default() };
         let mut given = File::default();
-        let mut source = Source::Defaults;
         let by_variable = Place::Variable(CONFIG_VARIABLE.to_owned());
         let file = match (&flags.config, &environment.config) {
             (Some(path), _) => Some((path.clone(), Place::Flag("--config"))),
             (None, Some(path)) => Some((PathBuf::from(path), by_variable)),
             (None, None) => None,
         };
-        if let Some((path, named_by)) = file {
+        if let Some((path, named_by)) = file.clone() {
             match text::read(&path, FILE_BYTES_MAX) {
                 Ok(text)
                     if redis_conf::is_redis_conf(&path)
@@ -149,7 +131,6 @@ impl Config {
                     reader.faults.push(Notice::new(Some(named_by), "", message));
                 }
             }
-            source = Source::File(path);
         }
         let names_data_dir = given.node.as_ref().is_some_and(|node| node.data_dir.is_some());
         given = put_over(&environment.settings, given, &mut reader);
@@ -160,7 +141,7 @@ impl Config {
         } else {
             OtherDataDirs::new(&environment, flags, &config.node.id)
         };
-        Ok(Loaded { config, warnings, source, redis_files: None, other_data_dirs })
+        Ok(Loaded { config, warnings, file: file.map(|(path, _)| path), redis_files: None, other_data_dirs })
     }
 
     /// Validates the configuration with the same rules as a file, and returns the warnings.
@@ -217,8 +198,8 @@ fn load_redis(
     let password = environment.image_password.as_deref();
     warnings.splice(..0, password.and_then(|value| image_password::apply(value, &mut config.security)));
     let other_data_dirs = OtherDataDirs::new(environment, flags, &config.node.id);
-    let source = arguments.file.clone().map_or(Source::Defaults, Source::File);
-    Ok(Loaded { config, warnings, source, redis_files: Some(redis.files), other_data_dirs })
+    let file = arguments.file.clone();
+    Ok(Loaded { config, warnings, file, redis_files: Some(redis.files), other_data_dirs })
 }
 
 /// Removes the variables that choose the addresses and the data directory. The container image sets them, and they

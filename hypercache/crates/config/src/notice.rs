@@ -119,40 +119,19 @@ impl From<Notice> for ConfigErrors {
 /// Suggests the `known` word closest to `given`, or lists them all if none is close.
 pub fn hint<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<&str> = known.into_iter().collect();
-    let tolerance = (given.chars().count() / 3).clamp(1, 3);
+    let length = given.chars().count();
+    let tolerance = (length / 3).clamp(1, 3);
     let nearest = known
         .iter()
-        .map(|word| (distance(&given.to_lowercase(), &word.to_lowercase()), word))
+        // Comparing a very long word would take long.
+        .filter(|_| length <= 64)
+        .map(|word| (strsim::osa_distance(&given.to_lowercase(), &word.to_lowercase()), word))
         .min_by_key(|(distance, _)| *distance)
         .filter(|(distance, _)| *distance <= tolerance);
     match nearest {
         Some((_, word)) => format!("did you mean {word}?"),
         None => format!("expected one of: {}", known.join(", ")),
     }
-}
-
-/// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions. Returns
-/// `usize::MAX` for very long words.
-fn distance(a: &str, b: &str) -> usize {
-    const LONGEST: usize = 64;
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    if a.len() > LONGEST || b.len() > LONGEST {
-        return usize::MAX;
-    }
-    let mut rows = vec![(0..=b.len()).collect::<Vec<usize>>()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let replaced = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = replaced.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }
 
 /// Escapes as `str::escape_debug` does, except for combining marks that follow another character.
@@ -195,9 +174,8 @@ mod tests {
 
     #[test]
     fn a_swap_is_one_edit() {
-        assert_eq!(distance("nmae", "name"), 1);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("same", "same"), 0);
+        assert_eq!(hint("nmae", ["name"]), "did you mean name?");
+        assert_eq!(hint("nema", ["name"]), "expected one of: name");
     }
 
     #[test]

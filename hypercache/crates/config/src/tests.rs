@@ -166,9 +166,9 @@ fn the_file_may_be_named_by_the_environment() {
     let file = File::new("node: {id: from-file}");
     let path = file.path().display().to_string();
     let found = Config::load(&Overrides::default(), environment(&[("HYPERCACHE_CONFIG", &path)])).unwrap();
-    assert_eq!((found.config.node.id.as_str(), found.source), ("from-file", Source::File(file.path())));
+    assert_eq!((found.config.node.id.as_str(), found.file), ("from-file", Some(file.path())));
     let found = Config::load(&Overrides::default(), std::iter::empty()).unwrap();
-    assert_eq!((found.config, found.source), (Config::default(), Source::Defaults));
+    assert_eq!((found.config, found.file), (Config::default(), None));
 }
 
 #[test]

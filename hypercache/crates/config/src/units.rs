@@ -139,10 +139,6 @@ impl HumanDuration {
         Self::parse(text, one_up_to_a_day, Duration::MAX.as_nanos())
     }
 
-    pub(crate) fn from_nanos(nanoseconds: u128) -> Self {
-        Self(Duration::new((nanoseconds / 1_000_000_000) as u64, (nanoseconds % 1_000_000_000) as u32))
-    }
-
     fn parse(text: &str, length_of: fn(&str) -> Option<Duration>, most: u128) -> Result<Self, String> {
         let wrong = || format!("{} is not a valid duration: {DURATION_EXPECTED}", in_quotes(text));
         let mut rest = text.trim();
@@ -166,7 +162,7 @@ impl HumanDuration {
                 .ok_or_else(|| format!("{} is longer than 584 years", in_quotes(text)))?;
             rest = after.trim_start();
         }
-        Ok(Self::from_nanos(nanoseconds))
+        Ok(Self(Duration::from_nanos_u128(nanoseconds)))
     }
 }
 

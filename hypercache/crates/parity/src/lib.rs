@@ -11,47 +11,27 @@ mod users;
 
 use std::fmt;
 
+use hypercache_config::named_enum;
 pub use settings::{Fields, RESTART_PREFIX, Replies, Settings, UNSAVED_USERS, configured_parameters};
 pub use users::is_administrator;
 
-/// What a difference affects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Area {
-    Access,
-    Durability,
-    Memory,
-    Behaviour,
-}
-
-impl Area {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Access => "access",
-            Self::Durability => "durability",
-            Self::Memory => "memory",
-            Self::Behaviour => "behaviour",
-        }
+named_enum! {
+    /// What a difference affects.
+    pub enum Area as word {
+        Access = "access",
+        Durability = "durability",
+        Memory = "memory",
+        Behaviour = "behaviour",
     }
 }
 
-/// A group of settings that `hypercache migrate --carry-over` can copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Group {
-    Users,
-    Eviction,
-    Notifications,
-    Persistence,
-}
-
-impl Group {
-    /// The group's name on the command line.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Users => "users",
-            Self::Eviction => "eviction",
-            Self::Notifications => "notifications",
-            Self::Persistence => "persistence",
-        }
+named_enum! {
+    /// A group of settings that `hypercache migrate --carry-over` can copy, with its name on the command line.
+    pub enum Group as word {
+        Users = "users",
+        Eviction = "eviction",
+        Notifications = "notifications",
+        Persistence = "persistence",
     }
 }
 

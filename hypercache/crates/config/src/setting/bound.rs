@@ -40,7 +40,7 @@ impl Bound {
         match self.unit {
             Unit::Count => value.to_string(),
             Unit::Bytes => Size(value as u64).to_string(),
-            Unit::Nanoseconds => HumanDuration::from_nanos(value).to_string(),
+            Unit::Nanoseconds => HumanDuration(Duration::from_nanos_u128(value)).to_string(),
         }
     }
 }
