@@ -13,8 +13,6 @@ const OTHER_JSON: &[&str] = &[
     "crates/http/src/parts.rs",
     // The reply to any command.
     "crates/http/src/command.rs",
-    // The records of the WAL.
-    "crates/cli/src/log/dump.rs",
     // Log lines.
     "crates/offline/src/repair.rs",
     // The replies of a server of any version, which are RESP.
@@ -26,6 +24,7 @@ fn uses_field_names(line: &str) -> bool {
     let is_indexed = line.match_indices("[\"").any(|(at, _)| line[..at].ends_with(ends_operand));
     let is_schema = line.contains("\"oneOf\"");
     let calls = [".get(\"", ".get_mut(\"", ".pointer(", ".pointer_mut(", "json!"];
+    let line = &line.replace(".pointer()", "");
     !line.trim_start().starts_with("//")
         && !is_schema
         && (is_indexed || calls.iter().any(|it| line.contains(it)))
@@ -43,7 +42,14 @@ fn the_check_tells_a_lookup_from_an_array() {
     ] {
         assert!(uses_field_names(line), "{line}");
     }
-    for line in [r#"run(["DBSIZE"])"#, r#"&["a"]"#, r#"vec!["a"]"#, "rows.get(0)", r#"// row["keys"]"#] {
+    for line in [
+        r#"run(["DBSIZE"])"#,
+        r#"&["a"]"#,
+        r#"vec!["a"]"#,
+        "rows.get(0)",
+        "it.pointer()",
+        r#"// row["keys"]"#,
+    ] {
         assert!(!uses_field_names(line), "{line}");
     }
 }
@@ -57,7 +63,9 @@ fn no_report_is_built_or_read_by_field_name() {
             |it: &sources::Source| is_in(it, path) && it.code().lines().any(uses_field_names);
         assert!(all.iter().any(needs_exception), "{path} needs no exception");
     }
-    let checked = all.iter().filter(|source| !OTHER_JSON.iter().any(|path| is_in(source, path)));
+    // Without a `Value`, a lookup is one in a map of settings or of `INFO` fields.
+    let with_json = all.iter().filter(|source| source.code().contains("serde_json"));
+    let checked = with_json.filter(|source| !OTHER_JSON.iter().any(|path| is_in(source, path)));
     report(checked.flat_map(|source| {
         let code = source.code().split("#[cfg(test)]\npub mod tests {").next().unwrap();
         let found = code.lines().filter(|line| uses_field_names(line));

@@ -50,16 +50,25 @@ struct Sample {
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct HotKey {
     /// A string, or `{"base64": …}` if the key is not UTF-8.
-    pub key: Key,
+    pub key: Bytes,
     #[serde(flatten)]
     pub amount: Amount,
 }
 
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
-pub enum Key {
+pub enum Bytes {
     Text(String),
     Binary { base64: String },
+}
+
+impl Bytes {
+    pub fn of(bytes: &[u8]) -> Self {
+        match str::from_utf8(bytes) {
+            Ok(text) => Self::Text(text.to_owned()),
+            Err(_) => Self::Binary { base64: BASE64_STANDARD.encode(bytes) },
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -83,10 +92,7 @@ pub async fn get(context: Context<HotKeysQuery>) -> Result<Json<Covered<HotKeys>
     let key = |RankedKey { key, kind, amount }| {
         let share = amount as f64 / total.max(1) as f64;
         HotKey {
-            key: String::from_utf8(key.into()).map_or_else(
-                |error| Key::Binary { base64: BASE64_STANDARD.encode(error.as_bytes()) },
-                Key::Text,
-            ),
+            key: Bytes::of(&key),
             amount: match query.by {
                 By::Count => Amount::Count { count: amount, share },
                 By::Bytes => Amount::Bytes { bytes: amount, share },

@@ -6,8 +6,7 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use hypercache_api::hot_keys::Bytes;
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
 use hypercache_persistence::Manifest;
@@ -18,7 +17,7 @@ use hypercache_persistence::log::{Sequence, segment};
 use hypercache_persistence::record::{Request, Requests};
 use hypercache_persistence::survey::find_manifest;
 use hypercache_protocol::quoting::quote;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::log::{Selection, time};
 
@@ -131,12 +130,13 @@ impl<'a, W: Write> Printer<'a, W> {
             self.names.get(&with.store).map_or_else(|| with.store.to_string(), |name| (*name).to_owned());
         let time = time(with.now);
         if self.selection.json {
-            let args: Vec<Value> = request.args.iter().map(argument).collect();
-            let mut line = json!({ "record": sequence, "time": time, "store": store, "args": args });
-            if with.default_ttl != 0 {
-                line["default_ttl_ms"] = with.default_ttl.into();
-            }
-            return writeln!(self.out, "{line}");
+            let args = request.args.iter().map(Bytes::of).collect();
+            let default_ttl_ms = Some(with.default_ttl).filter(|ttl| *ttl != 0);
+            serde_json::to_writer(
+                &mut self.out,
+                &Line { args, default_ttl_ms, record: sequence, store, time },
+            )?;
+            return writeln!(self.out);
         }
         let mut line = format!("{sequence} {time} {store}");
         for argument in request.args.iter() {
@@ -147,12 +147,15 @@ impl<'a, W: Write> Printer<'a, W> {
     }
 }
 
-/// Encodes an argument in the format of the HTTP API.
-fn argument(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.into(),
-        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
-    }
+/// A request as `--json` prints it.
+#[derive(Serialize)]
+struct Line {
+    args: Vec<Bytes>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    default_ttl_ms: Option<u64>,
+    record: Sequence,
+    store: String,
+    time: String,
 }
 
 #[cfg(test)]
@@ -164,6 +167,7 @@ mod tests {
     use hypercache_persistence::log::{AppendOptions, LogOptions};
     use hypercache_persistence::record::ReplayInputs;
     use hypercache_persistence::{Log, record};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hypercache_api::cluster::Node;
 use hypercache_api::health::Health;
-use hypercache_api::hot_keys::{Amount, HotKey, Key};
+use hypercache_api::hot_keys::{Amount, Bytes, HotKey};
 use hypercache_api::slow_log::SlowCommand;
 use hypercache_protocol::named_enum;
 use hypercache_report_text::clients::Client;
@@ -213,7 +213,9 @@ fn missing<T>(response: &Result<(T, Coverage), String>) -> Vec<MissingNode> {
     response.as_ref().map(|(_, coverage)| coverage.missing().to_vec()).unwrap_or_default()
 }
 
-fn hot_key(HotKey { key: Key::Text(name) | Key::Binary { base64: name }, amount }: &HotKey) -> (String, f64) {
+fn hot_key(
+    HotKey { key: Bytes::Text(name) | Bytes::Binary { base64: name }, amount }: &HotKey,
+) -> (String, f64) {
     let share = match amount {
         Amount::Count { share, .. } | Amount::Bytes { share, .. } => *share,
         Amount::Size { .. } => 0.0,
