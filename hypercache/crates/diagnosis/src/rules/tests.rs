@@ -94,6 +94,8 @@ fn fragmentation_is_not_answered_with_more_memory() {
         let found = diagnose(|it| {
             (it.stores[0].rejects_writes, it.stores[0].is_at_process_limit) = (true, is_at_process_limit);
             (it.pressure, it.fragmented_bytes) = (Some("critical".into()), fragmented_bytes);
+            it.memory_remedy = "Raise the container's limit".into();
+            it.stores[0].memory_remedy = "Raise max_memory".into();
         });
         for (kind, is_cause) in ["store-full", "memory-pressure"].into_iter().zip(expected) {
             let Finding { evidence, action, .. } = found.iter().find(|it| it.kind.name() == kind).unwrap();
