@@ -2,6 +2,8 @@
 
 pub mod field;
 
+use hypercache_protocol::named_enum;
+
 use crate::arguments;
 use crate::arguments::{Arguments, keyword};
 use crate::definition::field::Field;
@@ -15,20 +17,11 @@ const STOP_WORDS_MAX: usize = 1024;
 const UNSUPPORTED: &str = "FILTER LANGUAGE_FIELD SCORE_FIELD PAYLOAD_FIELD MAXTEXTFIELDS TEMPORARY NOOFFSETS \
                            NOHL NOFIELDS NOFREQS SKIPINITIALSCAN INDEXALL ASYNC";
 
-/// The type of the keys that an index covers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyType {
-    Hash,
-    Json,
-}
-
-impl KeyType {
-    /// The name that `TYPE` returns.
-    pub fn type_name(self) -> &'static str {
-        match self {
-            Self::Hash => "hash",
-            Self::Json => "ReJSON-RL",
-        }
+named_enum! {
+    /// The type of the keys that an index covers, with the name that `TYPE` returns.
+    pub enum KeyType as type_name {
+        Hash = "hash",
+        Json = "ReJSON-RL",
     }
 }
 

@@ -4,7 +4,7 @@ pub mod stats;
 
 use hypercache_protocol::resp::{Protocol, ReplyWriter};
 
-use crate::definition::field::{ELEMENT_TYPES, Field, Kind, METRICS};
+use crate::definition::field::{Field, Kind};
 use crate::definition::{Definition, KeyType};
 use crate::info::stats::Stats;
 use crate::text::StopWords;
@@ -184,9 +184,9 @@ fn attribute(field: &Field) -> Item<'_> {
         Kind::Vector(vector) => {
             pairs.extend([
                 ("algorithm", Item::word(if vector.algorithm == Algorithm::Flat { "FLAT" } else { "HNSW" })),
-                ("data_type", name_of(&ELEMENT_TYPES, &vector.element)),
+                ("data_type", Item::word(vector.element.name())),
                 ("dim", Item::Count(vector.dimension as u64)),
-                ("distance_metric", name_of(&METRICS, &vector.metric)),
+                ("distance_metric", Item::word(vector.metric.name())),
             ]);
             if let Algorithm::Hnsw { m, ef_construction, ef_runtime, epsilon } = vector.algorithm {
                 let counts = [("M", m), ("ef_construction", ef_construction), ("ef_runtime", ef_runtime)];
@@ -209,8 +209,4 @@ fn attribute(field: &Field) -> Item<'_> {
         pairs,
         flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| Item::word(name)).collect(),
     )
-}
-
-fn name_of<T: PartialEq>(table: &[(&'static str, T)], value: &T) -> Item<'static> {
-    Item::word(table.iter().find(|(_, known)| known == value).map_or("", |(name, _)| name))
 }

@@ -14,17 +14,6 @@ pub const EF_RUNTIME_MAX: usize = 1_000_000;
 pub const EPSILON_MAX: f64 = 1e6;
 pub const WEIGHT_MAX: f64 = 1e6;
 
-pub const ELEMENT_TYPES: [(&str, ElementType); 6] = [
-    ("FLOAT32", ElementType::Float32),
-    ("FLOAT64", ElementType::Float64),
-    ("FLOAT16", ElementType::Float16),
-    ("BFLOAT16", ElementType::BFloat16),
-    ("INT8", ElementType::Int8),
-    ("UINT8", ElementType::Uint8),
-];
-pub const METRICS: [(&str, Metric); 3] =
-    [("COSINE", Metric::Cosine), ("IP", Metric::InnerProduct), ("L2", Metric::L2)];
-
 #[derive(Debug)]
 pub struct Field {
     /// The hash field or the JSONPath.
@@ -174,9 +163,9 @@ impl VectorField {
             let value = attributes.value(&name)?;
             let count = |option, min, max| arguments::count(option, value, min, max);
             match (&*name, &mut algorithm) {
-                ("TYPE", _) => element = Some(named(&ELEMENT_TYPES, &name, value)?),
+                ("TYPE", _) => element = Some(named(&ElementType::ALL, ElementType::name, &name, value)?),
                 ("DIM", _) => dimension = Some(count("DIM", 1, DIMENSION_MAX)?),
-                ("DISTANCE_METRIC", _) => metric = Some(named(&METRICS, &name, value)?),
+                ("DISTANCE_METRIC", _) => metric = Some(named(&Metric::ALL, Metric::name, &name, value)?),
                 // Allocation hints, which do not affect results.
                 ("INITIAL_CAP", _) => drop(count("INITIAL_CAP", 0, usize::MAX)?),
                 ("BLOCK_SIZE", _) => drop(count("BLOCK_SIZE", 0, usize::MAX)?),
@@ -205,7 +194,7 @@ impl VectorField {
     }
 }
 
-fn named<T: Copy>(table: &[(&str, T)], option: &str, name: &[u8]) -> Result<T, Error> {
-    let found = table.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
-    found.map(|(_, value)| *value).ok_or_else(|| invalid!("Bad arguments for {option}: `{}`", excerpt(name)))
+fn named<T: Copy>(all: &[T], name_of: fn(T) -> &'static str, option: &str, name: &[u8]) -> Result<T, Error> {
+    let found = all.iter().copied().find(|known| name.eq_ignore_ascii_case(name_of(*known).as_bytes()));
+    found.ok_or_else(|| invalid!("Bad arguments for {option}: `{}`", excerpt(name)))
 }

@@ -2,13 +2,15 @@
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, f32x8};
+use hypercache_protocol::named_enum;
 
-/// The distances are Redis's: 1 - cosine, 1 - inner product, and the squared Euclidean distance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Metric {
-    Cosine,
-    InnerProduct,
-    L2,
+named_enum! {
+    /// The distances are Redis's: 1 - cosine, 1 - inner product, and the squared Euclidean distance.
+    pub enum Metric as name {
+        Cosine = "COSINE",
+        InnerProduct = "IP",
+        L2 = "L2",
+    }
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -1,15 +1,17 @@
 //! The binary forms in which clients send vectors.
 
 use half::{bf16, f16};
+use hypercache_protocol::named_enum;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ElementType {
-    Float32,
-    Float64,
-    Float16,
-    BFloat16,
-    Int8,
-    Uint8,
+named_enum! {
+    pub enum ElementType as name {
+        Float32 = "FLOAT32",
+        Float64 = "FLOAT64",
+        Float16 = "FLOAT16",
+        BFloat16 = "BFLOAT16",
+        Int8 = "INT8",
+        Uint8 = "UINT8",
+    }
 }
 
 impl ElementType {
