@@ -201,7 +201,7 @@ fn client_options(access: &S3Access) -> io::Result<ClientOptions> {
         let invalid =
             |reason: &dyn std::fmt::Display| io::Error::other(format!("{}: {reason}", file.display()));
         let pem = hypercache_tls::read_pem(file).map_err(io::Error::other)?;
-        hypercache_tls::client::authorities(Some(file)).map_err(io::Error::other)?;
+        hypercache_tls::authorities(file).map_err(io::Error::other)?;
         let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
         for certificate in certificates.ok_or_else(|| invalid(&"expected certificates in PEM format"))? {
             options = options.with_root_certificate(certificate);

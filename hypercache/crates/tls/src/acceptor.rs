@@ -20,9 +20,9 @@ const DRAINED_BYTES_MAX: usize = 64 << 10;
 /// The TLS acceptor and policy of one listener.
 #[derive(Clone)]
 pub struct Acceptor {
-    acceptor: TlsAcceptor,
-    is_required: bool,
-    handshake_timeout: Duration,
+    pub(super) acceptor: TlsAcceptor,
+    pub(super) is_required: bool,
+    pub(super) handshake_timeout: Duration,
 }
 
 impl fmt::Debug for Acceptor {
@@ -61,10 +61,6 @@ pub const REASONS: [&str; 8] = [
 ];
 
 impl Acceptor {
-    pub(super) fn new(acceptor: TlsAcceptor, is_required: bool, handshake_timeout: Duration) -> Self {
-        Self { acceptor, is_required, handshake_timeout }
-    }
-
     /// Performs the TLS handshake if the client starts one. Stops waiting when `given_up` completes. If TLS
     /// is required, a plaintext client is sent `hint` and disconnected.
     ///

@@ -1,6 +1,6 @@
 //! Client configuration and server certificate verification for outbound connections.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-use crate::{TlsError, explain, files, provider};
+use crate::{Identity, TlsError, explain, files, provider};
 
 /// The trusted certificates and the identity of a TLS client.
 #[derive(Debug, Clone, Default)]
@@ -29,43 +29,27 @@ impl Credentials {
     /// # Errors
     /// A file cannot be used.
     pub fn client(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        let wrong = |error: rustls::Error| TlsError::Keys(format!("cannot set up TLS: {}", explain(&error)));
-        let builder = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(wrong)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(self.verifier()?));
-        let config = match &self.identity {
-            None => builder.with_no_client_auth(),
-            Some((certificate, key)) => {
-                let (chain, key) = (files::certificates(certificate)?, files::private_key(key)?);
-                builder.with_client_auth_cert(chain, key).map_err(wrong)?
-            }
-        };
-        Ok(Arc::new(config))
+        let verifier = self.verifier()?;
+        let identity = self.identity.as_ref().map(|(certificate, key)| Identity::read(certificate, key));
+        let config = verifier.into_config(identity.transpose()?.as_ref());
+        config.map_err(|error| TlsError::Keys(format!("cannot set up TLS: {}", explain(&error))))
     }
 
     pub(super) fn verifier(&self) -> Result<Verifier, TlsError> {
-        Ok(Verifier { has_any_name: self.any_name, ..Verifier::new(&self.ca_cert_files)? })
-    }
-}
-
-/// Loads the CA certificates from `file`, or from the system trust store if it is `None`.
-///
-/// # Errors
-/// The file cannot be used, or the system trust store is empty.
-pub fn authorities(file: Option<&Path>) -> Result<RootCertStore, TlsError> {
-    match file {
-        Some(file) => files::authorities(file),
-        None => {
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            if roots.is_empty() {
-                let problem = "this system has no trusted CA certificates: install ca-certificates or specify a CA file";
-                return Err(TlsError::Keys(problem.to_owned()));
-            }
-            Ok(roots)
+        let (mut trusted, mut roots) = (Vec::new(), RootCertStore::empty());
+        for file in &self.ca_cert_files {
+            trusted.extend(files::certificates(file)?);
+            roots.roots.extend(files::authorities(file)?.roots);
         }
+        if self.ca_cert_files.is_empty() {
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        if roots.is_empty() {
+            let problem =
+                "this system has no trusted CA certificates: install ca-certificates or specify a CA file";
+            return Err(TlsError::Keys(problem.to_owned()));
+        }
+        Ok(Verifier { roots: Arc::new(roots), trusted, has_any_name: self.any_name, provider: provider() })
     }
 }
 
@@ -85,16 +69,15 @@ impl Verifier {
         Self { roots, trusted: Vec::new(), has_any_name: true, provider: provider() }
     }
 
-    fn new(files: &[PathBuf]) -> Result<Self, TlsError> {
-        let (mut trusted, mut roots) = (Vec::new(), RootCertStore::empty());
-        for file in files {
-            trusted.extend(files::certificates(file)?);
-            roots.roots.extend(files::authorities(file)?.roots);
-        }
-        if files.is_empty() {
-            roots = authorities(None)?;
-        }
-        Ok(Self { roots: Arc::new(roots), trusted, has_any_name: false, provider: provider() })
+    /// A client configuration with this verifier, which presents `identity` to servers that request a certificate.
+    pub(super) fn into_config(self, identity: Option<&Identity>) -> Result<Arc<ClientConfig>, rustls::Error> {
+        let builder =
+            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(self));
+        Ok(Arc::new(match identity {
+            None => builder.with_no_client_auth(),
+            Some(Identity { chain, key }) => builder.with_client_auth_cert(chain.clone(), key.clone_key())?,
+        }))
     }
 }
 

@@ -26,11 +26,10 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoClientAuth, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use thiserror::Error;
-use tokio_rustls::TlsAcceptor;
 
 use crate::acceptor::Acceptor;
 pub use crate::explain::{explain, in_plain_words, tls_cause, with_advice};
-pub use crate::files::read_pem;
+pub use crate::files::{authorities, read_pem};
 use crate::nodes::Nodes;
 
 #[derive(Debug, Error)]
@@ -114,15 +113,10 @@ impl State {
         let (Some(cert_file), Some(key_file)) = (&rules.cert_file, &rules.key_file) else {
             return Ok(Self { rules, keys: None });
         };
-        let chain = files::certificates(cert_file)?;
-        let key = files::private_key(key_file)?;
-        let certificate = files::describe(&chain)
+        let identity = Identity::read(cert_file, key_file)?;
+        let certificate = files::describe(&identity.chain)
             .ok_or_else(|| TlsError::file(cert_file, "contains a certificate that cannot be parsed"))?;
-        let roots = match &rules.ca_cert_file {
-            Some(file) => Some(Arc::new(files::authorities(file)?)),
-            None => None,
-        };
-        let identity = Identity { chain, key };
+        let roots = rules.ca_cert_file.as_deref().map(files::authorities).transpose()?.map(Arc::new);
         let keys_wrong = |error: rustls::Error| {
             let (certificate, key) = (cert_file.display(), key_file.display());
             TlsError::Keys(format!("{certificate} and {key} cannot be used together: {}", explain(&error)))
@@ -130,12 +124,9 @@ impl State {
         let verifier = clients(rules.auth_clients, roots.as_ref())?;
         let build = |protocols: &[&[u8]], is_required| {
             let config = identity.server(Arc::clone(&verifier), protocols).map_err(keys_wrong)?;
-            Ok(Acceptor::new(TlsAcceptor::from(config), is_required, rules.handshake_timeout))
+            Ok(Acceptor { acceptor: config.into(), is_required, handshake_timeout: rules.handshake_timeout })
         };
-        let nodes = match roots.filter(|_| rules.cluster) {
-            Some(roots) => Some(Nodes::new(&identity, roots)?),
-            None => None,
-        };
+        let nodes = roots.filter(|_| rules.cluster).map(|roots| Nodes::new(&identity, roots)).transpose()?;
         let (resp, http) = (build(&[], rules.require.resp())?, build(&[b"http/1.1"], rules.require.http())?);
         let keys = Keys { resp, http, nodes, certificate };
         Ok(Self { rules, keys: Some(keys) })
@@ -169,6 +160,10 @@ struct Identity {
 }
 
 impl Identity {
+    fn read(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
+        Ok(Self { chain: files::certificates(certificate)?, key: files::private_key(key)? })
+    }
+
     /// Builds a server configuration that presents this certificate. `protocols` lists the ALPN protocols in
     /// order of preference; if it is empty, any protocol is accepted.
     fn server(

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{CertificateError, ClientConfig, InvalidMessage, RootCertStore};
+use rustls::{CertificateError, InvalidMessage, RootCertStore};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -42,15 +42,9 @@ impl Nodes {
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let verifier = verifier.map_err(|error| wrong(error.to_string()))?;
         let server = identity.server(verifier, &[]).map_err(|error| wrong(error.to_string()))?;
-        let client = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .and_then(|builder| {
-                let verifier = Verifier::of_any_name(roots);
-                let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-                builder.with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
-            })
-            .map_err(|error| wrong(error.to_string()))?;
-        Ok(Self { acceptor: TlsAcceptor::from(server), connector: TlsConnector::from(Arc::new(client)) })
+        let client = Verifier::of_any_name(roots).into_config(Some(identity));
+        let client = client.map_err(|error| wrong(error.to_string()))?;
+        Ok(Self { acceptor: TlsAcceptor::from(server), connector: TlsConnector::from(client) })
     }
 }
 
