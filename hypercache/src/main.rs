@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use hypercache::cli::Invocation;
+use hypercache::cli::backup_restore::args::{Export, Import};
+use hypercache::cli::{Invocation, backup_restore};
 use hypercache::config::redis_conf::DataFiles;
 use hypercache::config::{Config, Loaded, Overrides, environment};
 use hypercache::engine::version::VERSION;
@@ -53,7 +54,7 @@ fn main() -> ExitCode {
         Invocation::Diagnose(args) => cli::diagnose(&args),
         Invocation::Report(task) => cli::report(&task),
         Invocation::Top(args) => cli::top(&args),
-        Invocation::Completions(shell) => {
+        Invocation::Completions { shell } => {
             cli::completions(shell);
             ExitCode::SUCCESS
         }
@@ -67,24 +68,27 @@ fn main() -> ExitCode {
         Invocation::CheckConfig { file, print } => cli::check_config(&file, print, acl::configured::check),
         Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
-        Invocation::BackupRestore(task) => {
-            os::prepare_process(true);
-            import_export::limit_memory();
-            cli::backup_restore(&task, import_export::replay_in_memory)
+        Invocation::Backup(args) => online(|| backup_restore::backup(args)),
+        Invocation::Restore(args) => online(|| backup_restore::restore(args)),
+        Invocation::Import(args) if args.url.is_some() => {
+            online(|| backup_restore::import(args, import_export::replay_in_memory))
         }
-        Invocation::Import { from, allow_partial, flags } => {
-            transfer(&flags, allow_partial, |config, telemetry| {
+        Invocation::Export(args) if args.url.is_some() || args.archive.is_some() => {
+            online(|| backup_restore::export(args))
+        }
+        Invocation::Import(Import { file, allow_partial, node, .. }) => {
+            transfer(&node.overrides, allow_partial, |config, telemetry| {
                 let display = cli::ProgressDisplay::default();
                 let progress = |phase, done, total| display.show(phase, done, total);
                 let checks_room = std::env::var_os(environment::FIRST_IMPORT_VARIABLE).is_some();
                 let options =
                     ImportOptions { allow_truncated: allow_partial, checks_room, progress: &progress };
-                import_export::import_with(config, telemetry, &from, options)
+                import_export::import_with(config, telemetry, &file, options)
             })
         }
-        Invocation::Export { to, server, allow_partial, flags } => {
-            transfer(&flags, allow_partial, |config, telemetry| {
-                import_export::export(&config, telemetry, &to, server)
+        Invocation::Export(Export { file, server, allow_partial, node, .. }) => {
+            transfer(&node.overrides, allow_partial, |config, telemetry| {
+                import_export::export(&config, telemetry, &file, server)
             })
         }
         Invocation::Run(flags) if !go_back_request.is_empty() => {
@@ -102,6 +106,13 @@ fn main() -> ExitCode {
             Err(errors) => failed(&errors.to_string()),
         },
     }
+}
+
+/// Runs a command that works on a running node or an archive, and prints its summary.
+fn online(work: impl FnOnce() -> Result<String, String>) -> ExitCode {
+    os::prepare_process(true);
+    import_export::limit_memory();
+    work().map(|summary| println!("{summary}")).map_or_else(|reason| failed(&reason), |()| ExitCode::SUCCESS)
 }
 
 /// Runs a command that works on the data directory of a stopped node.

@@ -1,6 +1,6 @@
 //! The commands that move data into and out of a running cluster or standalone node, over its HTTP port.
 
-pub(super) mod args;
+pub mod args;
 mod client;
 pub(super) mod compression;
 pub(super) mod estimate;
@@ -15,22 +15,21 @@ mod restore;
 pub(super) mod room;
 pub(super) mod survey;
 
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use hypercache_backup::download::{Origin as _, download};
-use hypercache_data::rdb::Format;
 use hypercache_persistence::backup::{ArchiveFile, Dataset, OutputFile, RdbFile};
 use hypercache_persistence::redis_files::Progress;
 pub use location::Archive;
 pub use merge::Merge;
 
+use crate::backup_restore::args::{Backup, Export, Import, Restore};
 use crate::backup_restore::client::Client;
 use crate::backup_restore::survey::Survey;
 use crate::http::AuthFlags;
-use crate::{ProgressDisplay, positive_duration, process};
+use crate::{ProgressDisplay, positive_duration};
 
 /// Replays an append-only file in memory.
 pub type Replay = fn(&Path, Progress<'_>) -> Result<Box<dyn Dataset>, String>;
@@ -75,88 +74,58 @@ pub struct Options {
     pub dry_run: bool,
 }
 
-/// The data of an export.
-#[derive(Debug, Clone)]
-pub enum Origin {
-    /// A running node and its cluster.
-    Node(Node),
-    /// An archive.
-    Archive(Archive),
-}
-
-/// What to do.
-#[derive(Debug, Clone)]
-pub enum Task {
-    /// Write an archive.
-    Backup(PathBuf, Node),
-    /// List the archives in a directory or under a prefix.
-    List(PathBuf),
-    /// Verify an archive.
-    Verify(Archive),
-    /// Restore an archive.
-    Restore(Archive, Node, Options),
-    /// Import a Redis data file.
-    Import(PathBuf, Node, Options),
-    /// Write an RDB file.
-    Export {
-        /// The file.
-        to: PathBuf,
-        /// The data.
-        origin: Origin,
-        /// The oldest server that must read the file.
-        format: Format,
-        /// Whether to succeed without the keys that this server cannot read.
-        allow_partial: bool,
-    },
-}
-
-/// Runs a task and prints its outcome.
-pub fn backup_restore(task: &Task, replay: Replay) -> ExitCode {
-    let done = run(task, replay).map(|summary| println!("{summary}"));
-    process::exit_code(done.map_err(|reason| format!("hypercache: {reason}")))
-}
-
-fn run(task: &Task, replay: Replay) -> Result<String, String> {
-    match task {
-        Task::Backup(path, node) => Ok(format!("backed up {} to {}", back_up(path, node)?, path.display())),
-        Task::List(path) => location::list(path),
-        Task::Verify(archive) => {
-            let (location, mut archive, _scratch) = archive.open()?;
-            Ok(format!("{location} is intact: {}", Survey::of(&mut archive, None)?.summary()))
-        }
-        Task::Restore(archive, node, options) => {
-            let ((_, mut archive, _scratch), mut client) = (archive.open()?, Client::new(node)?);
-            let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
-            load(&mut client, &mut archive, survey, options)
-        }
-        Task::Import(path, node, options) => {
-            let display = ProgressDisplay::default();
-            let progress = |phase, done, total| display.show(phase, done, total);
-            let (mut file, mut client) = (RdbFile::new(path, &progress), Client::new(node)?);
-            let target = client.inventory()?;
-            let survey = Survey::of(&mut file, Some(&target));
-            display.clear();
-            match survey {
-                Err(_) if file.has_commands() => {
-                    let mut replayed = replay(path, &progress)?;
-                    display.clear();
-                    let survey = Survey::of(&mut *replayed, Some(&target))?;
-                    load(&mut client, &mut *replayed, survey, options)
-                }
-                survey => load(&mut client, &mut file, survey?, options),
-            }
-        }
-        Task::Export { to, origin: Origin::Archive(archive), format, allow_partial } => {
-            let (_, mut archive, _scratch) = archive.open()?;
-            export::export(&mut archive, to, *format, *allow_partial)
-        }
-        Task::Export { to, origin: Origin::Node(node), format, allow_partial } => {
-            let (mut archive, mut client) = (OutputFile::create(to).map_err(about(to))?, Client::new(node)?);
-            let layout = client.layout()?;
-            download(&mut client, layout, &mut archive)?;
-            export::export(&mut ArchiveFile::open(archive.path())?, to, *format, *allow_partial)
-        }
+/// Writes or lists archives. Like the next three functions, it returns the summary to print.
+pub fn backup(Backup { file, list, node }: Backup) -> Result<String, String> {
+    if list {
+        return location::list(&file);
     }
+    Ok(format!("backed up {} to {}", back_up(&file, &node)?, file.display()))
+}
+
+/// Verifies an archive, or restores it into a running node.
+pub fn restore(Restore { archive, options, verify_only, node }: Restore) -> Result<String, String> {
+    let (location, mut archive, _scratch) = archive.open()?;
+    if verify_only {
+        return Ok(format!("{location} is intact: {}", Survey::of(&mut archive, None)?.summary()));
+    }
+    let mut client = Client::new(&node)?;
+    let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
+    load(&mut client, &mut archive, survey, &options)
+}
+
+/// Imports a Redis data file into a running node.
+pub fn import(args: Import, replay: Replay) -> Result<String, String> {
+    let Import { file: path, url, replace, merge, dry_run, allow_partial, access, .. } = args;
+    let options = Options { replace, merge, dry_run, allow_partial };
+    let display = ProgressDisplay::default();
+    let progress = |phase, done, total| display.show(phase, done, total);
+    let (mut file, mut client) = (RdbFile::new(&path, &progress), Client::new(&Node { url, access })?);
+    let target = client.inventory()?;
+    let survey = Survey::of(&mut file, Some(&target));
+    display.clear();
+    match survey {
+        Err(_) if file.has_commands() => {
+            let mut replayed = replay(&path, &progress)?;
+            display.clear();
+            let survey = Survey::of(&mut *replayed, Some(&target))?;
+            load(&mut client, &mut *replayed, survey, &options)
+        }
+        survey => load(&mut client, &mut file, survey?, &options),
+    }
+}
+
+/// Writes the keys of an archive, or else of a running node and its cluster, to an RDB file.
+pub fn export(args: Export) -> Result<String, String> {
+    let Export { file: to, server, url, archive, allow_partial, access, .. } = args;
+    if let Some(file) = archive {
+        let (_, mut archive, _scratch) = Archive { file, latest: false }.open()?;
+        return export::export(&mut archive, &to, server, allow_partial);
+    }
+    let mut archive = OutputFile::create(&to).map_err(about(&to))?;
+    let mut client = Client::new(&Node { url, access })?;
+    let layout = client.layout()?;
+    download(&mut client, layout, &mut archive)?;
+    export::export(&mut ArchiveFile::open(archive.path())?, &to, server, allow_partial)
 }
 
 /// Writes an archive and returns a summary of it.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use hypercache_api::cluster::{ClusterReport, ClusterStatus, Migration, Node};
 use hypercache_api::members::MemberState;
+use hypercache_protocol::table::{self, Align};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::{AuthFlags, Client, Endpoint};
@@ -310,14 +311,12 @@ fn table(node: &str, status: &ClusterStatus) -> Vec<String> {
     }
     let titles =
         ["NODE", "STATE", "PARTITIONS", "ROLE", "RESP", "HTTP", "VERSION", "COMMIT"].map(str::to_owned);
-    let rows: Vec<_> =
-        [titles].into_iter().chain(status.nodes.iter().map(|node| row(node, status))).collect();
-    let widths: [usize; 8] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
-    for row in &rows {
-        let line: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
-        lines.push(line.trim_end().to_owned());
-    }
+    let rows: Vec<_> = [titles]
+        .into_iter()
+        .chain(status.nodes.iter().map(|node| row(node, status)))
+        .map(Vec::from)
+        .collect();
+    lines.extend(table::lines(&[Align::Left; 8], &rows));
     lines.extend(replicas::not_in_sync(status));
     lines.extend(recover::unavailable(status));
     lines.extend(status.migrations.iter().map(migration));

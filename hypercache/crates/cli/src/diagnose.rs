@@ -14,8 +14,8 @@ use hypercache_report_text::timeline::Timeline;
 
 use crate::cluster::Connection;
 use crate::json::{Reply, printable};
-use crate::process;
-use crate::reports::{self, now, with_query};
+use crate::process::{self, now};
+use crate::reports::{self, with_query};
 
 /// The end of the command's help.
 pub const HELP: &str = "Examples:

@@ -25,7 +25,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use archive::archive;
-pub use backup_restore::backup_restore;
 pub use check_config::{check_config, check_redis_config};
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser, Subcommand};
@@ -36,7 +35,6 @@ pub use healthcheck::healthcheck;
 pub use http::TlsFlags;
 use hypercache_config::Overrides;
 use hypercache_config::units::HumanDuration;
-use hypercache_data::rdb::Format;
 use hypercache_system::build_info::version_and_commit;
 pub use log::log;
 pub use migrate::migrate;
@@ -44,56 +42,6 @@ use node_flags::NodeFlags;
 pub use progress::ProgressDisplay;
 pub use reports::report;
 pub use top::top;
-
-/// What the command line asks for.
-#[derive(Debug, Clone)]
-pub enum Invocation {
-    /// Run a node.
-    Run(Overrides),
-    /// Import Redis data files into an empty data directory.
-    Import {
-        /// An RDB file, an AOF or an AOF directory.
-        from: PathBuf,
-        /// Whether to succeed without the keys that cannot be imported.
-        allow_partial: bool,
-        flags: Overrides,
-    },
-    /// Export a data directory to an RDB file.
-    Export {
-        to: PathBuf,
-        /// The RDB format of the target server.
-        server: Format,
-        /// Whether to succeed without the keys that this server cannot read.
-        allow_partial: bool,
-        flags: Overrides,
-    },
-    /// Move data into or out of a running node.
-    BackupRestore(backup_restore::Task),
-    /// Move the data of a running Redis into a running node.
-    Migrate(Box<migrate::MigrateArgs>),
-    CheckConfig {
-        file: PathBuf,
-        /// Whether to print the effective configuration.
-        print: bool,
-    },
-    /// Check the arguments of `redis-server`.
-    CheckRedisConfig(Overrides),
-    /// Print the version in the format of `redis-server --version`.
-    RedisVersion,
-    Healthcheck {
-        /// Defaults to the configured HTTP address.
-        url: Option<String>,
-        tls: TlsFlags,
-        timeout: Duration,
-    },
-    Archive(archive::Task),
-    Log(log::Task),
-    Cluster(cluster::Task),
-    Diagnose(diagnose::DiagnoseArgs),
-    Report(reports::Task),
-    Top(top::TopArgs),
-    Completions(Shell),
-}
 
 /// Parses the process's command line. Exits after `--help`, `--version` or a usage error.
 pub fn parse() -> Invocation {
@@ -124,7 +72,8 @@ fn parse_from(line: &[OsString]) -> Result<Invocation, clap::Error> {
     let found = redis_server::split(as_server, &arguments, &CommandLine::command());
     let asks_for_help = |own: &[OsString]| checks && own.iter().any(|word| word == "--help" || word == "-h");
     let Some((redis, own)) = found.filter(|(_, own)| !asks_for_help(own)) else {
-        return CommandLine::try_parse_from(line).map(Invocation::from);
+        let CommandLine { command, node } = CommandLine::try_parse_from(line)?;
+        return Ok(command.unwrap_or(Invocation::Run(node.overrides)));
     };
     if own == ["--version"]
         && (as_server || arguments.first().is_some_and(|first| redis_server::is_server(first)))
@@ -179,13 +128,23 @@ variables are also supported. docs/reference/configuration.md describes every se
 #[command(args_conflicts_with_subcommands = true, max_term_width = 100)]
 struct CommandLine {
     #[command(subcommand)]
-    command: Option<Command>,
+    command: Option<Invocation>,
     #[command(flatten)]
     node: NodeFlags,
 }
 
+/// What the command line asks for.
 #[derive(Debug, Subcommand)]
-enum Command {
+pub enum Invocation {
+    /// Run a node.
+    #[command(skip)]
+    Run(Overrides),
+    /// Check the arguments of `redis-server`.
+    #[command(skip)]
+    CheckRedisConfig(Overrides),
+    /// Print the version in the format of `redis-server --version`.
+    #[command(skip)]
+    RedisVersion,
     /// Validate a configuration file and report every error
     #[command(after_help = CHECK_EXAMPLES)]
     CheckConfig {
@@ -278,28 +237,6 @@ const HEALTH_EXAMPLES: &str = "Examples:
 fn positive_duration(text: &str) -> Result<Duration, String> {
     let HumanDuration(duration) = text.parse()?;
     if duration.is_zero() { Err("must be greater than 0".to_owned()) } else { Ok(duration) }
-}
-
-impl From<CommandLine> for Invocation {
-    fn from(line: CommandLine) -> Self {
-        match line.command {
-            None => Self::Run(line.node.overrides),
-            Some(Command::Backup(args)) => args.into(),
-            Some(Command::Restore(args)) => args.into(),
-            Some(Command::Import(args)) => args.into(),
-            Some(Command::Export(args)) => args.into(),
-            Some(Command::CheckConfig { file, print }) => Self::CheckConfig { file, print },
-            Some(Command::Healthcheck { url, tls, timeout }) => Self::Healthcheck { url, tls, timeout },
-            Some(Command::Migrate(args)) => Self::Migrate(args),
-            Some(Command::Archive(task)) => Self::Archive(task),
-            Some(Command::Log(task)) => Self::Log(task),
-            Some(Command::Cluster(task)) => Self::Cluster(task),
-            Some(Command::Diagnose(args)) => Self::Diagnose(args),
-            Some(Command::Report(task)) => Self::Report(task),
-            Some(Command::Top(args)) => Self::Top(args),
-            Some(Command::Completions { shell }) => Self::Completions(shell),
-        }
-    }
 }
 
 #[cfg(test)]

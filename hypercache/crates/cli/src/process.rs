@@ -1,9 +1,11 @@
-//! What the subcommands need from their process: its configuration, signals and exit status.
+//! What the subcommands need from their process: its configuration, clock, signals and exit status.
 
 use std::fmt::Display;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use hypercache_config::{Config, Overrides, environment};
+use hypercache_protocol::epoch::since_epoch;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The configuration in the environment and in the `HYPERCACHE_CONFIG` file.
@@ -35,4 +37,9 @@ pub fn on_signal(handle: impl Fn(i32) + Send + 'static) -> std::io::Result<()> {
         }
     });
     Ok(())
+}
+
+/// The time in Unix milliseconds.
+pub fn now() -> u64 {
+    since_epoch(SystemTime::now()).as_millis() as u64
 }

@@ -4,10 +4,8 @@ use std::ffi::OsString;
 use std::io::{ErrorKind, Write as _};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
-use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
-use hypercache_protocol::epoch::since_epoch;
 use hypercache_report_text::clients::Clients;
 use hypercache_report_text::coverage::{Coverage, MissingNode};
 use hypercache_report_text::prefixes::Prefixes;
@@ -18,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cluster::Connection;
 use crate::json::Reply;
-use crate::process;
+use crate::process::{self, now};
 
 /// The exit status if a report lacks a node, as for `hypercache diagnose`.
 const INCOMPLETE: u8 = 3;
@@ -185,9 +183,4 @@ pub(crate) fn print(report: &Reply, lines: &[String], as_json: bool) -> Result<(
         }
         _ => Ok(()),
     }
-}
-
-/// The time in Unix milliseconds.
-pub(crate) fn now() -> u64 {
-    since_epoch(SystemTime::now()).as_millis() as u64
 }

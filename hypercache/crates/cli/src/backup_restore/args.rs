@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use hypercache_data::rdb::Format;
 
-use crate::backup_restore::{Access, Archive, Merge, Node, Options, Origin, Task};
-use crate::node_flags::hide_unless_about_data;
-use crate::{Invocation, NodeFlags};
+use crate::backup_restore::{Access, Archive, Merge, Node, Options};
+use crate::node_flags::{NodeFlags, hide_unless_about_data};
 
 pub(crate) const BACKUP_HELP: &str = "Examples:
   hypercache backup monday.hcb
@@ -57,112 +56,78 @@ With --url, the file has the keys of the whole cluster. Without --url or --archi
 in the data directory of one stopped node.";
 
 #[derive(Debug, Args)]
-pub(crate) struct Backup {
+pub struct Backup {
     /// The archive to write: a path or an s3:// URL
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub file: PathBuf,
     /// List the archives in FILE, which is a directory or s3://bucket/prefix, without connecting to a node
     #[arg(long, conflicts_with = "url")]
-    list: bool,
+    pub list: bool,
     #[command(flatten)]
-    node: Node,
-}
-
-impl From<Backup> for Invocation {
-    fn from(Backup { file, list, node }: Backup) -> Self {
-        Self::BackupRestore(if list { Task::List(file) } else { Task::Backup(file, node) })
-    }
+    pub node: Node,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Restore {
+pub struct Restore {
     #[command(flatten)]
-    archive: Archive,
+    pub archive: Archive,
     #[command(flatten)]
-    options: Options,
+    pub options: Options,
     /// Check only the archive, without connecting to a node
     #[arg(long, conflicts_with_all = ["replace", "Merge", "dry_run", "url"])]
-    verify_only: bool,
+    pub verify_only: bool,
     #[command(flatten)]
-    node: Node,
-}
-
-impl From<Restore> for Invocation {
-    fn from(Restore { archive, options, verify_only, node }: Restore) -> Self {
-        let task = if verify_only { Task::Verify(archive) } else { Task::Restore(archive, node, options) };
-        Self::BackupRestore(task)
-    }
+    pub node: Node,
 }
 
 #[derive(Debug, Args)]
 #[command(mut_group("Merge", |group| group.requires("url").conflicts_with("NodeFlags")))]
 #[command(mut_args(hide_unless_about_data))]
-pub(crate) struct Import {
+pub struct Import {
     /// An RDB file, an append-only file, or an appendonlydir directory
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub file: PathBuf,
     /// Import into a running cluster or node, through the node at this HTTP URL
     #[arg(long, value_name = "URL", conflicts_with = "NodeFlags")]
-    url: Option<String>,
+    pub url: Option<String>,
     /// With --url: delete all keys of the target first, and replace function libraries of the same name
     #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
-    replace: bool,
+    pub replace: bool,
     #[command(flatten)]
-    merge: Merge,
+    pub merge: Merge,
     /// With --url: check the file and the target, but change nothing
     #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
-    dry_run: bool,
+    pub dry_run: bool,
     /// Succeed even if some keys, such as module values, cannot be imported, or the last command of an AOF is truncated
     #[arg(long)]
-    allow_partial: bool,
+    pub allow_partial: bool,
     #[command(flatten)]
-    access: Access,
+    pub access: Access,
     #[command(flatten)]
-    node: NodeFlags,
-}
-
-impl From<Import> for Invocation {
-    fn from(Import { file, url, replace, merge, dry_run, allow_partial, access, node }: Import) -> Self {
-        if url.is_none() {
-            return Self::Import { from: file, allow_partial, flags: node.overrides };
-        }
-        let options = Options { replace, merge, dry_run, allow_partial };
-        Self::BackupRestore(Task::Import(file, Node { url, access }, options))
-    }
+    pub node: NodeFlags,
 }
 
 #[derive(Debug, Args)]
 #[command(mut_args(hide_unless_about_data))]
-pub(crate) struct Export {
+pub struct Export {
     /// The file to write; an existing file is overwritten
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub file: PathBuf,
     /// The oldest server version that must read the file: redis-5.0, redis-7.0, redis-7.2, redis-7.4, redis-8.8 or
     /// valkey-9
     #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = Format::named)]
-    server: Format,
+    pub server: Format,
     /// Export a running cluster or node, through the node at this HTTP URL
     #[arg(long, value_name = "URL", conflicts_with_all = ["NodeFlags", "archive"])]
-    url: Option<String>,
+    pub url: Option<String>,
     /// Export this archive of `hypercache backup`: a path or an s3:// URL
     #[arg(long, value_name = "FILE", conflicts_with = "NodeFlags")]
-    archive: Option<PathBuf>,
+    pub archive: Option<PathBuf>,
     /// Succeed even if some keys, such as Bloom filters, cannot be exported
     #[arg(long)]
-    allow_partial: bool,
+    pub allow_partial: bool,
     #[command(flatten)]
-    access: Access,
+    pub access: Access,
     #[command(flatten)]
-    node: NodeFlags,
-}
-
-impl From<Export> for Invocation {
-    fn from(Export { file, server, url, archive, allow_partial, access, node }: Export) -> Self {
-        let origin = match archive {
-            Some(file) => Origin::Archive(Archive { file, latest: false }),
-            None if url.is_some() => Origin::Node(Node { url, access }),
-            None => return Self::Export { to: file, server, allow_partial, flags: node.overrides },
-        };
-        Self::BackupRestore(Task::Export { to: file, origin, format: server, allow_partial })
-    }
+    pub node: NodeFlags,
 }

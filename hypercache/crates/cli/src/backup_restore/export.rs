@@ -2,15 +2,14 @@
 
 use std::io::BufWriter;
 use std::path::Path;
-use std::time::SystemTime;
 
 use hypercache_data::rdb::Format;
 use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key};
 use hypercache_persistence::backup::catalog::index_not_exported;
 use hypercache_persistence::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
-use hypercache_protocol::epoch::since_epoch;
 
 use crate::backup_restore::about;
+use crate::process;
 
 /// Writes the file, in which each store is the database of its index, and returns a summary.
 pub fn export(
@@ -21,10 +20,10 @@ pub fn export(
 ) -> Result<String, String> {
     let output = OutputFile::create(to).map_err(about(to))?;
     let mut file = FileWriter::new(BufWriter::new(output.file()), format);
-    let now = since_epoch(SystemTime::now()).as_millis();
+    let now = process::now();
     let (mut keys, mut expired, mut skipped, mut selected) = (0_u64, 0_u64, 0_u64, None);
     let contents = archive.scan(&mut |store, key| {
-        if key.deadline.is_some_and(|deadline| u128::from(deadline) <= now) {
+        if key.deadline.is_some_and(|deadline| deadline <= now) {
             expired += 1;
             return Ok(());
         }

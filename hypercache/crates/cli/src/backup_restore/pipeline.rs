@@ -5,8 +5,8 @@ use std::io::Read as _;
 use bytes::Bytes;
 use hypercache_backup::retry::Retrying as _;
 use hypercache_persistence::backup::Key;
+use hypercache_protocol::resp::ReplyWriter;
 use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
-use hypercache_protocol::resp::{Protocol, ReplyWriter};
 
 use crate::backup_restore::client::{Client, Failure};
 use crate::http::UNEXPECTED;
@@ -17,15 +17,10 @@ const BATCH_KEYS: usize = 1000;
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Commands for one store.
+#[derive(Default)]
 pub(super) struct Pipeline {
     body: ReplyWriter,
     commands: usize,
-}
-
-impl Default for Pipeline {
-    fn default() -> Self {
-        Self { body: ReplyWriter::new(Protocol::Resp2), commands: 0 }
-    }
 }
 
 impl Pipeline {

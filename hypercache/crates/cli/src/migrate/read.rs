@@ -16,7 +16,8 @@ use hypercache_protocol::resp::frame::Frame;
 use crate::migrate::error::{Result, unexpected};
 use crate::migrate::peer;
 use crate::migrate::peer::Peer;
-use crate::migrate::value::{Dumped, now};
+use crate::migrate::value::Dumped;
+use crate::process::now;
 
 /// The most memory whose keys one pipeline dumps. The replies count against the source's `maxmemory`.
 const BATCH_BYTES: u64 = 256 << 10;

@@ -1,7 +1,5 @@
 //! Compares values by meaning, whatever their encoding and the order of their members.
 
-use std::time::SystemTime;
-
 use bytes::Bytes;
 use hypercache_data::keyspace::digest;
 use hypercache_data::keyspace::digest::Digest;
@@ -11,9 +9,9 @@ use hypercache_data::value::json::Node;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::epoch::since_epoch;
 
 use crate::migrate::QUIET_TIME;
+use crate::process::now;
 
 /// How far two expiration times may be apart if they are derived from `PTTL`.
 const TOLERANCE_MS: u64 = 2000;
@@ -24,10 +22,6 @@ pub(super) struct Dumped {
     pub payload: Bytes,
     /// Milliseconds since the Unix epoch.
     pub deadline: Option<u64>,
-}
-
-pub(super) fn now() -> u64 {
-    since_epoch(SystemTime::now()).as_millis() as u64
 }
 
 /// Whether something with this expiration time is gone before a cut-over can follow, so that one side may lack it.
