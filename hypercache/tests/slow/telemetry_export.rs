@@ -40,7 +40,7 @@ fn a_command_becomes_a_span_with_its_own_timestamps_and_the_callers_parent() {
     command.service_ns = 3_000_000;
     command.queue_ns = 1_000_000;
     command.execution_ns = 1_500_000;
-    command.key = node.telemetry.commands().shown_key(Some(b"sess:42"));
+    command.key = node.telemetry.redaction().key(Some(b"sess:42"));
     command.parent = Some(parent.into());
     let error =
         CommandError { kind: "WRONGTYPE".into(), message: "no 'secret' here".into(), fault: Fault::Client };
@@ -216,11 +216,16 @@ fn an_externally_timed_operation_keeps_its_duration() {
     assert_eq!(value_of(&node.telemetry.render(), "hypercache_wal_fsync_duration_seconds_count"), 2.0);
 }
 
+fn http_target(route: &str, path: &str) -> HttpTarget {
+    HttpTarget { client: client(), is_tls: true, route: route.into(), path: path.into() }
+}
+
 #[test]
 fn an_http_request_is_the_parent_of_its_commands() {
     let collector = Collector::start();
     let node = Node::start(|config| config.tracing.endpoint = Some(collector.endpoint()));
-    let request = node.telemetry.http().begin(Some(PARENT), None);
+    let target = http_target("/api/cache/{key}", "/api/cache/a");
+    let request = node.telemetry.begin_http("GET", target.clone(), [Some(PARENT), None]);
     assert_eq!(request.trace_id(), "4bf92f3577b34da6a3ce929d0e0e4736");
     let context = request.context();
     assert!(context.sampled);
@@ -230,18 +235,8 @@ fn an_http_request_is_the_parent_of_its_commands() {
     command.peer = Peer { proto: Proto::Http, ..Peer::clone(&command.peer) }.into();
     command.parent = Some(context.into());
     node.telemetry.commands().offer(vec![command], Sent::default());
-    request.finish(HttpOutcome {
-        method: "GET",
-        route: "/api/cache/{key}",
-        status: 200,
-        client: client(),
-        request_bytes: 0,
-        response_bytes: 5,
-    });
-    let mut cancelled = node.telemetry.http().begin(None, None);
-    let target = HttpTarget { is_tls: true, route: "/api/cache/{key}".into(), path: "/api/cache/a".into() };
-    cancelled.describe("BREW", target, client());
-    drop(cancelled);
+    request.finish(HttpOutcome { status: 200, request_bytes: 0, response_bytes: 5 });
+    drop(node.telemetry.begin_http("BREW", target, [None, None]));
     let spans = collector.wait_for_spans(3);
     let (http, command) = (named(&spans, "GET /api/cache/{key}"), named(&spans, "GET"));
     assert_eq!(command.parent_span_id, http.span_id);
@@ -251,7 +246,7 @@ fn an_http_request_is_the_parent_of_its_commands() {
     let cancelled = named(&spans, "_OTHER /api/cache/{key}");
     assert_eq!(attribute(cancelled, "http.response.status_code"), "499");
     assert_eq!(attribute(cancelled, "url.scheme"), "https");
-    let hash = node.telemetry.commands().shown_key(Some(b"a"));
+    let hash = node.telemetry.redaction().key(Some(b"a"));
     assert_eq!(attribute(cancelled, "url.path"), format!("/api/cache/{}", hash.value().unwrap()));
     let page = node.telemetry.render();
     let requests = "http_server_request_duration_seconds_count{http_request_method=\"GET\",\
@@ -337,7 +332,7 @@ fn every_line_has_the_required_fields_and_types() {
         let keep = commands.keep(0, failed, service_ns, None).unwrap();
         let mut command = record(keep, 0);
         command.service_ns = service_ns;
-        command.key = commands.shown_key(Some([0xff, b'"', b'\n'].as_slice()));
+        command.key = node.telemetry.redaction().key(Some([0xff, b'"', b'\n'].as_slice()));
         let name = Some("na\"me\u{1}".into());
         command.peer = Peer { name, ..Peer::clone(&command.peer) }.into();
         command.hit = Some(false);
@@ -347,14 +342,8 @@ fn every_line_has_the_required_fields_and_types() {
         });
         commands.offer(vec![command], Sent::default());
     }
-    node.telemetry.http().begin(None, None).finish(HttpOutcome {
-        method: "GET",
-        route: "/health",
-        status: 503,
-        client: client(),
-        request_bytes: 1,
-        response_bytes: 2,
-    });
+    let request = node.telemetry.begin_http("GET", http_target("/health", "/health"), [None, None]);
+    request.finish(HttpOutcome { status: 503, request_bytes: 1, response_bytes: 2 });
     node.telemetry.scope(|| {
         let (client, method) = (client(), "AUTH");
         AuthenticationFailed { client, client_id: 1, user: None, method, reason: "wrong_password" }.emit();
@@ -495,7 +484,8 @@ fn telemetry_starts_once_per_process_and_logs_panics() {
         let dir = tempfile::tempdir().unwrap();
         let (mut config, identity) = crate::support::telemetry::settings(dir.path());
         config.log.stdout = false;
-        let start = || Telemetry::start(&config, &identity, vec!["GET".into()], vec!["default".into()]);
+        let start =
+            || Telemetry::builder(&config, &identity, vec!["GET".into()], vec!["default".into()]).install();
         let (telemetry, guard) = start().unwrap();
         assert!(matches!(start(), Err(TelemetryError::AlreadyStarted)));
         // The panic hook is process-wide, so a panic in any thread is logged.

@@ -277,7 +277,7 @@ fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWr
     reply.field("expired-keys").number(counts.expired_keys.iter().sum::<u64>());
     reply.field("evicted-keys").number(store.evictions().evicted_keys());
     reply.field("hits").number(counts.hits);
-    reply.field("misses").number(counts.misses);
+    reply.field("misses").number(counts.misses());
     reply.field("misses-by-reason").map(MISS_REASONS.len());
     for (reason, count) in MISS_REASONS.into_iter().zip(counts.misses_by_reason) {
         reply.field(reason).integer(count.cast_signed());

@@ -119,7 +119,7 @@ fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Stats {
         version: VERSION.to_owned(),
         at: unix_millis(),
         uptime_seconds: state.started.elapsed().as_secs_f64(),
-        processor_seconds: process::ProcessStats::read().cpu_seconds,
+        processor_seconds: process::process_stats().cpu_seconds,
         commands: Commands {
             total: totals.commands,
             failed: totals.failed,
@@ -133,7 +133,7 @@ fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Stats {
         },
         network: Network { bytes_in: totals.bytes_in(), bytes_out: totals.bytes_out() },
         memory: memory(state),
-        cache: lookups(totals.hits(), totals.misses_by_reason()),
+        cache: lookups(totals.all.hits, totals.all.misses_by_reason),
         stores: stores.map(|store| one(state, store, &totals)).collect(),
         nodes: None,
         missing_nodes: None,
@@ -177,7 +177,7 @@ pub async fn cache(context: RequestContext) -> Result<Json<CacheStats>, Problem>
     context.permit("INFO")?;
     let totals = context.state.telemetry.meters().totals();
     Ok(Json(CacheStats {
-        total: lookups(totals.hits(), totals.misses_by_reason()),
+        total: lookups(totals.all.hits, totals.all.misses_by_reason),
         stores: by_store(&context, &totals),
     }))
 }

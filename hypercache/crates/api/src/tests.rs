@@ -37,7 +37,7 @@ use hypercache_http::{HttpServer, batch, envelope};
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_security::{Authenticator, Guarded};
 use hypercache_store::Registry;
-use hypercache_telemetry::{NodeIdentity, Telemetry};
+use hypercache_telemetry::{NodeIdentity, Telemetry, TraceContext};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -146,7 +146,7 @@ impl Fixture {
     /// Runs a command directly, bypassing the routes.
     fn command(&self, parts: &[&str]) -> Frame {
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
-        let trace = self.state.telemetry.http().begin(None, None).context();
+        let trace = TraceContext { trace_id: 1, span_id: 1, sampled: false, remote: false, state: None };
         let user = self.state.authenticator.anonymous();
         let caller = Caller { address: nowhere, local_address: nowhere, client_id: 1, user, trace };
         let mut runner = Runner::new(&self.state, &caller, self.state.registry.get(0).unwrap());

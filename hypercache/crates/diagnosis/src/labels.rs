@@ -2,22 +2,22 @@
 
 use hypercache_store::prefixes::{OTHER, without_identifiers};
 use hypercache_store::queues::{Hint, Name};
-use hypercache_telemetry::CommandTelemetry;
+use hypercache_telemetry::Redaction;
 
 /// A pattern that is one key is a queue's name if `is_queue`, or if the name says so.
-pub(crate) fn pattern(redaction: &CommandTelemetry, text: &str, is_queue: bool) -> Option<String> {
+pub(crate) fn pattern(redaction: &Redaction, text: &str, is_queue: bool) -> Option<String> {
     if text == OTHER {
         // It has no key text, so it gets a series whenever `*` would.
-        redaction.pattern_label("*").map(|_| OTHER.to_owned())
+        redaction.pattern("*").map(|_| OTHER.to_owned())
     } else if !text.contains('*') && (is_queue || Name::of(text.as_bytes()).hint == Hint::Queue) {
         queue(redaction, text.as_bytes())
     } else {
-        redaction.pattern_label(text)
+        redaction.pattern(text)
     }
 }
 
-pub(crate) fn queue(redaction: &CommandTelemetry, key: &[u8]) -> Option<String> {
-    redaction.queue_label(key, &without_identifiers(Name::without_priority(key)))
+pub(crate) fn queue(redaction: &Redaction, key: &[u8]) -> Option<String> {
+    redaction.queue(key, &without_identifiers(Name::without_priority(key)))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Owner};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::Figure;
-use hypercache_telemetry::Collector;
+use hypercache_telemetry::Page;
 use hypercache_telemetry::catalogue::costs;
 use hypercache_telemetry::definition::MetricInfo;
 use hypercache_telemetry::meters::MISS_REASONS;
@@ -72,7 +72,7 @@ impl Drop for Diagnoser {
     }
 }
 
-fn write_prefixes(patterns: &[Pattern], page: &mut Collector<'_>) {
+fn write_prefixes(patterns: &[Pattern], page: &mut Page) {
     let labelled = || patterns.iter().filter_map(|it| Some(([it.store.as_str(), it.label.as_deref()?], it)));
     for (info, figure) in [
         (costs::PREFIX_KEYS.info(), Figure::Keys),
@@ -100,7 +100,7 @@ fn write_usage(
     accounts: &[(Owner, Account)],
     label: fn(&Owner) -> &str,
     [calls, cpu]: [MetricInfo; 2],
-    page: &mut Collector<'_>,
+    page: &mut Page,
 ) {
     for (info, measure, unit) in [(calls, Measure::Commands, 1.0), (cpu, Measure::Execution, 1e9)] {
         page.metric(
@@ -110,7 +110,7 @@ fn write_usage(
     }
 }
 
-fn write_clients(accounts: &[(Owner, Account)], page: &mut Collector<'_>) {
+fn write_clients(accounts: &[(Owner, Account)], page: &mut Page) {
     let totals = |measure: Measure| {
         accounts.iter().map(move |(Owner { name, user, library, .. }, account)| {
             ([name.as_str(), user.as_str(), library.as_str()], account.totals[measure as usize] as f64)

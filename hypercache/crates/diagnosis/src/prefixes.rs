@@ -246,7 +246,7 @@ impl Diagnoser {
         let queues = self.queue_summary();
         for Pattern { store, text, label, .. } in &mut patterns {
             *label =
-                labels::pattern(self.sources.telemetry.commands(), text, queues.has(store, text.as_bytes()));
+                labels::pattern(self.sources.telemetry.redaction(), text, queues.has(store, text.as_bytes()));
         }
         patterns
     }

@@ -261,7 +261,7 @@ impl Query for Request {
         let queues = watches.queues().into_iter().filter(|(store, _)| is_wanted(store));
         let row = |(store, watch): (&str, &Watch)| {
             let key = &*watch.reading.activity.key;
-            let (store, label) = (store.to_owned(), labels::queue(sources.telemetry.commands(), key));
+            let (store, label) = (store.to_owned(), labels::queue(sources.telemetry.redaction(), key));
             (key.into(), Queue { store, key: printable(key), label, ..watch.queue(now) })
         };
         Ok(queues.map(row).collect())

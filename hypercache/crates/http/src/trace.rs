@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
@@ -17,7 +17,7 @@ use hypercache_client::Client;
 use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::identity::Identity;
 use hypercache_telemetry::events::http::RequestFailed;
-use hypercache_telemetry::{Event, HttpOutcome, HttpRequest, HttpTarget};
+use hypercache_telemetry::{Event, HttpOutcome, HttpTarget};
 
 use crate::problem::Problem;
 use crate::run::Caller;
@@ -67,14 +67,16 @@ const SECURITY_HEADERS: [(HeaderName, HeaderValue); 4] = [
 
 /// Observes a request from its headers to its response.
 pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, next: Next) -> Response {
-    let (mut observed, began) = (begin(&state, request.headers()), Instant::now());
+    let began = Instant::now();
     let peer = request.extensions().get::<Peer>().cloned().unwrap_or_else(|| unconnected(&state));
     let client = peer.client;
     let route = request.extensions().get::<MatchedPath>().map_or(NO_ROUTE, MatchedPath::as_str);
     let (route, path) = (Arc::<str>::from(route), Arc::<str>::from(request.uri().path()));
     let method = request.method().clone();
-    let target = HttpTarget { is_tls: peer.is_tls, route: Arc::clone(&route), path: Arc::clone(&path) };
-    observed.describe(method.as_str(), target, client);
+    let target =
+        HttpTarget { client, is_tls: peer.is_tls, route: Arc::clone(&route), path: Arc::clone(&path) };
+    let trace = ["traceparent", "tracestate"].map(|name| request.headers().get(name)?.to_str().ok());
+    let observed = state.telemetry.begin_http(method.as_str(), target, trace);
     let request_bytes = Arc::<AtomicU64>::default();
     credentials::wait_for_users(&path, &state).await;
     let checked = browser::check(request.headers(), &path, client, &state.authenticator)
@@ -119,10 +121,7 @@ pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, 
     }
     add_headers(&mut response, &trace_id);
     let outcome = HttpOutcome {
-        method: method.as_str(),
-        route: &route,
         status: response.status().as_u16(),
-        client,
         request_bytes: request_bytes.load(Relaxed),
         response_bytes: response.body().size_hint().exact().unwrap_or(0),
     };
@@ -155,11 +154,6 @@ fn unconnected(state: &HttpState) -> Peer {
     let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
     let client_id = state.clients.next_id();
     Peer { client: loopback, local: loopback, client_id, is_tls: false, logged: Arc::default() }
-}
-
-fn begin(state: &HttpState, headers: &HeaderMap) -> HttpRequest {
-    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    state.telemetry.http().begin(text("traceparent"), text("tracestate"))
 }
 
 fn add_headers(response: &mut Response, trace_id: &str) {

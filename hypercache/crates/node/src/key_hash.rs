@@ -37,7 +37,7 @@ impl Current {
     fn merge(&self, offered: Secret) -> Secret {
         let mut secret = self.secret.lock();
         *secret = offered.min(*secret);
-        self.telemetry.commands().set_key_hash_secret(secret.key);
+        self.telemetry.redaction().set_secret(secret.key);
         *secret
     }
 }
@@ -56,7 +56,7 @@ impl Query for Secret {
 /// Starts the exchange, which runs until the node stops.
 pub fn start(own_name: &str, cluster: &Arc<Cluster>, telemetry: &Telemetry) {
     let secret = Secret { created_at: unix_millis(), key: rand::random() };
-    telemetry.commands().set_key_hash_secret(secret.key);
+    telemetry.redaction().set_secret(secret.key);
     let current = Arc::new(Current { secret: Mutex::new(secret), telemetry: telemetry.clone() });
     cluster.answer(Kind::KeyHash, Arc::new(Responder::default().with::<Secret>(&current)));
     cluster.spawn(exchange(own_name.to_owned(), Arc::downgrade(cluster), current));

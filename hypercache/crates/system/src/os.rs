@@ -39,12 +39,6 @@ pub struct ProcessStats {
     pub start_seconds: Option<f64>,
 }
 
-impl ProcessStats {
-    pub fn read() -> Self {
-        process_stats()
-    }
-}
-
 /// The CPU time of all threads so far, to the microsecond.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CpuTime {

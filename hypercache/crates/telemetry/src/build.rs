@@ -1,17 +1,15 @@
 //! Builds the metrics recorder, the tracing subscriber and the telemetry threads.
 
-use std::fs::File;
 use std::io::Write;
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{AcqRel, Acquire};
 
 use hypercache_config as config;
-use hypercache_config::{LogFormat, TracingMode};
+use hypercache_config::TracingMode;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusRecorder};
-use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
+use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler as SdkSampler, SdkTracerProvider};
 use parking_lot::{Mutex, RwLock};
@@ -28,8 +26,7 @@ use crate::error::TelemetryError;
 use crate::events::lifecycle::PanicCaught;
 use crate::exemplars::Exemplars;
 use crate::export::{ExportQueue, Exports};
-use crate::files::Limits;
-use crate::http::HttpTelemetry;
+use crate::http::STATUS_CLASSES;
 use crate::limiter::Limiter;
 use crate::line::{LineContext, Stream};
 use crate::line_buffers::LineBuffers;
@@ -42,11 +39,10 @@ use crate::redaction::Redaction;
 use crate::sampler::{Plan, Sampler};
 use crate::slow_traces::SlowTraces;
 use crate::spans::SpanBuilder;
-use crate::text::{TextFormat, is_for_people};
 use crate::watched::Watched;
 use crate::worker::{Tally, Worker};
-use crate::writer::{LogWriter, Outputs};
-use crate::{Inner, NodeIdentity, Telemetry, TelemetryGuard, catalogue, spans, writer};
+use crate::writer::LogWriter;
+use crate::{Inner, NodeIdentity, Telemetry, TelemetryGuard, catalogue, nanoseconds, writer};
 
 /// Whether the process has a global instance.
 pub(super) static INSTALLED: AtomicBool = AtomicBool::new(false);
@@ -85,11 +81,12 @@ impl<'a> Builder<'a> {
         let emitter = Arc::new(Emitter::new(recorder.clone()));
         let own = Arc::new(metrics::with_local_recorder(&*recorder, OwnMeters::new));
         let context = Arc::new(LineContext::new(&config.service_name, self.node.version, &self.node.id));
-        let source = (&resource(&config.service_name, self.node), &spans::scope(self.node.version));
+        let scope = InstrumentationScope::builder("hypercache").with_version(self.node.version).build();
+        let source = (&resource(&config.service_name, self.node), &scope);
         let mut exports = Exports::start(config, source, &own, &emitter)?;
         let spans = exports.spans.clone();
-        let outputs = outputs(&config.log, self.console, &exports)?;
-        let writer = LogWriter::start(outputs, &context, &own, &emitter)?;
+        let writer =
+            LogWriter::start(&config.log, self.console, exports.logs.clone(), &context, &own, &emitter)?;
         let (limiter, recent): (Arc<Limiter>, Arc<Recent>) = Default::default();
         let log = LogLayer {
             writer: writer.clone(),
@@ -103,19 +100,26 @@ impl<'a> Builder<'a> {
         emitter.attach(&dispatch);
 
         let meters = Meters::new(self.commands, self.stores);
-        let (plan, slow) = (plan(config, spans.is_some()), config.slow_command);
-        let sampler = Sampler::new(meters.command_names().len(), plan);
+        let sampler = Sampler::new(meters.command_names().len(), plan(config, spans.is_some()));
         // `Inbox` enforces the limit. A bounded channel would make its whole capacity resident.
         let (sender, receiver) = crossbeam_channel::unbounded();
         let inbox = Arc::new(Inbox::new(sender, own.clone()));
         let lines = Arc::new(LineBuffers::new(&context, &meters, &own, &writer));
-        let shared = (inbox.clone(), lines.clone(), Redaction::new(config.log.keys));
-        let commands = Arc::new(CommandTelemetry::new(sampler.clone(), meters.clone(), shared, slow));
-        let http = HttpTelemetry::new(sampler.clone(), commands.clone(), inbox.clone(), emitter.clone());
+        let commands = Arc::new(CommandTelemetry {
+            sampler: sampler.clone(),
+            meters: meters.clone(),
+            inbox: inbox.clone(),
+            lines: lines.clone(),
+            slow_ns: nanoseconds(config.slow_command).into(),
+        });
+        let responses = || STATUS_CLASSES.map(|class| catalogue::HTTP_RESPONSES.of(&[class]));
         let inner = Arc::new(Inner {
             meters,
             commands,
-            http,
+            redaction: Redaction::new(config.log.keys),
+            sampler,
+            lines,
+            http_responses: emitter.measure(responses),
             emitter,
             own,
             writer,
@@ -123,7 +127,7 @@ impl<'a> Builder<'a> {
             watched,
             slow_traces: SlowTraces::default(),
             spans,
-            builder: SpanBuilder::new(self.node.version),
+            builder: SpanBuilder { scope },
             exemplars: Exemplars::default(),
             inbox,
             exporter: recorder.handle(),
@@ -135,15 +139,8 @@ impl<'a> Builder<'a> {
         });
         set_capacities(&inner);
         let stop = Arc::<AtomicBool>::default();
-        let worker = Worker {
-            shared: inner.clone(),
-            receiver,
-            sampler,
-            lines,
-            limiter,
-            stop: stop.clone(),
-            tally: Tally::default(),
-        };
+        let worker =
+            Worker { shared: inner.clone(), receiver, limiter, stop: stop.clone(), tally: Tally::default() };
         let worker_done = worker.start()?;
         let telemetry = Telemetry { inner };
         exports.collect_metrics(&telemetry)?;
@@ -207,29 +204,6 @@ fn describe(recorder: &dyn metrics::Recorder) {
             Kind::Histogram => recorder.describe_histogram(name, None, help),
         }
     }
-}
-
-fn outputs(
-    log: &config::Log,
-    console: Option<Box<dyn Write + Send>>,
-    exports: &Exports,
-) -> std::io::Result<Outputs> {
-    let files = log.files.then(|| Limits {
-        dir: log.dir.clone(),
-        max_file_size: log.max_file_size,
-        max_files: log.max_files,
-    });
-    let console = match console {
-        // Write to the descriptor directly, because `Stdout` has a process-wide lock.
-        None if log.stdout => {
-            let out = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
-            Some(Box::new(out) as Box<dyn Write + Send>)
-        }
-        other => other.filter(|_| log.stdout),
-    };
-    let on_terminal = is_for_people(log);
-    let text = (on_terminal || log.format == LogFormat::Text).then(|| TextFormat::new(on_terminal));
-    Ok(Outputs { files, console, text, otlp: exports.logs.clone() })
 }
 
 fn resource(service: &str, node: &NodeIdentity) -> Resource {

@@ -18,7 +18,7 @@ use crate::http::HttpRecord;
 use crate::line_buffers::LineBuffers;
 use crate::meters::{Meters, Proto};
 use crate::own::{OwnMeters, Reason};
-use crate::redaction::{Redaction, ShownKey};
+use crate::redaction::ShownKey;
 use crate::sampler::{Sampled, Sampler, Special};
 use crate::spans::before;
 use crate::waited::Waited;
@@ -283,65 +283,14 @@ impl Inbox {
 
 /// Samples commands, and logs them or passes them to the telemetry thread.
 pub struct CommandTelemetry {
-    sampler: Arc<Sampler>,
-    meters: Arc<Meters>,
-    inbox: Arc<Inbox>,
-    lines: Arc<LineBuffers>,
-    redaction: Redaction,
-    slow_ns: AtomicU64,
+    pub(super) sampler: Arc<Sampler>,
+    pub(super) meters: Arc<Meters>,
+    pub(super) inbox: Arc<Inbox>,
+    pub(super) lines: Arc<LineBuffers>,
+    pub(super) slow_ns: AtomicU64,
 }
 
 impl CommandTelemetry {
-    pub(super) fn new(
-        sampler: Arc<Sampler>,
-        meters: Arc<Meters>,
-        (inbox, lines, redaction): (Arc<Inbox>, Arc<LineBuffers>, Redaction),
-        slow: Duration,
-    ) -> Self {
-        let slow_ns = AtomicU64::new(nanoseconds(slow));
-        Self { sampler, meters, inbox, lines, redaction, slow_ns }
-    }
-
-    /// The memory of the line buffers.
-    pub(super) fn held_bytes(&self) -> usize {
-        self.lines.held_bytes()
-    }
-
-    /// Sets the secret with which keys are hashed.
-    pub fn set_key_hash_secret(&self, secret: [u64; 2]) {
-        self.redaction.set_secret(secret);
-    }
-
-    /// A key, redacted as configured.
-    pub fn shown_key(&self, key: Option<&[u8]>) -> ShownKey {
-        self.redaction.key(key)
-    }
-
-    /// The path of an HTTP request, with its keys redacted as configured.
-    pub(super) fn shown_path(&self, route: &str, path: &str) -> String {
-        self.redaction.path(route, path)
-    }
-
-    /// The label value for a key pattern, or `None` if patterns get no series.
-    pub fn pattern_label(&self, pattern: &str) -> Option<String> {
-        self.redaction.pattern(pattern)
-    }
-
-    /// The label value for a queue; none if queues get no series. `name` is the key with `*` for its identifiers.
-    pub fn queue_label(&self, key: &[u8], name: &str) -> Option<String> {
-        self.redaction.queue(key, name)
-    }
-
-    /// A coarse pattern that says what kind of key it is, such as `orders:*`. It is safe to show beside the key's hash.
-    pub fn key_outline(&self, key: &[u8]) -> Option<String> {
-        self.redaction.outline(key)
-    }
-
-    /// The label value for a key; none if keys get no series. It holds the whole key only if keys are logged in plain.
-    pub fn key_label(&self, key: &[u8]) -> Option<String> {
-        self.redaction.label(key)
-    }
-
     /// Decides whether to sample a finished command. The decision takes a few nanoseconds if the answer is no.
     ///
     /// This method also counts slow commands, whether or not they are sampled.

@@ -21,7 +21,7 @@ pub enum Source {
     Meters,
     /// Read from the operating system and the allocator at each scrape; rendered by `page`.
     Process,
-    /// Listed by its owner at each scrape, through a `Collector`.
+    /// Listed by its owner at each scrape.
     Collected,
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_config::Log;
 use hypercache_system::page_cache;
 
 use crate::line::{LineContext, Stream};
@@ -16,14 +17,6 @@ use crate::line::{LineContext, Stream};
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// By default, Linux writes dirty pages back after this long (`vm.dirty_expire_centisecs`).
 const WRITTEN_AFTER: Duration = Duration::from_secs(30);
-
-/// The location and size limits of the files.
-#[derive(Debug, Clone)]
-pub(super) struct Limits {
-    pub(super) dir: PathBuf,
-    pub(super) max_file_size: u64,
-    pub(super) max_files: usize,
-}
 
 /// The result of writing a chunk of lines.
 #[derive(Debug, Default)]
@@ -39,7 +32,7 @@ pub(super) struct Written {
 /// The file of one stream.
 pub(super) struct StreamFile {
     stream: Stream,
-    limits: Limits,
+    log: Log,
     context: Arc<LineContext>,
     open: Option<Open>,
     retry_at: Option<Instant>,
@@ -52,8 +45,8 @@ struct Open {
 
 impl StreamFile {
     /// The file is opened at the first write.
-    pub(super) fn new(stream: Stream, limits: Limits, context: Arc<LineContext>) -> Self {
-        Self { stream, limits, context, open: None, retry_at: None }
+    pub(super) fn new(stream: Stream, log: Log, context: Arc<LineContext>) -> Self {
+        Self { stream, log, context, open: None, retry_at: None }
     }
 
     /// Appends whole lines, and rotates the file between them when it is full.
@@ -96,7 +89,7 @@ impl StreamFile {
 
     /// Writes as many whole lines as fit into the file; returns their length.
     fn write_some(&mut self, chunk: &[u8], opened: &mut u64) -> io::Result<usize> {
-        let max = self.limits.max_file_size;
+        let max = self.log.max_file_size;
         let first_line = line_length(chunk) as u64;
         if self.open.as_ref().is_some_and(|open| open.size > 0 && open.size + first_line > max) {
             self.rotate()?;
@@ -113,10 +106,10 @@ impl StreamFile {
 
     /// Opens the file, and writes the opening line if it is new. Returns whether it is.
     fn open_file(&mut self) -> io::Result<bool> {
-        std::fs::create_dir_all(&self.limits.dir)?;
+        std::fs::create_dir_all(&self.log.dir)?;
         let path = self.path(0);
         if std::fs::metadata(&path)
-            .is_ok_and(|there| there.len() >= self.limits.max_file_size && there.is_file())
+            .is_ok_and(|there| there.len() >= self.log.max_file_size && there.is_file())
         {
             self.rotate()?;
         }
@@ -137,7 +130,7 @@ impl StreamFile {
     /// Shifts each file to the next number, and deletes the oldest.
     fn rotate(&mut self) -> io::Result<()> {
         self.open = None;
-        let last = self.limits.max_files.max(1) - 1;
+        let last = self.log.max_files.max(1) - 1;
         let oldest = self.path(last);
         let age = oldest.metadata().and_then(|found| found.modified()).ok().and_then(|at| at.elapsed().ok());
         // Releasing a newer file would force its writeback, and at that log rate the disk may not keep up.
@@ -156,7 +149,7 @@ impl StreamFile {
     /// The file with this number; 0 is the one being written.
     fn path(&self, number: usize) -> PathBuf {
         let name = format!("{}.ndjson", self.stream.label());
-        self.limits.dir.join(if number == 0 { name } else { format!("{name}.{number}") })
+        self.log.dir.join(if number == 0 { name } else { format!("{name}.{number}") })
     }
 }
 

@@ -11,7 +11,7 @@ impl Telemetry {
     pub fn held_bytes(&self) -> usize {
         let inner = &self.inner;
         let spans = inner.spans.as_ref().map_or(0, |spans| spans.waiting() * SPAN_BYTES);
-        let lines = inner.commands.held_bytes() + inner.writer.waiting() + inner.recent.held_bytes();
+        let lines = inner.lines.held_bytes() + inner.writer.waiting() + inner.recent.held_bytes();
         inner.inbox.held_bytes() + spans + lines + inner.meters.held_bytes()
     }
 }

@@ -61,7 +61,7 @@ pub use duration::nanoseconds;
 pub use error::TelemetryError;
 pub use event::Event;
 pub use fault::Fault;
-pub use http::{HttpOutcome, HttpRequest, HttpTarget, HttpTelemetry};
+pub use http::{HttpOutcome, HttpRequest, HttpTarget};
 use hypercache_config as config;
 
 use hypercache_system::background::Yielder;
@@ -69,10 +69,10 @@ pub use meters::{BatchSample, CommandSample, ExpiryMode, Meters, Proto};
 use metrics_exporter_prometheus::PrometheusHandle;
 pub use operation::Operation;
 pub use own::Reason;
-pub use page::{Collector, Format, Histogram, Label, Page};
+pub use page::{Format, Histogram, Label, Page};
 use parking_lot::{Mutex, RwLock};
 pub use recent::RecentLines;
-pub use redaction::ShownKey;
+pub use redaction::{Redaction, ShownKey};
 pub use text::is_for_people;
 use tracing::Dispatch;
 pub use waited::Waited;
@@ -83,9 +83,10 @@ use crate::emitter::Emitter;
 use crate::events::telemetry::LogLevelChanged;
 use crate::exemplars::Exemplars;
 use crate::export::{ExportQueue, Exports};
+use crate::line_buffers::LineBuffers;
 use crate::own::OwnMeters;
-use crate::process::ProcessStats;
 use crate::recent::Recent;
+use crate::sampler::Sampler;
 use crate::slow_traces::SlowTraces;
 use crate::spans::SpanBuilder;
 use crate::watched::Watched;
@@ -108,13 +109,17 @@ pub struct Telemetry {
 /// Sets gauges from state before a page is rendered.
 type ScrapeSource = Box<dyn Fn() + Send + Sync>;
 
-/// Lists the series of collected metrics.
-type CollectedSource = Box<dyn Fn(&mut Collector<'_>) + Send + Sync>;
+/// Lists the series of collected metrics at each scrape. A series ends when it is no longer listed.
+type CollectedSource = Box<dyn Fn(&mut Page) + Send + Sync>;
 
 struct Inner {
     meters: Arc<Meters>,
     commands: Arc<CommandTelemetry>,
-    http: HttpTelemetry,
+    redaction: Redaction,
+    sampler: Arc<Sampler>,
+    lines: Arc<LineBuffers>,
+    /// In the order of `STATUS_CLASSES`.
+    http_responses: [metrics::Counter; http::STATUS_CLASSES.len()],
     emitter: Arc<Emitter>,
     own: Arc<OwnMeters>,
     writer: Arc<LogWriter>,
@@ -136,18 +141,7 @@ struct Inner {
 }
 
 impl Telemetry {
-    /// Starts telemetry for the process: the global recorder and subscriber, the threads and the panic hook. Samples
-    /// and records refer to commands and stores by their index in these lists. Fails if it is called twice.
-    pub fn start(
-        config: &config::Telemetry,
-        node: &NodeIdentity,
-        command_names: Vec<String>,
-        store_names: Vec<String>,
-    ) -> Result<(Self, TelemetryGuard), TelemetryError> {
-        Self::builder(config, node, command_names, store_names).install()
-    }
-
-    /// Like `start`, with more options.
+    /// Samples and records refer to commands and stores by their index in these lists.
     pub fn builder<'a>(
         config: &'a config::Telemetry,
         node: &'a NodeIdentity,
@@ -159,8 +153,7 @@ impl Telemetry {
 
     /// The log field's name and value for a key, redacted as configured. `None` if nothing may be shown.
     pub fn shown_key(&self, key: &[u8]) -> Option<(&'static str, String)> {
-        let shown = self.inner.commands.shown_key(Some(key));
-        shown.field().map(|(field, text)| (field, text.into_owned()))
+        self.redaction().key(Some(key)).field().map(|(field, text)| (field, text.into_owned()))
     }
 
     /// The counters of the hot path.
@@ -172,8 +165,8 @@ impl Telemetry {
         &self.inner.commands
     }
 
-    pub fn http(&self) -> &HttpTelemetry {
-        &self.inner.http
+    pub fn redaction(&self) -> &Redaction {
+        &self.inner.redaction
     }
 
     /// Adds a function that sets gauges before each scrape.
@@ -248,8 +241,8 @@ impl Telemetry {
         yielder.step();
         let mut page = Page::of_exporter(&exported, &stores);
         page.meters(&inner.meters, &inner.exemplars);
-        inner.collected.read().iter().for_each(|source| source(&mut Collector(&mut page)));
-        page.process(&ProcessStats::read());
+        inner.collected.read().iter().for_each(|source| source(&mut page));
+        page.process(&process::process_stats());
         inner.own.series.set(page.stored_series() as f64);
         page
     }

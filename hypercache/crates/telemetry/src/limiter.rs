@@ -44,15 +44,8 @@ impl Limiter {
     /// Removes the windows that have ended, or all of them with `all`. Returns their suppressed counts by kind.
     pub(super) fn ended(&self, now: Instant, all: bool) -> Vec<(&'static str, u64)> {
         let mut windows = self.windows.lock();
-        let mut suppressed = Vec::new();
-        windows.retain(|kind, window| {
-            let ended = all || now.duration_since(window.began) >= WINDOW;
-            if ended && window.suppressed > 0 {
-                suppressed.push((*kind, window.suppressed));
-            }
-            !ended
-        });
-        suppressed
+        let ended = windows.extract_if(|_, window| all || now.duration_since(window.began) >= WINDOW);
+        ended.map(|(kind, window)| (kind, window.suppressed)).filter(|(_, lines)| *lines > 0).collect()
     }
 }
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hypercache_protocol::named_enum;
 
 use crate::commands::{CommandError, CommandRecord, Peer};
 use crate::duration::{self, nanoseconds};
@@ -30,32 +31,23 @@ macro_rules! name {
     };
 }
 
-/// How a command ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ending {
-    Succeeded,
-    Slow,
-    Aborted,
-    Failed,
+named_enum! {
+    /// How a command ended, and the level of its line.
+    enum Ending as level {
+        Succeeded = "INFO",
+        Slow = "WARN",
+        Aborted = "INFO",
+        Failed = "ERROR",
+    }
 }
 
 impl Ending {
-    const ALL: [Self; 4] = [Self::Succeeded, Self::Slow, Self::Aborted, Self::Failed];
-
     fn of(record: &CommandRecord) -> Self {
         match (&record.error, record.keep.reason) {
             (Some(_), _) => Self::Failed,
             (None, Reason::Slow) => Self::Slow,
             (None, _) if record.is_aborted => Self::Aborted,
             (None, _) => Self::Succeeded,
-        }
-    }
-
-    fn level(self) -> &'static str {
-        match self {
-            Self::Succeeded | Self::Aborted => "INFO",
-            Self::Slow => "WARN",
-            Self::Failed => "ERROR",
         }
     }
 }
@@ -295,16 +287,15 @@ impl Lines {
     /// Adds the line of an HTTP request.
     pub(super) fn http(&mut self, record: &HttpRecord, spanned: bool) {
         let failed = record.status >= 500;
-        let (ending, action) = match (failed, record.reason) {
+        let (ending, action) = match (failed, record.keep.reason) {
             (true, _) => (Ending::Failed, "http-request"),
             (false, Reason::Slow) => (Ending::Slow, "http-request-slow"),
             (false, _) => (Ending::Succeeded, "http-request"),
         };
-        let HttpRecord { method, route, status, .. } = record;
-        let client = record.client.map(|client| format!(" by {client}")).unwrap_or_default();
+        let HttpRecord { method, route, status, client, .. } = record;
         let took = duration::text(nanoseconds(record.took));
         let message =
-            one_line(&format!("{method} {route}{client} returned {status} in {took}"), MESSAGE_BYTES_MAX);
+            one_line(&format!("{method} {route} by {client} returned {status} in {took}"), MESSAGE_BYTES_MAX);
         let kind = if failed { "error" } else { "access" };
         let ended = record.started + record.took;
         let mut line = LineWriter::begin(&mut self.out, ended, ending.level(), &message);
@@ -316,11 +307,9 @@ impl Lines {
         line.integer("http.response.body.bytes", record.response_bytes);
         line.str("url.path", &record.route);
         line.str("network.protocol", "http");
-        sample(&mut line, record.reason, record.line_ratio);
-        if let Some(client) = record.client {
-            line.address("client.address", client.ip());
-            line.integer("client.port", client.port());
-        }
+        sample(&mut line, record.keep.reason, record.keep.line_ratio);
+        line.address("client.address", client.ip());
+        line.integer("client.port", client.port());
         if failed {
             line.str("error.type", itoa::Buffer::new().format(record.status));
         }

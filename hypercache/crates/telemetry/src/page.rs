@@ -1,12 +1,10 @@
 //! The metrics page: all series at one moment. They come from the exporter, the hot-path meters, the collected metrics
 //! and the process, and are written as text or converted to OTLP.
 
-mod collected;
 mod exporter;
 mod meters;
 mod text;
 
-pub use collected::Collector;
 use hypercache_system::allocator;
 use hypercache_system::background::Yielder;
 pub use text::Format;
@@ -111,14 +109,24 @@ impl Page {
         }
     }
 
-    /// Adds one metric with all its series.
-    fn metric<'v, const N: usize>(
+    /// Adds one metric with all its series: label values and a sample each.
+    pub fn metric<'v, const N: usize>(
         &mut self,
         info: MetricInfo,
         series: impl IntoIterator<Item = ([&'v str; N], f64)>,
     ) {
         self.family(info);
         series.into_iter().for_each(|(labels, value)| self.add(&labels, Value::Number(value)));
+    }
+
+    /// Adds one histogram with all its series.
+    pub fn histogram<'v, const N: usize>(
+        &mut self,
+        info: MetricInfo,
+        series: impl IntoIterator<Item = ([&'v str; N], &'v Histogram)>,
+    ) {
+        self.family(info);
+        series.into_iter().for_each(|(labels, it)| self.add(&labels, Value::Histogram(it.clone())));
     }
 
     /// Begins a metric.

@@ -1,7 +1,7 @@
 //! Measures this process through the operating system and the allocator.
 
 use hypercache_system::allocator;
-pub use hypercache_system::os::{CpuTime, ProcessStats, footprint_bytes, resident_bytes};
+pub use hypercache_system::os::{CpuTime, ProcessStats, footprint_bytes, process_stats, resident_bytes};
 
 /// The process's memory use, for comparison with its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ mod tests {
 
     #[test]
     fn both_measurements_agree() {
-        let resident_bytes = ProcessStats::read().resident_bytes.unwrap();
+        let resident_bytes = process_stats().resident_bytes.unwrap();
         assert!(resident_bytes > 1 << 20);
         assert!(memory().unwrap().resident_bytes.abs_diff(resident_bytes) < 64 << 20);
     }

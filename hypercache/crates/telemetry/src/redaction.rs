@@ -20,8 +20,8 @@ const UNKNOWN_PATH: &str = "/{path}";
 /// The characters that are percent-encoded in a key's prefix.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Redacts keys as configured.
-pub(super) struct Redaction {
+/// Redacts keys as configured. The label of a key, a pattern or a queue is `None` if these get no series.
+pub struct Redaction {
     mode: KeyRedaction,
     /// The SipHash key. It is random, so that a reader of the logs cannot test guessed keys against a hash.
     secret: [AtomicU64; 2],
@@ -62,12 +62,12 @@ impl Redaction {
     }
 
     /// Replaces the secret. A concurrent hash may mix halves of the old and the new secret, which is just as secret.
-    pub(super) fn set_secret(&self, secret: [u64; 2]) {
+    pub fn set_secret(&self, secret: [u64; 2]) {
         self.secret.iter().zip(secret).for_each(|(half, new)| half.store(new, Relaxed));
     }
 
     /// Redacts a key pattern. One that stands for a single key, or may be private, is treated as a key.
-    pub(super) fn pattern(&self, pattern: &str) -> Option<String> {
+    pub fn pattern(&self, pattern: &str) -> Option<String> {
         match self.mode {
             KeyRedaction::Off => None,
             KeyRedaction::Plain => Some(pattern.to_owned()),
@@ -80,7 +80,7 @@ impl Redaction {
 
     /// Redacts the key of a queue. `name` is the key with `*` for its identifiers. Different queues get different
     /// labels, so a name that is not the whole key gets a hash.
-    pub(super) fn queue(&self, key: &[u8], name: &str) -> Option<String> {
+    pub fn queue(&self, key: &[u8], name: &str) -> Option<String> {
         let is_readable = matches!(self.mode, KeyRedaction::Hashed | KeyRedaction::Prefix)
             && name.contains(char::is_alphabetic)
             && !words::may_be_private(name);
@@ -91,13 +91,14 @@ impl Redaction {
         }
     }
 
-    /// A coarse pattern of a key, which has only words from a fixed list.
-    pub(super) fn outline(&self, key: &[u8]) -> Option<String> {
+    /// A coarse pattern of a key, such as `orders:*`. It has only words from a fixed list, so it is safe to show
+    /// beside the key's hash.
+    pub fn outline(&self, key: &[u8]) -> Option<String> {
         (self.mode != KeyRedaction::Off).then(|| words::outline(key))?
     }
 
     /// Redacts a key for a label. Different keys get different labels, so prefix mode adds a hash.
-    pub(super) fn label(&self, key: &[u8]) -> Option<String> {
+    pub fn label(&self, key: &[u8]) -> Option<String> {
         let hash = format!("{:016x}", self.hash(key));
         match (self.mode, self.key(Some(key))) {
             (KeyRedaction::Off, _) => None,
@@ -134,7 +135,7 @@ impl Redaction {
     }
 
     /// Redacts a key. In prefix mode, a key without a `:` is hidden completely.
-    pub(super) fn key(&self, key: Option<&[u8]>) -> ShownKey {
+    pub fn key(&self, key: Option<&[u8]>) -> ShownKey {
         let Some(key) = key else { return ShownKey::Nothing };
         match self.mode {
             KeyRedaction::Off => ShownKey::Nothing,

@@ -73,12 +73,8 @@ pub(super) fn root_state(ratio: f64) -> TraceState {
     TraceState::from_key_value([("ot", value.as_str())]).unwrap_or_default()
 }
 
-pub(super) fn scope(version: &'static str) -> InstrumentationScope {
-    InstrumentationScope::builder("hypercache").with_version(version).build()
-}
-
 pub(super) struct SpanBuilder {
-    scope: InstrumentationScope,
+    pub(super) scope: InstrumentationScope,
 }
 
 /// The fields that all spans have.
@@ -93,10 +89,6 @@ pub(super) struct Shape<'a> {
 }
 
 impl SpanBuilder {
-    pub(super) fn new(version: &'static str) -> Self {
-        Self { scope: scope(version) }
-    }
-
     /// The span of a command, below `parent` if it has one.
     pub(super) fn command(
         &self,
@@ -137,8 +129,8 @@ impl SpanBuilder {
         let shape = Shape {
             ids,
             parent: record.parent.as_ref(),
-            reason: record.reason,
-            ratio: record.span_ratio.unwrap_or(1.0),
+            reason: record.keep.reason,
+            ratio: record.keep.span_ratio.unwrap_or(1.0),
             started: record.started,
             ended: record.started + record.took,
             error: (record.status >= 500).then(String::new),
@@ -159,10 +151,8 @@ impl SpanBuilder {
         if record.status >= 500 {
             span.attributes.push(KeyValue::new("error.type", record.status.to_string()));
         }
-        if let Some(client) = record.client {
-            span.attributes.push(KeyValue::new("client.address", client.ip().to_string()));
-            span.attributes.push(KeyValue::new("client.port", i64::from(client.port())));
-        }
+        span.attributes.push(KeyValue::new("client.address", record.client.ip().to_string()));
+        span.attributes.push(KeyValue::new("client.port", i64::from(record.client.port())));
         span
     }
 

@@ -15,8 +15,6 @@ use crate::events::telemetry::LogSuppressed;
 use crate::exemplars::Exemplar;
 use crate::http::HttpRecord;
 use crate::limiter::Limiter;
-use crate::line_buffers::LineBuffers;
-use crate::sampler::Sampler;
 use crate::spans::{Ids, Pipeline};
 use crate::{Inner, redaction};
 
@@ -30,8 +28,6 @@ const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 pub(super) struct Worker {
     pub(super) shared: Arc<Inner>,
     pub(super) receiver: Receiver<Record>,
-    pub(super) sampler: Arc<Sampler>,
-    pub(super) lines: Arc<LineBuffers>,
     pub(super) limiter: Arc<Limiter>,
     pub(super) stop: Arc<AtomicBool>,
     pub(super) tally: Tally,
@@ -67,7 +63,8 @@ impl Worker {
             if now.duration_since(adjusted) >= ADJUST_EVERY {
                 let Tally { commands, spans } = std::mem::take(&mut self.tally);
                 let spans_per_sample = (commands > 0).then(|| spans as f64 / commands as f64);
-                let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64(), spans_per_sample);
+                let share =
+                    self.shared.sampler.adjust(now.duration_since(adjusted).as_secs_f64(), spans_per_sample);
                 self.shared.own.sampling_ratio.set(share);
                 adjusted = now;
                 self.log_suppressed(now, false);
@@ -104,7 +101,7 @@ impl Worker {
             }
             yielder.step();
         }
-        self.lines.flush_all();
+        self.shared.lines.flush_all();
         records
     }
 
@@ -159,18 +156,18 @@ impl Worker {
         }
         if record.keep.line_ratio.is_some() {
             yielder.step();
-            self.lines.write(|lines| lines.command(record, &self.shared.meters, ids));
+            self.shared.lines.write(|lines| lines.command(record, &self.shared.meters, ids));
         }
         ids
     }
 
     fn http(&mut self, record: &HttpRecord) {
-        let spanned = record.span_ratio.is_some() && self.shared.spans.is_some();
+        let spanned = record.keep.span_ratio.is_some() && self.shared.spans.is_some();
         if let (true, Some(spans)) = (spanned, &self.shared.spans) {
-            spans.push(self.shared.builder.http(record), record.reason);
+            spans.push(self.shared.builder.http(record), record.keep.reason);
         }
-        if record.line_ratio.is_some() {
-            self.lines.write(|lines| lines.http(record, spanned));
+        if record.keep.line_ratio.is_some() {
+            self.shared.lines.write(|lines| lines.http(record, spanned));
         }
     }
 

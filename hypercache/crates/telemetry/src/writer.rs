@@ -1,8 +1,10 @@
 //! Writes log lines out through bounded queues. Each destination has its own thread, so a blocked pipe or a full disk
 //! delays neither the caller nor the other destinations.
 
+use std::fs::File;
 use std::io;
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,15 +12,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use hypercache_config::{Log, LogFormat};
 use hypercache_system::{allocator, background};
 
 use crate::emitter::Emitter;
 use crate::events::telemetry::{TelemetryDegraded, TelemetryRecovered};
 use crate::export::ExportQueue;
-use crate::files::{Limits, StreamFile, Written};
+use crate::files::{StreamFile, Written};
 use crate::line::{LineContext, Stream};
 use crate::own::{Loss, OwnMeters, Sink};
-use crate::text::TextFormat;
+use crate::text::{TextFormat, is_for_people};
 
 /// The capacity of each queue in chunks.
 const CHUNKS_MAX: usize = 8192;
@@ -36,7 +39,7 @@ struct Chunk {
 
 enum Message {
     Chunk(Chunk),
-    /// Acknowledged when all earlier messages are written.
+    /// The thread drops the sender when it has written the chunks before it.
     Flush(Sender<()>),
 }
 
@@ -53,41 +56,32 @@ pub(super) struct LogWriter {
     own: Arc<OwnMeters>,
 }
 
-/// The configured destinations.
-pub(super) struct Outputs {
-    /// The directory and limits of the log files, if enabled.
-    pub(super) files: Option<Limits>,
-    /// Standard output or its replacement, if enabled.
-    pub(super) console: Option<Box<dyn Write + Send>>,
-    /// Converts the console's lines, unless they are JSON.
-    pub(super) text: Option<TextFormat>,
-    /// The OTLP log queue, if logs are exported.
-    pub(super) otlp: Option<Arc<ExportQueue>>,
-}
-
 impl LogWriter {
-    /// Starts the threads.
+    /// Starts the threads. `console` replaces standard output.
     pub(super) fn start(
-        outputs: Outputs,
+        log: &Log,
+        console: Option<Box<dyn Write + Send>>,
+        otlp: Option<Arc<ExportQueue>>,
         context: &Arc<LineContext>,
         own: &Arc<OwnMeters>,
         emitter: &Arc<Emitter>,
     ) -> io::Result<Arc<Self>> {
         let mut queues = Vec::new();
-        if let Some(limits) = outputs.files {
-            let files = Stream::ALL.map(|stream| StreamFile::new(stream, limits.clone(), context.clone()));
+        if log.files {
+            let files = Stream::ALL.map(|stream| StreamFile::new(stream, log.clone(), context.clone()));
             queues.push(spawn("hc-log-files", Sink::File, files, own, emitter)?);
         }
-        if let Some(out) = outputs.console {
-            queues.push(spawn(
-                "hc-log-stdout",
-                Sink::Stdout,
-                ConsoleOutput { out, text: outputs.text },
-                own,
-                emitter,
-            )?);
+        if log.stdout {
+            let out = match console {
+                Some(out) => out,
+                // Write to the descriptor directly, because `Stdout` has a process-wide lock.
+                None => Box::new(File::from(io::stdout().as_fd().try_clone_to_owned()?)),
+            };
+            let on_terminal = is_for_people(log);
+            let text = (on_terminal || log.format == LogFormat::Text).then(|| TextFormat::new(on_terminal));
+            queues.push(spawn("hc-log-stdout", Sink::Stdout, ConsoleOutput { out, text }, own, emitter)?);
         }
-        if let Some(queue) = outputs.otlp {
+        if let Some(queue) = otlp {
             queues.insert(0, spawn("hc-log-otlp", Sink::Otlp, queue, own, emitter)?);
         }
         Ok(Arc::new(Self { queues, own: own.clone() }))
@@ -115,16 +109,14 @@ impl LogWriter {
         self.queues.iter().map(|queue| queue.waiting.load(Relaxed)).max().unwrap_or(0)
     }
 
-    /// Waits until all queued lines are written. Returns false at the deadline.
-    pub(super) fn flush(&self, until: Instant) -> bool {
-        let (done, all_done) = crossbeam_channel::bounded(self.queues.len());
-        let asked = self
-            .queues
-            .iter()
-            .filter(|queue| queue.sender.send(Message::Flush(done.clone())).is_ok())
-            .count();
-        let answered = (0..asked).take_while(|_| all_done.recv_deadline(until).is_ok()).count();
-        answered == self.queues.len()
+    /// Waits until all queued lines are written, or until the deadline.
+    pub(super) fn flush(&self, until: Instant) {
+        let (done, all_done) = crossbeam_channel::bounded(0);
+        for queue in &self.queues {
+            queue.sender.send(Message::Flush(done.clone())).ok();
+        }
+        drop(done);
+        all_done.recv_deadline(until).ok();
     }
 }
 
@@ -222,10 +214,7 @@ impl Thread {
         loop {
             match background::receive(receiver, CHECK_EVERY) {
                 Ok(Message::Chunk(chunk)) => self.write(&chunk, output),
-                Ok(Message::Flush(done)) => {
-                    // The caller may have stopped waiting.
-                    done.try_send(()).ok();
-                }
+                Ok(Message::Flush(done)) => drop(done),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }

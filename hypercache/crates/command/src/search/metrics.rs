@@ -7,7 +7,7 @@ use hypercache_search::{Request, Stats};
 use hypercache_store::Registry;
 use hypercache_store::leadership::Leadership;
 use hypercache_telemetry::catalogue::search;
-use hypercache_telemetry::{Collector, Histogram, Telemetry};
+use hypercache_telemetry::{Histogram, Page, Telemetry};
 
 use crate::search::catalog;
 
@@ -86,7 +86,7 @@ fn read(registry: &Registry) -> Vec<Series> {
     series
 }
 
-fn write(series: &[Series], page: &mut Collector<'_>) {
+fn write(series: &[Series], page: &mut Page) {
     let labelled = || series.iter().map(|it| (it.labels.each_ref().map(String::as_str), it));
     page.histogram(
         search::DURATION.info(),

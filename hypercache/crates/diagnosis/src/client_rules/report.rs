@@ -5,7 +5,7 @@ use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_report_text::client_rules as report;
 use hypercache_store::clock::unix_millis;
-use hypercache_telemetry::Collector;
+use hypercache_telemetry::Page;
 use hypercache_telemetry::catalogue::costs;
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +92,7 @@ pub(crate) fn row(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> 
     }
 }
 
-pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
+pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Page) {
     let (rules, now) = (diagnosis.sources.clients.rules().active(), unix_millis());
     let labelled = || {
         rules.iter().map(|active| {

@@ -89,7 +89,7 @@ const PRIVATE: &[(&str, &str)] = &[
 fn patterns_are_readable_by_default() {
     let (telemetry, _guard) = telemetry(KeyRedaction::Hashed);
     let label =
-        |key: &str| pattern(telemetry.commands(), &without_identifiers(key.as_bytes()), false).unwrap();
+        |key: &str| pattern(telemetry.redaction(), &without_identifiers(key.as_bytes()), false).unwrap();
     let wrong = READABLE.iter().filter(|(key, expected)| label(key) != *expected);
     let wrong = Vec::from_iter(wrong.map(|(key, _)| (without_identifiers(key.as_bytes()), label(key))));
     assert_eq!(wrong, []);
@@ -99,12 +99,12 @@ fn patterns_are_readable_by_default() {
 fn no_name_address_or_token_appears_in_a_pattern_a_queue_or_an_outline() {
     for mode in [KeyRedaction::Hashed, KeyRedaction::Off] {
         let (telemetry, _guard) = telemetry(mode);
-        let redaction = telemetry.commands();
+        let redaction = telemetry.redaction();
         let shown = PRIVATE.iter().flat_map(|(key, secret)| {
             let text = without_identifiers(key.as_bytes());
             // A queue's name is shown without a `*`, so only keys that are named like a queue are tried as one.
             let as_queue = key.starts_with("queue:").then(|| queue(redaction, key.as_bytes())).flatten();
-            let all = [pattern(redaction, &text, false), as_queue, redaction.key_outline(key.as_bytes())];
+            let all = [pattern(redaction, &text, false), as_queue, redaction.outline(key.as_bytes())];
             all.into_iter().flatten().filter(move |it| it.contains(secret) || mode == KeyRedaction::Off)
         });
         assert_eq!(Vec::from_iter(shown), [""; 0]);
@@ -114,7 +114,7 @@ fn no_name_address_or_token_appears_in_a_pattern_a_queue_or_an_outline() {
 #[test]
 fn a_queue_keeps_its_name_and_gets_a_hash_for_its_identifiers() {
     let (telemetry, _guard) = telemetry(KeyRedaction::Hashed);
-    let label = |key: &str| queue(telemetry.commands(), key.as_bytes()).unwrap();
+    let label = |key: &str| queue(telemetry.redaction(), key.as_bytes()).unwrap();
     for name in
         ["queue:emails", "bull:mail:wait", "celery", "rq:queue:default", "queues:default", "orders.created"]
     {
@@ -141,6 +141,6 @@ fn an_outline_says_what_kind_of_key_it_is() {
         ("leaderboard", None),
         ("", None),
     ] {
-        assert_eq!(telemetry.commands().key_outline(key.as_bytes()).as_deref(), expected, "{key}");
+        assert_eq!(telemetry.redaction().outline(key.as_bytes()).as_deref(), expected, "{key}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hypercache_telemetry::Collector;
+use hypercache_telemetry::Page;
 use hypercache_telemetry::catalogue::costs;
 
 use crate::queues::watch::Watch;
@@ -46,8 +46,8 @@ impl Summary {
     }
 }
 
-pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Collector<'_>) {
-    let (summary, redaction) = (diagnosis.queue_summary(), diagnosis.sources.telemetry.commands());
+pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Page) {
+    let (summary, redaction) = (diagnosis.queue_summary(), diagnosis.sources.telemetry.redaction());
     let rows = summary.series.iter();
     let rows: Vec<_> = rows
         .filter_map(|(store, key, values)| Some((store, labels::queue(redaction, key)?, values)))

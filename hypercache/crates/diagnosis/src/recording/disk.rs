@@ -148,7 +148,7 @@ impl Diagnoser {
             ..Incident::new(NODE_CRASHED, Subject::new(Class::Public, None, node), node, last)
         };
         let signal =
-            Signal::of(&incident, &Wording { redaction: self.sources.telemetry.commands(), patterns: &[] });
+            Signal::of(&incident, &Wording { redaction: self.sources.telemetry.redaction(), patterns: &[] });
         self.report(&incident, &signal, Duration::ZERO);
         incident.has_ended = true;
         self.report(&incident, &signal, Duration::ZERO);

@@ -168,7 +168,7 @@ impl Evaluator {
             (transitions, journal.open().map(|(_, incident)| incident.clone()).collect::<Vec<_>>())
         });
         let seen = Seen { evaluation, nodes: &survey.replies, now };
-        let redaction = self.diagnoser.sources.telemetry.commands();
+        let redaction = self.diagnoser.sources.telemetry.redaction();
         let signals =
             recording.active.lock().get_or_insert_default().advance((&open, &transitions), seen, redaction);
         transitions.into_iter().zip(signals).collect()

@@ -91,7 +91,7 @@ fn counters(diagnoser: &Diagnoser) -> Vec<(Measure, u64)> {
         (Measure::Commands, totals.commands),
         (Measure::Errors, totals.failed),
         (Measure::Hits, totals.all.hits),
-        (Measure::Misses, totals.all.misses),
+        (Measure::Misses, totals.all.misses()),
         (Measure::Evictions, diagnoser.sources.registry.evicted_keys()),
         (Measure::Expirations, totals.all.expired_keys.iter().sum::<u64>()),
     ];

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_report_text::findings::Severity;
 use hypercache_telemetry::events::diagnosis::{FindingEnded, FindingStarted};
-use hypercache_telemetry::{CommandTelemetry, Event, catalogue, operation};
+use hypercache_telemetry::{Event, Redaction, catalogue, operation};
 
 use crate::Diagnoser;
 use crate::findings::Evaluation;
@@ -89,7 +89,7 @@ impl Active {
         &mut self,
         (open, transitions): (&[Incident], &[Incident]),
         Seen { evaluation, nodes, now }: Seen<'_>,
-        redaction: &CommandTelemetry,
+        redaction: &Redaction,
     ) -> Vec<Signal> {
         let Evaluation { findings, muted, patterns, .. } = evaluation;
         let (wording, advisor) =

@@ -3,7 +3,7 @@
 use hypercache_client::rules::{Action, Rule};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_security::authenticator::DEFAULT_USER;
-use hypercache_telemetry::CommandTelemetry;
+use hypercache_telemetry::Redaction;
 
 use crate::history::entry::{Class, HIDDEN, Headline, Incident, Subject, clip};
 use crate::kind::Kind;
@@ -48,7 +48,7 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Wording<'a> {
-    pub redaction: &'a CommandTelemetry,
+    pub redaction: &'a Redaction,
     pub patterns: &'a [Pattern],
 }
 
@@ -125,7 +125,7 @@ impl Wording<'_> {
             _ if subject.is_hidden() => None,
             Class::Pattern => labels::pattern(self.redaction, text, is_queue),
             Class::Key if is_queue => labels::queue(self.redaction, text.as_bytes()),
-            Class::Key | Class::Inexact => self.redaction.key_label(text.as_bytes()),
+            Class::Key | Class::Inexact => self.redaction.label(text.as_bytes()),
         }
     }
 
@@ -138,7 +138,7 @@ impl Wording<'_> {
         let (store, text) = (subject.store.as_deref().unwrap_or_default(), subject.text.as_bytes());
         let known = listed(&Culprit::Key(store.to_owned(), text.into()), self.patterns).map(|it| &it.text);
         let readable = known.filter(|it| labels::pattern(self.redaction, it, false).as_ref() == Some(it));
-        match readable.cloned().or_else(|| self.redaction.key_outline(text)) {
+        match readable.cloned().or_else(|| self.redaction.outline(text)) {
             Some(pattern) => format!("{label} ({pattern})"),
             None => label,
         }

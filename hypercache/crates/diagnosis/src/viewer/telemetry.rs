@@ -54,7 +54,7 @@ impl Viewer {
     /// Removes the series that the user may not see. A user with no access to keys at all is a scraper, for which only
     /// `telemetry.log.keys` limits the labels.
     pub fn filter_metrics(&self, page: &mut Page, telemetry: &Telemetry) {
-        let example = telemetry.commands().shown_key(Some(b"a:b"));
+        let example = telemetry.redaction().key(Some(b"a:b"));
         let is_scraper = || self.user.account.selectors().iter().all(Selector::is_keyless);
         if example == ShownKey::Nothing || self.sees_all_keys() || is_scraper() {
             return;

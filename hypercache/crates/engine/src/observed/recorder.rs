@@ -313,7 +313,7 @@ impl Recorder<'_> {
             Arguments::Excerpt(excerpt) => (excerpt.key.clone(), excerpt.bytes),
         };
         let spanned_key = keep.span_ratio.and_then(|_| args.key(command));
-        let key_outline = spanned_key.and_then(|key| self.telemetry.commands().key_outline(key));
+        let key_outline = spanned_key.and_then(|key| self.telemetry.redaction().outline(key));
         let eviction = EvictionCost {
             keys: effects.evicted,
             bytes: effects.evicted_bytes,
@@ -353,9 +353,7 @@ impl Recorder<'_> {
     }
 
     fn first_key(self, command: &Command, args: Args<'_>) -> ShownKey {
-        self.telemetry
-            .commands()
-            .shown_key(command.spec.keys.positions(args).next().and_then(|at| args.get(at)))
+        self.telemetry.redaction().key(command.spec.keys.positions(args).next().and_then(|at| args.get(at)))
     }
 }
 

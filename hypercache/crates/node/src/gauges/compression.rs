@@ -2,14 +2,14 @@
 
 use hypercache_store::Registry;
 use hypercache_store::compression::Stats;
-use hypercache_telemetry::{Collector, catalogue};
+use hypercache_telemetry::{Page, catalogue};
 
 /// The figures of each store, by name.
 pub(super) fn read(registry: &Registry) -> Vec<(String, Stats)> {
     registry.all().map(|store| (store.name(), store.compression_stats())).collect()
 }
 
-pub(super) fn write(stores: &[(String, Stats)], page: &mut Collector<'_>) {
+pub(super) fn write(stores: &[(String, Stats)], page: &mut Page) {
     let each = || stores.iter().map(|(name, stats)| (name.as_str(), stats));
     let of = |figure: fn(&Stats) -> u64| each().map(move |(store, stats)| ([store], figure(stats) as f64));
     page.metric(catalogue::COMPRESSION_ACTIVE.info(), of(|it| it.is_active.into()));

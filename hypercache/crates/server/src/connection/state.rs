@@ -67,7 +67,7 @@ impl Closing {
     fn log_exceeded_limit(&self) {
         let client = self.registration.client();
         let (name, user) = (client.labels().short_name().map(str::to_owned), client.user());
-        let channel = self.telemetry.commands().shown_key(client.meter.channel().as_deref());
+        let channel = self.telemetry.redaction().key(client.meter.channel().as_deref());
         ClientDisconnected {
             client: client.address,
             client_id: client.id,

@@ -2,7 +2,11 @@ use super::*;
 
 fn stream_file(dir: &Path, max_file_size: u64, max_files: usize) -> StreamFile {
     let context = Arc::new(LineContext::new("hypercache", "1", "n1"));
-    StreamFile::new(Stream::Node, Limits { dir: dir.to_owned(), max_file_size, max_files }, context)
+    StreamFile::new(
+        Stream::Node,
+        Log { dir: dir.to_owned(), max_file_size, max_files, ..Log::default() },
+        context,
+    )
 }
 
 fn read(path: &Path) -> Vec<serde_json::Value> {

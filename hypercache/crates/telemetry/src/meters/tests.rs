@@ -27,7 +27,7 @@ fn sums_join_all_threads_and_outlive_them() {
     threads.into_iter().for_each(|thread| thread.join().unwrap());
     let totals = meters.totals();
     assert_eq!((totals.commands, totals.failed), (4004, 4));
-    assert_eq!((totals.stores[1].hits, totals.stores[1].misses), (12_000, 4000));
+    assert_eq!((totals.stores[1].hits, totals.stores[1].misses()), (12_000, 4000));
     assert_eq!(totals.by_command[0].calls, 4000);
     assert_eq!(totals.by_command[0].execution.sum_ns / 1000, 3000);
     assert_eq!(totals.by_command[0].execution.buckets[latency_bucket(750)], 4000);
@@ -110,7 +110,7 @@ fn a_reused_store_index_starts_at_zero_and_node_totals_persist() {
     meters.lookups(1, 1, 0);
     let totals = meters.totals();
     assert_eq!((totals.series.len(), &*totals.stores[1].name, totals.stores[1].hits), (0, "", 0));
-    assert_eq!((totals.commands, totals.failed, totals.hits(), meters.sums().expired), (2, 1, 4, 2));
+    assert_eq!((totals.commands, totals.failed, totals.all.hits, meters.sums().expired), (2, 1, 4, 2));
     assert_eq!((meters.store_names().len(), &*meters.store_name(1)), (1, "sessions"));
 
     meters.name_store(1, Some("other"));
@@ -119,12 +119,12 @@ fn a_reused_store_index_starts_at_zero_and_node_totals_persist() {
     work();
     let totals = meters.totals();
     let other = &totals.stores[1];
-    assert_eq!((&*other.name, other.hits, other.misses, other.expired_keys), ("other", 6, 2, [0, 4]));
+    assert_eq!((&*other.name, other.hits, other.misses(), other.expired_keys), ("other", 6, 2, [0, 4]));
     let seen: Vec<_> = totals.series.iter().map(|series| (series.failed, series.service.count())).collect();
     assert_eq!(seen, [(false, 2), (true, 2)]);
     assert_eq!((totals.series[0].service.sum_ns, totals.series[0].execution.sum_ns), (3000, 1500));
     assert_eq!(
-        (totals.commands, totals.by_command[0].calls, totals.hits(), totals.all.misses),
+        (totals.commands, totals.by_command[0].calls, totals.all.hits, totals.all.misses()),
         (6, 3, 10, 3)
     );
     let sums = meters.sums();

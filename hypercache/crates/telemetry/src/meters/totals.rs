@@ -90,7 +90,6 @@ pub struct StoreTotals {
     /// Commands, or parts of commands, that ran for other nodes.
     pub peer_commands: u64,
     pub hits: u64,
-    pub misses: u64,
     /// In the order of `MISS_REASONS`.
     pub misses_by_reason: [u64; MISS_REASONS.len()],
     /// Changes to data, as Redis counts them.
@@ -158,16 +157,6 @@ impl Totals {
 
     pub fn bytes_out(&self) -> u64 {
         self.resp.bytes_out + self.http.bytes_out
-    }
-
-    /// The hits of all stores, including dropped ones.
-    pub fn hits(&self) -> u64 {
-        self.all.hits
-    }
-
-    /// The misses of all stores, including dropped ones, in the order of `MISS_REASONS`.
-    pub fn misses_by_reason(&self) -> [u64; MISS_REASONS.len()] {
-        self.all.misses_by_reason
     }
 
     pub(super) fn gather(meters: &Meters, commands: &[String]) -> Self {
@@ -308,9 +297,8 @@ impl StoreTotals {
         counts.chain(&mut self.misses_by_reason).chain(&mut self.expiry_lags)
     }
 
-    /// Misses are derived from their reasons, so the two always agree.
-    fn sum_misses(&mut self) {
-        self.misses = self.misses_by_reason.iter().sum();
+    pub fn misses(&self) -> u64 {
+        self.misses_by_reason.iter().sum()
     }
 
     fn add_cells(&mut self, cells: &StoreCells) {
@@ -318,20 +306,17 @@ impl StoreTotals {
         let expired = [&cells.expired_keys, &cells.expired_fields, &cells.expired_sessions];
         let counts = counts.into_iter().chain(expired.into_iter().flatten());
         accumulate(self.counts(), counts.chain(&cells.misses).chain(&cells.expiry_lags));
-        self.sum_misses();
     }
 
     fn add(&mut self, other: &Self) {
         let mut other = other.clone();
         self.counts().zip(other.counts()).for_each(|(total, more)| *total += *more);
-        self.sum_misses();
     }
 
     fn subtract(&mut self, base: &Self) {
         let mut base = base.clone();
         let pairs = self.counts().zip(base.counts());
         pairs.for_each(|(total, before)| *total = total.saturating_sub(*before));
-        self.sum_misses();
     }
 }
 

@@ -117,7 +117,7 @@ impl Page {
     }
 
     fn stores(&mut self, totals: &Totals) {
-        self.by_store(catalogue::STORE_LOOKUPS.info(), totals, ["hit", "miss"], |it| [it.hits, it.misses]);
+        self.by_store(catalogue::STORE_LOOKUPS.info(), totals, ["hit", "miss"], |it| [it.hits, it.misses()]);
         self.by_store(catalogue::STORE_MISSES.info(), totals, MISS_REASONS, |it| it.misses_by_reason);
         let modes = ExpiryMode::ALL.map(ExpiryMode::label);
         self.by_store(catalogue::EXPIRED_KEYS.info(), totals, modes, |it| it.expired_keys);

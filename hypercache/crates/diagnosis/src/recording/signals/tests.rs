@@ -31,7 +31,7 @@ fn advance(
     active.advance(
         (&open, &[]),
         Seen { evaluation: &evaluation, nodes: &nodes, now: 0 },
-        telemetry.commands(),
+        telemetry.redaction(),
     );
     active.series()
 }
@@ -109,7 +109,7 @@ fn no_kind_of_finding_shows_more_than_the_mode_allows() {
             scene.pattern(PATTERN, 60, &[]);
             let mut active = Active::default();
             let series = advance(&mut active, scene, std::slice::from_ref(&found), &telemetry);
-            let wording = Wording { redaction: telemetry.commands(), patterns: &[] };
+            let wording = Wording { redaction: telemetry.redaction(), patterns: &[] };
             let recorded = wording.of_incident(&sighting(&found, "n1", 0));
             let all = format!("{series:?} {recorded:?}");
             assert_eq!(all.contains("zbigniew"), mode == KeyRedaction::Plain, "{mode:?} {all}");
