@@ -26,7 +26,7 @@ const NOT_LED: &str = "the partition's leader is changing";
 
 /// Identifies the data that a cursor refers to. Each process has its own hash order, so a cursor is useless at another
 /// leader. A new leader or a restart can also bring back keys whose deletion was not persisted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Epoch {
     process: u64,
     generation: u32,
@@ -58,7 +58,7 @@ pub(super) struct Scan {
     pub reclaims: bool,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Page {
     pub epoch: Epoch,
     /// The number of keys in the range.
@@ -124,17 +124,7 @@ impl Query for Scan {
         let room = deadline
             .filter(|_| next.is_none())
             .and_then(|_| Room::if_short(&jobs.node.name, registry, store, self.reclaims));
-        let mut page = Page {
-            epoch,
-            size,
-            scanned: 0,
-            matched: 0,
-            matched_bytes: 0,
-            growth: 0,
-            room,
-            keys: Vec::new(),
-            next,
-        };
+        let mut page = Page { epoch, size, room, next, ..Page::default() };
         let (mut yielder, mut key_bytes) = (Yielder::begin(), 0);
         while let Some(cursor) = page.next
             && page.scanned < SCANNED_MAX

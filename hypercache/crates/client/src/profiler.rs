@@ -28,7 +28,7 @@ use crate::monitors::Monitors;
 use crate::profiler::observers::Observer;
 use crate::profiler::slots::{Metrics, SlotUsage};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Profiler {
     pub log: CommandLog,
     pub hot_keys: HotKeys,
@@ -83,16 +83,7 @@ impl Measured {
 impl Profiler {
     /// `slow` is the slow log's threshold. `Duration::MAX` disables it.
     pub fn new(slow: Duration) -> Self {
-        Self {
-            log: CommandLog::new(slow),
-            hot_keys: HotKeys::default(),
-            costs: Costs::default(),
-            slots: SlotUsage::default(),
-            latency: LatencyMonitor::default(),
-            monitors: Arc::default(),
-            stalls: stalls::Stalls::default(),
-            sweeps: Sweeps::default(),
-        }
+        Self { log: CommandLog::new(slow), ..Self::default() }
     }
 
     /// Sets `cluster-slot-stats-enabled`.

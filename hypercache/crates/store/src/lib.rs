@@ -69,7 +69,7 @@ const EXACT_BELOW: u64 = 64 << 20;
 const BY_INDEX: u64 = u64::MAX;
 
 /// A slot that can hold one store.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Store {
     index: usize,
     /// Incremented when a store is created or dropped here, so it is odd while the slot is in use.
@@ -129,32 +129,11 @@ impl Store {
     fn vacant(index: usize) -> Self {
         Self {
             index,
-            incarnation: AtomicU32::new(0),
-            layout: AtomicU32::new(0),
-            swaps: AtomicU32::new(0),
             rules: ArcSwap::from_pointee(config::Store::named(String::new())),
-            limit_bytes: AtomicU64::new(0),
-            default_ttl_ms: AtomicU64::new(0),
-            eviction: AtomicU8::new(0),
-            has_protection: AtomicBool::new(false),
             group: AtomicU8::new(1),
-            wal_policy: recorder::PackedWalPolicy::default(),
-            disk_id: AtomicU64::new(0),
             shared_as: AtomicU64::new(BY_INDEX),
             serves: AtomicU64::new(resharding::ANY_STORE),
-            is_shadow: AtomicBool::new(false),
-            evictions: Evictions::default(),
-            compression: compression::Compression::default(),
-            keyspace: OnceLock::new(),
-            traffic: Traffic::default(),
-            prefixes: Prefixes::default(),
-            stampedes: Stampedes::default(),
-            conflicts: Conflicts::default(),
-            queues: Tracker::default(),
-            locks: Tracker::default(),
-            indexes: ArcSwap::default(),
-            unclaimed_index_changes: parking_lot::Mutex::default(),
-            index_state: OnceLock::new(),
+            ..Self::default()
         }
     }
 

@@ -53,15 +53,9 @@ pub struct Pressure {
 
 impl Default for Pressure {
     fn default() -> Self {
-        Self::new(ProcessLimit { bytes: 0, source: LimitSource::None })
-    }
-}
-
-impl Pressure {
-    pub fn new(limit: ProcessLimit) -> Self {
         Self {
-            limit_bytes: AtomicU64::new(limit.bytes),
-            limit_source: AtomicU8::new(limit.source as u8),
+            limit_bytes: AtomicU64::new(0),
+            limit_source: AtomicU8::new(LimitSource::None as u8),
             level: AtomicU8::new(0),
             resident_bytes: AtomicU64::new(0),
             allocated_bytes: AtomicU64::new(0),
@@ -74,7 +68,9 @@ impl Pressure {
             spent_ms: Default::default(),
         }
     }
+}
 
+impl Pressure {
     #[inline]
     pub fn limit(&self) -> ProcessLimit {
         let source = LimitSource::ALL.get(usize::from(self.limit_source.load(Relaxed))).copied();
@@ -240,7 +236,9 @@ mod tests {
     const MB: u64 = 1 << 20;
 
     fn pressure() -> Pressure {
-        Pressure::new(ProcessLimit { bytes: 100 * MB, source: LimitSource::Configured })
+        let pressure = Pressure::default();
+        pressure.set_limit(ProcessLimit { bytes: 100 * MB, source: LimitSource::Configured });
+        pressure
     }
 
     fn note(pressure: &Pressure, resident: u64, allocated: u64, data: u64, level: Level) {

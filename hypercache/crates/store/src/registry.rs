@@ -33,8 +33,8 @@ use crate::{Pressure, ScriptGate, Selected, Store, defragmentation, eviction, pr
 // The slot bitmaps are `u64`.
 const _: () = assert!(STORES_MAX <= u64::BITS as usize);
 
-/// A node's store slots.
-#[derive(Debug)]
+/// A node's store slots. Create it with `new` or `in_partitions`: the default has no slots and no secret seed.
+#[derive(Debug, Default)]
 pub struct Registry {
     pub(super) slots: Box<[Store]>,
     /// One bit for each slot that has a store.
@@ -120,44 +120,15 @@ impl Registry {
         let interval = u64::try_from(cache.expiry_interval.as_millis()).unwrap_or(u64::MAX);
         let registry = Self {
             slots: (0..STORES_MAX).map(Store::vacant).collect(),
-            live: AtomicU64::new(0),
-            epoch: AtomicU64::new(0),
-            changing: Mutex::new(()),
-            editing_indexes: Mutex::new(()),
-            renumbering: Mutex::new(()),
-            restricted: AtomicU64::new(0),
             databases: cache.databases,
             shards: cache.shards.max(partitions),
             sampled: cache.miss_ratio_curves,
-            diagnostics_halvings: AtomicU32::new(0),
             seed,
             partition_bits: partitions.trailing_zeros(),
             wal_partition_bits: partitions.trailing_zeros(),
             limit_bytes: cache.max_memory.into(),
-            held: Arc::default(),
-            limits: ArcSwap::default(),
-            interests: Interests::default(),
             sweep_interval_ms: interval.max(1).into(),
-            settings: Live::default(),
-            script_gate: ScriptGate::default(),
-            pressure: Pressure::default(),
-            reclaim: Reclaim::default(),
-            defragmentation: defragmentation::Totals::default(),
-            capacity: Capacity::default(),
-            eviction: eviction::Settings::default(),
-            is_compression_forced: AtomicBool::new(false),
-            is_as_loaded: AtomicBool::new(false),
-            written: Default::default(),
-            recorder: OnceLock::new(),
-            streams: OnceLock::new(),
-            followed: AtomicU64::new(0),
-            following: Following::default(),
-            feed: Feed::default(),
-            captures: Captures::default(),
-            is_recovering: AtomicBool::default(),
-            prefix_settings: prefixes::Settings::default(),
-            #[cfg(debug_assertions)]
-            pause_points: Default::default(),
+            ..Self::default()
         };
         for (slot, rules) in registry.slots.iter().zip(stores) {
             registry.fill(slot, rules.clone(), &mut []);
@@ -180,9 +151,9 @@ impl Registry {
 
     /// Sets the process's memory limit, which determines memory pressure and the budget for diagnostics.
     pub fn with_process_limit(self, limit: config::ProcessLimit) -> Self {
-        let registry = Self { pressure: Pressure::new(limit), ..self };
-        registry.share_diagnostics();
-        registry
+        self.pressure.set_limit(limit);
+        self.share_diagnostics();
+        self
     }
 
     /// For a node whose WAL may come from a cluster with this many partitions, a power of two.

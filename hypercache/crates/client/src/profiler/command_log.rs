@@ -58,7 +58,7 @@ pub struct LogEntry {
     pub trace_id: Option<u128>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CommandLog {
     slow: Log,
     large_request: Log,
@@ -169,7 +169,7 @@ impl CommandLog {
 }
 
 /// A bounded log.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Log {
     threshold: AtomicU64,
     entries_max: AtomicUsize,

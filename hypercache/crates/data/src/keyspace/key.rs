@@ -6,7 +6,7 @@ use crate::keyspace::slot::{hash_tag, partition_of, slot_of};
 
 /// The secret hash seed (XXH3, <https://xxhash.com>). It is generated once per node so that clients cannot
 /// choose colliding keys. All stores of a node share it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct HashSeed(pub u64);
 
 impl HashSeed {

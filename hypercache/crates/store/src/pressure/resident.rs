@@ -87,7 +87,8 @@ mod tests {
     /// Simulates 100 seconds of writes to an evicting store, given the resident size for a reading's number and the
     /// data size. Returns the final data size, and the last reading after which writes were refused.
     fn simulate(mut data: u64, waited_ms: u64, resident: impl Fn(u64, u64) -> u64) -> (u64, Option<u64>) {
-        let pressure = Pressure::new(ProcessLimit { bytes: LIMIT, source: LimitSource::Configured });
+        let pressure = Pressure::default();
+        pressure.set_limit(ProcessLimit { bytes: LIMIT, source: LimitSource::Configured });
         let (mut ladder, mut target) = (Ladder::new(LIMIT, Duration::ZERO), ResidentTarget::new(LIMIT));
         let mut refused = None;
         for tick in 0..1000 {
