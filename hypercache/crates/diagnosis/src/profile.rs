@@ -3,8 +3,7 @@
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::view::TYPE_NAMES;
 use hypercache_store::names::CLIENTS;
-use hypercache_store::prefixes;
-use hypercache_store::prefixes::{Onsets, Row, WriteCounts};
+use hypercache_store::prefixes::{Episode, Onsets, Row, Shift, Wave, WriteCounts};
 use serde::{Deserialize, Serialize};
 
 /// Mirrors `prefixes::Behavior`, which documents the fields.
@@ -38,29 +37,6 @@ pub(super) struct Profile {
     writes: WriteCounts,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Episode {
-    pub first: UnixMillis,
-    pub last: UnixMillis,
-    pub events: f64,
-    pub keys_before: f64,
-}
-
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Wave {
-    pub start: UnixMillis,
-    pub keys: f64,
-    pub peak: f64,
-}
-
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Shift {
-    pub since: UnixMillis,
-    pub before: f64,
-    pub now: f64,
-    pub mean: f64,
-}
-
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Writer {
     pub name: Option<String>,
@@ -78,36 +54,6 @@ pub(super) enum Writes {
 
 /// At most this many writers are shown.
 const WRITERS_MAX: usize = 3;
-/// The episodes of two nodes are merged if they are at most this far apart.
-const EPISODE_GAP_MS: u64 = 300_000;
-
-impl Episode {
-    pub(super) fn seconds(self) -> f64 {
-        self.last.saturating_sub(self.first) as f64 / 1e3
-    }
-
-    fn join(self, other: Self) -> Self {
-        let (older, newer) = if self.last <= other.last { (self, other) } else { (other, self) };
-        if older.last + EPISODE_GAP_MS < newer.first {
-            return newer;
-        }
-        let (events, keys_before) = (older.events + newer.events, older.keys_before + newer.keys_before);
-        Self { first: older.first.min(newer.first), last: newer.last, events, keys_before }
-    }
-}
-
-impl Wave {
-    fn join(self, other: Self) -> Self {
-        if self.start.abs_diff(other.start) > 10_000 {
-            return if self.keys >= other.keys { self } else { other };
-        }
-        Self {
-            start: self.start.min(other.start),
-            keys: self.keys + other.keys,
-            peak: self.peak + other.peak,
-        }
-    }
-}
 
 fn join<T: Copy>(known: &mut Option<T>, more: Option<T>, both: impl FnOnce(T, T) -> T) {
     *known = known.zip(more).map(|(known, more)| both(known, more)).or(*known).or(more);
@@ -116,17 +62,7 @@ fn join<T: Copy>(known: &mut Option<T>, more: Option<T>, both: impl FnOnce(T, T)
 impl Profile {
     pub(super) fn of(row: &Row, now: UnixMillis) -> Self {
         let behavior = &row.behavior;
-        let episode = |it: Option<prefixes::Episode>| {
-            it.map(|it| Episode {
-                first: it.first,
-                last: it.last,
-                events: it.events,
-                keys_before: it.keys_before,
-            })
-        };
-        let [hit_ratio_shift, traffic_shift, size_shift, ttl_shift] = behavior
-            .shifts()
-            .map(|it| it.map(|it| Shift { since: it.since, before: it.before, now: it.now, mean: it.mean }));
+        let [hit_ratio_shift, traffic_shift, size_shift, ttl_shift] = behavior.shifts();
         let writers = behavior.writers.top.iter().map(|(writer, counts)| Writer {
             name: CLIENTS.name(writer.name).map(|name| name.to_string()),
             host: writer.host.to_canonical().to_string(),
@@ -134,19 +70,17 @@ impl Profile {
         });
         Self {
             now,
-            pinned_role: None,
-            flushed: None,
             types: behavior.types,
             is_refilled: behavior.is_refilled,
             is_disposable: behavior.is_disposable,
             best_hit_ratio: behavior.best_hit_ratio,
             early: behavior.early,
-            reading: episode(behavior.reading),
-            writing: episode(behavior.writing),
-            evicting: episode(behavior.evicting),
-            odd_ttls: episode(behavior.odd_ttls),
+            reading: behavior.reading,
+            writing: behavior.writing,
+            evicting: behavior.evicting,
+            odd_ttls: behavior.odd_ttls,
             all_expiring: behavior.all_expiring,
-            wave: behavior.wave.map(|it| Wave { start: it.start, keys: it.keys, peak: it.peak }),
+            wave: behavior.wave,
             is_renewed: behavior.is_renewed,
             hit_ratio_shift,
             traffic_shift,
@@ -156,6 +90,7 @@ impl Profile {
             elements: row.elements,
             writers: writers.collect(),
             writes: behavior.writers.total.map(|count| count.max(0.0)),
+            ..Self::default()
         }
     }
 

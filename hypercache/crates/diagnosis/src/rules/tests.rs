@@ -4,13 +4,12 @@ use hypercache_client::usage::Measure;
 use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::Missing;
 use hypercache_report_text::queues::Group;
-use hypercache_store::prefixes::{Figure, Trend};
+use hypercache_store::prefixes::{Episode, Figure, Trend};
 
 use super::*;
 use crate::compression::Compression;
 use crate::evidence::{Conflict, Replica};
 use crate::prefixes::Pattern;
-use crate::profile::Episode;
 use crate::queues::Problem;
 
 pub(super) fn findings(survey: &Survey<Evidence>) -> Vec<Finding> {

@@ -4,6 +4,7 @@
 //! stays as it is, and the first pending period dates the shift.
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use serde::{Deserialize, Serialize};
 
 /// The time constant of the baseline, in seconds.
 const USUAL_SECONDS: f64 = 300.0;
@@ -43,7 +44,7 @@ impl Tally {
 }
 
 /// A lasting change of a ratio.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Shift {
     pub since: UnixMillis,
     pub before: f64,

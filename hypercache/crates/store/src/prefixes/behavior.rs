@@ -1,6 +1,7 @@
 //! What a pattern's totals do not show: whether misses are refilled, when things began, and what has changed.
 
 use hypercache_data::keyspace::entry::UnixMillis;
+use serde::{Deserialize, Serialize};
 
 use crate::prefixes::baseline::{Baseline, PRESENT_SECONDS, Shift, Tally};
 use crate::prefixes::writers::Writers;
@@ -15,6 +16,8 @@ const PROBE_BYTES_MAX: usize = 512;
 /// Misses count as refilled if at least this many recently watched keys, and at least half of them, were written.
 const REFILLS_MIN: f64 = 4.0;
 const PROBE_FADING: f64 = 0.95;
+/// The episodes of two nodes are merged if they are at most this far apart.
+const EPISODE_GAP_MS: u64 = 300_000;
 /// The pause that ends an episode of reads or of writes.
 const TRAFFIC_PAUSE_MS: u64 = 15_000;
 /// The pause that ends an episode of evictions.
@@ -26,7 +29,7 @@ const WAVE_MS: u64 = 70_000;
 const WAVE_KEYS_MIN: f64 = 50.0;
 
 /// The last run of events without a long pause.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Episode {
     pub first: UnixMillis,
     pub last: UnixMillis,
@@ -36,12 +39,42 @@ pub struct Episode {
 }
 
 /// The ten seconds in which the most keys of a pattern expire.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Wave {
     pub start: UnixMillis,
     pub keys: f64,
     /// The most keys in two of these seconds.
     pub peak: f64,
+}
+
+impl Episode {
+    pub fn seconds(self) -> f64 {
+        self.last.saturating_sub(self.first) as f64 / 1e3
+    }
+
+    /// Combines the observations of two nodes.
+    pub fn join(self, other: Self) -> Self {
+        let (older, newer) = if self.last <= other.last { (self, other) } else { (other, self) };
+        if older.last + EPISODE_GAP_MS < newer.first {
+            return newer;
+        }
+        let (events, keys_before) = (older.events + newer.events, older.keys_before + newer.keys_before);
+        Self { first: older.first.min(newer.first), last: newer.last, events, keys_before }
+    }
+}
+
+impl Wave {
+    /// Combines the observations of two nodes.
+    pub fn join(self, other: Self) -> Self {
+        if self.start.abs_diff(other.start) > 10_000 {
+            return if self.keys >= other.keys { self } else { other };
+        }
+        Self {
+            start: self.start.min(other.start),
+            keys: self.keys + other.keys,
+            peak: self.peak + other.peak,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]

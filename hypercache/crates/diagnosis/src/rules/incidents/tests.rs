@@ -3,7 +3,7 @@
 use hypercache_cluster::survey::{Absence, Missing, Survey};
 use hypercache_report_text::queues::Queue;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Trend;
+use hypercache_store::prefixes::{Episode, Trend};
 
 use super::*;
 use crate::comparison::shift::Pair;
@@ -14,7 +14,6 @@ use crate::headline;
 use crate::history::entry::Headline;
 use crate::history::frames::SUBJECTS;
 use crate::history::totals::{Labels, Totals};
-use crate::profile::Episode;
 use crate::queues::{Fault, Problem};
 
 const HOUR: u64 = 3600;

@@ -2,12 +2,11 @@
 
 use hypercache_config::human::{count, duration, percent};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::prefixes::{Figure, OTHER, has_fallen};
+use hypercache_store::prefixes::{Episode, Figure, OTHER, Shift, has_fallen};
 
 use crate::headline::share;
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
-use crate::profile::{Episode, Shift};
 use crate::recording::open_since;
 use crate::role::{Name, Role};
 use crate::rules::newcomers::is_newcomer;
