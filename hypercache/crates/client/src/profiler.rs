@@ -70,13 +70,20 @@ pub struct Measured {
     /// The same, including long waits for locks.
     pub elapsed_ns: u64,
     pub reply_bytes: usize,
+    /// Whether another node has executed the command.
+    pub is_forwarded: bool,
 }
 
 impl Measured {
     /// For a command that has not waited for a lock.
     #[inline]
     pub fn new(execution_ns: u64, reply_bytes: usize) -> Self {
-        Self { execution_ns, elapsed_ns: execution_ns, reply_bytes }
+        Self { execution_ns, elapsed_ns: execution_ns, reply_bytes, is_forwarded: false }
+    }
+
+    #[inline]
+    pub fn forwarded(self) -> Self {
+        Self { is_forwarded: true, ..self }
     }
 }
 
@@ -102,41 +109,18 @@ impl Profiler {
         measured: Measured,
         changes: impl Fn() -> u32,
     ) {
-        self.ended::<true>(call, session, measured, changes);
-    }
-
-    /// As `executed`, for a command that this node has forwarded.
-    #[inline]
-    pub fn forwarded(
-        &self,
-        call: &Call<'_>,
-        session: &Session,
-        measured: Measured,
-        changes: impl Fn() -> u32,
-    ) {
-        self.ended::<false>(call, session, measured, changes);
-    }
-
-    #[inline(always)]
-    fn ended<const RAN_HERE: bool>(
-        &self,
-        call: &Call<'_>,
-        session: &Session,
-        measured: Measured,
-        changes: impl Fn() -> u32,
-    ) {
-        self.costs.executed(call, session, measured, RAN_HERE);
+        self.costs.executed(call, session, measured);
         if self.latency.wants(measured.execution_ns)
             || self.hot_keys.observers.any()
             || self.log.wants(call.args.extent(), measured)
             || call.command.spec.keys == Keys::None
         {
-            self.note(call, session, measured, changes(), RAN_HERE);
+            self.note(call, session, measured, changes());
         }
     }
 
     #[inline(never)]
-    fn note(&self, call: &Call<'_>, session: &Session, measured: Measured, changes: u32, ran_here: bool) {
+    fn note(&self, call: &Call<'_>, session: &Session, measured: Measured, changes: u32) {
         if self.latency.wants(measured.execution_ns) {
             let fast = call.command.spec.flags.has(Flags::FAST);
             self.latency.add(if fast { "fast-command" } else { "command" }, measured.execution_ns);
@@ -146,7 +130,7 @@ impl Profiler {
         if self.hot_keys.active() && !session.in_script && !session.for_peer {
             self.hot_keys.note(call, measured);
         }
-        if ran_here
+        if !measured.is_forwarded
             && self.hot_keys.observers.has(Observer::Slots)
             && !session.in_script
             && let Some(registry) = self.costs.registry().filter(|registry| registry.streams().is_some())

@@ -49,7 +49,7 @@ impl Timing {
 
     #[inline(always)]
     fn measured(&self, reply_bytes: usize) -> Measured {
-        Measured { execution_ns: self.own_ns, elapsed_ns: self.execution_ns, reply_bytes }
+        Measured { elapsed_ns: self.execution_ns, ..Measured::new(self.own_ns, reply_bytes) }
     }
 }
 
@@ -158,9 +158,8 @@ impl<E: Executor> Executor for Observed<E> {
                 Err(error) => observed.error = Some(Box::new(error.clone())),
             }
             report_nested(session);
-            return self
-                .profiler
-                .forwarded(call, session, Measured::new(own_ns, reply_bytes), || changes(result));
+            let measured = Measured::new(own_ns, reply_bytes).forwarded();
+            return self.profiler.executed(call, session, measured, || changes(result));
         }
         // The command was parked and forwarded alone.
         let took = Timing {
@@ -170,7 +169,7 @@ impl<E: Executor> Executor for Observed<E> {
         };
         report_nested(session);
         if session.called {
-            self.profiler.forwarded(call, session, took.measured(reply_bytes), || changes(result));
+            self.profiler.executed(call, session, took.measured(reply_bytes).forwarded(), || changes(result));
         }
         self.defer_report(call, session, result, &took, reply_bytes);
     }

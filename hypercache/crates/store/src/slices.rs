@@ -80,7 +80,7 @@ impl Window {
 }
 
 /// The CPU time that this thread has used.
-pub(crate) fn thread_time() -> Duration {
+pub fn thread_time() -> Duration {
     used(ClockId::ThreadCPUTime)
 }
 
@@ -91,7 +91,7 @@ fn used(clock: ClockId) -> Duration {
 impl Slices {
     /// Call this on the thread that does the work.
     pub fn begin() -> Self {
-        let rested = used(ClockId::ThreadCPUTime);
+        let rested = thread_time();
         let (window, yielder) = (Window::now(rested), Yielder::begin());
         Self { began: Instant::now(), rested, window, others_busy: true, rest_factor: None, yielder }
     }
@@ -106,7 +106,7 @@ impl Slices {
     /// Call this between steps of a few microseconds. Pauses if a slice has ended and other threads are busy, and
     /// returns whether they are. `waited` is this thread's disk time since the last call.
     pub fn step(&mut self, waited: Duration) -> bool {
-        let own = used(ClockId::ThreadCPUTime);
+        let own = thread_time();
         let worked = own.saturating_sub(self.rested);
         if worked + waited < SLICE {
             return self.others_busy;

@@ -10,10 +10,10 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_protocol::resp::Args;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::prefixes::{Access, Figure, Sample, Sampler};
+use hypercache_store::slices::thread_time;
 use hypercache_store::{Registry, Store};
 use hypercache_telemetry::{catalogue, nanoseconds};
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::activity::{Activity, Event, Measure, Place, Source, Stream};
 use crate::parked::Parked;
@@ -62,15 +62,15 @@ impl Costs {
 
     /// Counts an executed command for the patterns of its keys, if it is sampled and this node has received it.
     #[inline(always)]
-    pub(super) fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured, ran_here: bool) {
+    pub(super) fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         if EXECUTIONS.with(|sampler| sampler.is_due(measured.execution_ns)) {
-            self.count(call, session, measured, ran_here);
+            self.count(call, session, measured);
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn count(&self, call: &Call<'_>, session: &Session, measured: Measured, ran_here: bool) {
+    fn count(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         let (registry, now, ns) = (self.registry.get(), session.now(), measured.execution_ns);
         let (settings, unshared) = (registry.map(|registry| registry.prefix_settings()), 0.into());
         let budget = settings.map_or((0, &unshared), |settings| (settings.samples(), &settings.executions));
@@ -79,7 +79,7 @@ impl Costs {
             cpu_ns_since_mark(now);
         }
         // The commands that a script calls count as part of the script.
-        if let Some(weight) = weight.filter(|_| ran_here && !session.in_script) {
+        if let Some(weight) = weight.filter(|_| !measured.is_forwarded && !session.in_script) {
             self.count_activity(call, session, measured, weight);
         }
         let (Some(weight), Some(registry), false) = (weight, registry, session.in_script || session.for_peer)
@@ -110,7 +110,7 @@ impl Costs {
             _ if is_exec(call) => (0, 0),
             ns @ ..EXPENSIVE_NS => (ns, bytes),
             ns if session.in_transaction => {
-                (ns.min(nanoseconds(cpu_time().saturating_sub(CPU_MARK.get().1))), bytes)
+                (ns.min(nanoseconds(thread_time().saturating_sub(CPU_MARK.get().1))), bytes)
             }
             // `judge` has already counted the CPU time of an expensive command.
             _ => (0, bytes),
@@ -258,14 +258,10 @@ fn is_exec(call: &Call<'_>) -> bool {
     matches!(call.command.spec.run, Run::Session(SessionCommand::Exec))
 }
 
-fn cpu_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
-}
-
 /// The thread's CPU time since the last call. Reading the CPU time is a system call, so not every command does it.
 /// Sampled commands also update `CPU_MARK`, so the mark is at most a few hundred commands old.
 #[inline]
 fn cpu_ns_since_mark(now: UnixMillis) -> u64 {
-    let used = cpu_time();
+    let used = thread_time();
     nanoseconds(used.saturating_sub(CPU_MARK.replace((now, used)).1))
 }

@@ -8,8 +8,6 @@ use hypercache_command::Call;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::heavy_hitters::HeavyHitters;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 
 use crate::profiler::Measured;
@@ -85,7 +83,6 @@ struct Collection {
     /// None while the session is active.
     took: Option<Duration>,
     cpu_then: CpuTime,
-    random: StdRng,
     all_ns: u64,
     all_bytes: u64,
     cpu: Option<HeavyHitters>,
@@ -112,7 +109,6 @@ impl HotKeys {
             since: Instant::now(),
             took: None,
             cpu_then,
-            random: StdRng::seed_from_u64(rand::random()),
             all_ns: 0,
             all_bytes: 0,
             cpu: wanted.cpu.then(counters),
@@ -176,21 +172,17 @@ impl Collection {
 
     /// As in Redis, a command's cost is divided equally among its keys.
     fn note(&mut self, call: &Call<'_>, measured: Measured) {
-        let keys = || {
-            let positions = call.command.spec.keys.positions(call.args);
-            positions.filter_map(|at| call.args.get(at))
-        };
-        let count = keys().count() as u64;
+        let count = call.keys().count() as u64;
         if count == 0 {
             return;
         }
         let bytes = (call.args.extent() + measured.reply_bytes) as u64;
         self.all_ns = self.all_ns.saturating_add(measured.execution_ns);
         self.all_bytes = self.all_bytes.saturating_add(bytes);
-        if self.wanted.sample > 1 && self.random.random_range(0..self.wanted.sample) != 0 {
+        if self.wanted.sample > 1 && rand::random_range(0..self.wanted.sample) != 0 {
             return;
         }
-        for key in keys().filter(|key| key.len() <= KEY_BYTES_MAX) {
+        for key in call.keys().filter(|key| key.len() <= KEY_BYTES_MAX) {
             if let Some(cpu) = &mut self.cpu {
                 cpu.add(key, measured.execution_ns / count);
             }

@@ -97,7 +97,8 @@ impl Recorder<'_> {
     /// As `nested`, for a command of a transaction that this node has forwarded.
     pub(super) fn forwarded_nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
         let Nested { execution_ns, reply_bytes, .. } = nested;
-        self.profiler.forwarded(call, session, Measured::new(execution_ns, reply_bytes), || nested.changes);
+        let measured = Measured::new(execution_ns, reply_bytes).forwarded();
+        self.profiler.executed(call, session, measured, || nested.changes);
         self.report_nested(call, session, nested);
     }
 
