@@ -5,18 +5,19 @@ pub mod sentinel;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use hypercache_command::Call;
 use hypercache_command::context::Stamp;
+use hypercache_command::context::wait::Unserved;
 use hypercache_command::translate::Clock;
+use hypercache_command::{Call, Execution, ReplyError};
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::Via;
 use hypercache_data::value::split_mix;
 use hypercache_persistence::log::Sequence;
 use hypercache_protocol::budget::tables::{Held, Table};
-use hypercache_protocol::resp::Protocol;
+use hypercache_protocol::resp::{Protocol, ReplyWriter};
 use hypercache_store::Selected;
 use hypercache_store::clock::{confirmed_millis, unix_millis};
 use hypercache_telemetry::{CommandRecord, Peer, Proto, Sent, Telemetry, TraceContext};
@@ -27,7 +28,7 @@ use crate::caller::Caller;
 use crate::deferred::Deferred;
 use crate::hold::Hold;
 use crate::identity::Identity;
-use crate::parked::Waiting;
+use crate::parked::{Answer, Parked, Waiting};
 use crate::pending_commit::PendingCommit;
 use crate::rules::SessionRules;
 use crate::timing::BatchTimer;
@@ -327,6 +328,21 @@ impl Session {
     pub fn unpark(&mut self) -> Option<Waiting> {
         self.client.set_parked(None);
         self.waiting.take()
+    }
+
+    /// Writes the reply to a parked request whose wait is over. Returns its result and its execution time.
+    pub fn take_answer(
+        &mut self,
+        parked: &Parked,
+        reply: &mut ReplyWriter,
+    ) -> (Result<Execution, ReplyError>, Duration) {
+        let Some(Answer::Ran { reply: written, result, took, due }) = parked.take() else {
+            parked.unserved.unwrap_or(Unserved::Null).write(reply);
+            return (Ok(Execution::default()), Duration::ZERO);
+        };
+        self.await_commit(due);
+        reply.raw(&written);
+        (result, took)
     }
 
     /// Makes `EXEC` abort, because a command could not be queued.

@@ -67,36 +67,30 @@ pub trait Executor: Send + Sync {
         Err(ForwardReason::Disabled)
     }
 
-    /// Reports that a parked request has ended, with its execution time and reply size. Only `Observed` acts on it.
-    fn completed(
-        &self,
-        _call: &Call<'_>,
-        _session: &mut Session,
-        _result: &Result<Execution, ReplyError>,
-        _took: Duration,
-        _reply_bytes: usize,
-    ) {
-    }
-
-    /// As `completed`, for a request that other nodes have answered.
-    fn forwarded(
-        &self,
-        _call: &Call<'_>,
-        _session: &mut Session,
-        _result: &Result<Execution, ReplyError>,
-        _remote: &Remote,
-        _reply_bytes: usize,
-    ) {
-    }
+    /// Reports that a parked or forwarded request has ended. Only `Observed` acts on it.
+    fn completed(&self, _call: &Call<'_>, _session: &mut Session, _completion: Completion<'_>) {}
 
     /// Reports a request that was rejected without `execute`, to shed load.
     fn refused(&self, call: &Call<'_>, session: &mut Session, refusal: &ReplyError) {
         session.called = false;
-        self.completed(call, session, &Err(refusal.clone()), Duration::ZERO, 0);
+        let result = &Err(refusal.clone());
+        let completion = Completion { result, took: Duration::ZERO, remote: None, reply_bytes: 0 };
+        self.completed(call, session, completion);
     }
 
     /// Reports the session's deferred commands. Call it when their replies are about to be sent or discarded.
     fn settle(&self, _session: &mut Session) {}
+}
+
+/// How a parked or forwarded request has ended.
+#[derive(Clone, Copy)]
+pub struct Completion<'a> {
+    pub result: &'a Result<Execution, ReplyError>,
+    /// The execution time on this node.
+    pub took: Duration,
+    /// Present if other nodes have answered the request.
+    pub remote: Option<&'a Remote>,
+    pub reply_bytes: usize,
 }
 
 /// What a data command touches.

@@ -9,7 +9,6 @@ mod recorder;
 
 use std::hint::cold_path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hypercache_client::Session;
 use hypercache_client::deferred::{Observation, Remote, Stage};
@@ -23,8 +22,8 @@ use hypercache_protocol::resp::ReplyWriter;
 use hypercache_telemetry::{CommandSample, Keep, Telemetry, TraceContext, Waited, nanoseconds};
 pub use recorder::Recorder;
 
-use crate::Executor;
 use crate::observed::recorder::Arguments;
+use crate::{Completion, Executor};
 
 pub struct Observed<E> {
     inner: E,
@@ -104,14 +103,11 @@ impl<E: Executor> Executor for Observed<E> {
         result
     }
 
-    fn completed(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-        result: &Result<Execution, ReplyError>,
-        took: Duration,
-        reply_bytes: usize,
-    ) {
+    fn completed(&self, call: &Call<'_>, session: &mut Session, completion: Completion<'_>) {
+        let Completion { result, took, remote, reply_bytes } = completion;
+        if let Some(remote) = remote {
+            return self.forwarded(call, session, result, remote, reply_bytes);
+        }
         // A client that loses a permission while blocked is rejected before its command runs again.
         let refused = took.is_zero() && result.as_ref().is_err_and(|error| error.prefix == "NOPERM");
         session.called &= !refused;
@@ -125,6 +121,14 @@ impl<E: Executor> Executor for Observed<E> {
         self.measure(call, session, result, &took, reply_bytes);
     }
 
+    fn settle(&self, session: &mut Session) {
+        self.recorder().settle(session);
+        session.defers = session.for_peer;
+    }
+}
+
+impl<E> Observed<E> {
+    /// Measures a request that other nodes have answered.
     fn forwarded(
         &self,
         call: &Call<'_>,
@@ -174,13 +178,6 @@ impl<E: Executor> Executor for Observed<E> {
         self.defer_report(call, session, result, &took, reply_bytes);
     }
 
-    fn settle(&self, session: &mut Session) {
-        self.recorder().settle(session);
-        session.defers = session.for_peer;
-    }
-}
-
-impl<E> Observed<E> {
     /// Finds out why a command on this thread took long: it was expensive, or it stalled.
     #[cold]
     #[inline(never)]

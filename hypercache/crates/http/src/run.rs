@@ -13,6 +13,7 @@ use hypercache_client::{Activity, Client, Session, pause};
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
+use hypercache_engine::Completion;
 use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_routing::Outbox;
@@ -267,11 +268,9 @@ impl<'a> Runner<'a> {
             return Err(Problem::internal("a forwarded command returned no reply"));
         };
         self.session.await_commit(due);
-        let (call, executor) = (parked.call(), &self.state.executor);
-        match parked.remote.get() {
-            Some(remote) => executor.forwarded(&call, &mut self.session, &result, remote, written.len()),
-            None => executor.completed(&call, &mut self.session, &result, took, written.len()),
-        }
+        let completion =
+            Completion { result: &result, took, remote: parked.remote.get(), reply_bytes: written.len() };
+        self.state.executor.completed(&parked.call(), &mut self.session, completion);
         result?;
         reply.raw(&written);
         Ok(())

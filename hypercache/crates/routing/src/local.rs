@@ -13,7 +13,7 @@ use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_data::value::number;
 use hypercache_durability::Durability;
-use hypercache_engine::Executor;
+use hypercache_engine::{Completion, Executor};
 use hypercache_protocol::resp::frame::{Frame, decode_own};
 use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Selected;
@@ -238,13 +238,9 @@ impl LocalClient {
                 }
                 Some(Answer::Unserved) | None => (Ok(Execution::default()), Duration::ZERO),
             };
-            self.executor.completed(
-                &waiting.parked.call(),
-                &mut self.session,
-                &result,
-                took,
-                self.reply.len(),
-            );
+            let completion =
+                Completion { result: &result, took, remote: None, reply_bytes: self.reply.len() };
+            self.executor.completed(&waiting.parked.call(), &mut self.session, completion);
             self.session.timer.resume();
             result?;
         }

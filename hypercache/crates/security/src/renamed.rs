@@ -1,14 +1,11 @@
 //! `security.renamed_commands`: checks the entries, and restores the names of renamed commands.
 
-use std::time::Duration;
-
 use hypercache_client::Session;
-use hypercache_client::deferred::Remote;
 use hypercache_command::names::{RenameError, with_own_name};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, Names, ReplyError};
 use hypercache_config::{Config, Rename, Secret};
-use hypercache_engine::Executor;
+use hypercache_engine::{Completion, Executor};
 use hypercache_protocol::resp::ReplyWriter;
 
 use crate::acl::absent;
@@ -72,26 +69,8 @@ impl Executor for Renamed {
         with_own(call, |call| self.0.refused(call, session, refusal));
     }
 
-    fn completed(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-        result: &Result<Execution, ReplyError>,
-        took: Duration,
-        reply_bytes: usize,
-    ) {
-        self.0.completed(call, session, result, took, reply_bytes);
-    }
-
-    fn forwarded(
-        &self,
-        call: &Call<'_>,
-        session: &mut Session,
-        result: &Result<Execution, ReplyError>,
-        remote: &Remote,
-        reply_bytes: usize,
-    ) {
-        self.0.forwarded(call, session, result, remote, reply_bytes);
+    fn completed(&self, call: &Call<'_>, session: &mut Session, completion: Completion<'_>) {
+        self.0.completed(call, session, completion);
     }
 
     fn settle(&self, session: &mut Session) {

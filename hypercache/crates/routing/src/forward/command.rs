@@ -1,7 +1,7 @@
 //! A forwarded command: its parts, what happens when one of them fails, and its reply.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hypercache_client::Session;
@@ -11,7 +11,7 @@ use hypercache_command::error::{NO_LONGER_LED, NotRun};
 use hypercache_command::spec::{Flags, Merge, Route, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Execution, ReplyError, error};
-use hypercache_engine::Executor;
+use hypercache_engine::{Completion, Executor};
 use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Registry;
 
@@ -399,7 +399,13 @@ impl Delivered {
     /// Passes the command's result and measurements to the executor that deferred the command.
     pub fn measure(&self, executor: &dyn Executor, session: &mut Session) {
         let reply_bytes = self.reply.as_ref().map_or(0, Bytes::len);
-        executor.forwarded(&self.call(), session, &self.result(), &self.remote, reply_bytes);
+        let completion = Completion {
+            result: &self.result(),
+            took: Duration::ZERO,
+            remote: Some(&self.remote),
+            reply_bytes,
+        };
+        executor.completed(&self.call(), session, completion);
     }
 
     pub fn take_remote(&mut self) -> Remote {

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_client::parked::Parked;
 use hypercache_command::{Execution, ReplyError};
+use hypercache_engine::Completion;
 use hypercache_engine::observed::blocks_on_request;
 use hypercache_telemetry::nanoseconds;
 
@@ -56,11 +57,8 @@ impl<S> Connection<S> {
         took: Duration,
         reply_bytes: usize,
     ) {
-        let (call, executor) = (parked.call(), &self.shared.executor);
-        match parked.remote.get() {
-            Some(remote) => executor.forwarded(&call, &mut self.session, result, remote, reply_bytes),
-            None => executor.completed(&call, &mut self.session, result, took, reply_bytes),
-        }
+        let completion = Completion { result, took, remote: parked.remote.get(), reply_bytes };
+        self.shared.executor.completed(&parked.call(), &mut self.session, completion);
     }
 
     /// Adds the time that the backlog has waited to the batch that begins `now`.

@@ -8,11 +8,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hypercache_client::CloseReason;
-use hypercache_client::parked::{Answer, Parked};
-use hypercache_command::context::wait::Unserved;
+use hypercache_client::parked::Parked;
+use hypercache_command::Flow;
 use hypercache_command::error::NotRun;
 use hypercache_command::spec::Run;
-use hypercache_command::{Execution, Flow};
 use hypercache_engine::observed::blocks_on_request;
 use hypercache_protocol::resp::ReplyWriter;
 use hypercache_routing::routed;
@@ -168,17 +167,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     fn complete(&mut self, parked: &Parked, reply: &mut ReplyWriter) -> Flow {
-        let (result, took) = match parked.take() {
-            Some(Answer::Ran { reply: written, result, took, due }) => {
-                self.session.await_commit(due);
-                reply.raw(&written);
-                (result, took)
-            }
-            Some(Answer::Unserved) | None => {
-                parked.unserved.unwrap_or(Unserved::Null).write(reply);
-                (Ok(Execution::default()), Duration::ZERO)
-            }
-        };
+        let (result, took) = self.session.take_answer(parked, reply);
         self.measure_parked(parked, &result, took, reply.len());
         let (call, session) = (parked.call(), &mut self.session);
         session.client.tracking.set_caching(false);

@@ -10,19 +10,18 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use hypercache_client::identity::Identity;
 use hypercache_client::timing::BatchTimer;
-use hypercache_client::{Client, Session, parked, pause};
+use hypercache_client::{Client, Session, pause};
 use hypercache_cluster::NodeId;
 use hypercache_cluster::refusal::{NO_STORE, Reason, Refusal};
 use hypercache_command::context::ahead;
-use hypercache_command::context::wait::Unserved;
 use hypercache_command::error::{Cause, NO_LONGER_LED, NotRun};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::Recent;
 use hypercache_command::{Call, Command, Execution, Flow, ReplyError};
 use hypercache_config::database;
-use hypercache_engine::gate;
 use hypercache_engine::observed::blocks_on_request;
+use hypercache_engine::{Completion, gate};
 use hypercache_protocol::resp::request::{Limits, Parser};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_store::Store;
@@ -341,17 +340,7 @@ impl ForwardHandler {
         // This has no effect if the command has already been served.
         waiting.parked.refuse(&NO_LONGER_LED);
         waiting.over().await;
-        let (result, took) = match waiting.parked.take() {
-            Some(parked::Answer::Ran { reply: written, result, took, due }) => {
-                session.await_commit(due);
-                reply.raw(&written);
-                (result, took)
-            }
-            Some(parked::Answer::Unserved) | None => {
-                waiting.parked.unserved.unwrap_or(Unserved::Null).write(reply);
-                (Ok(Execution::default()), Duration::ZERO)
-            }
-        };
+        let (result, took) = session.take_answer(&waiting.parked, reply);
         answer.command.execution_ns = nanoseconds(took);
         if blocks_on_request(call) {
             answer.batch.blocked_ns += nanoseconds(call.received.elapsed().saturating_sub(took));
@@ -362,7 +351,8 @@ impl ForwardHandler {
             Some(reason) => return Err(reason),
             None => result,
         };
-        self.dependencies.executor.completed(call, session, &result, took, reply.len());
+        let completion = Completion { result: &result, took, remote: None, reply_bytes: reply.len() };
+        self.dependencies.executor.completed(call, session, completion);
         Ok(result)
     }
 }
