@@ -117,7 +117,7 @@ fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
         return Ok(Flow::Hold);
     }
     let mut indexes = Definitions::selected(cx)?.all();
-    indexes.retain(|index| !cx.session.atomic.flushed_indexes.contains(&index.id));
+    indexes.retain(|index| !cx.session.flushed_indexes.contains(&index.id));
     reply.set(indexes.len());
     for name in indexes.iter().map(StoredIndex::name) {
         // Redis returns simple strings, which cannot hold every name.

@@ -21,7 +21,7 @@ use hypercache_protocol::resp::{Protocol, ReplyWriter};
 use hypercache_store::Selected;
 use hypercache_store::clock::{confirmed_millis, unix_millis};
 use hypercache_telemetry::{CommandRecord, Peer, Proto, Sent, Telemetry, TraceContext};
-pub use parts::{Atomic, Pushes, Routing};
+pub use parts::{Pushes, Routing};
 use parts::{Reporting, TraceState};
 
 use crate::caller::Caller;
@@ -137,7 +137,8 @@ pub struct Session {
     /// The memory of the client's name, library name and library version.
     pub labels: Held,
     pub pushes: Pushes,
-    pub atomic: Atomic,
+    /// The IDs of the search indexes of the stores that the running transaction or script has flushed.
+    pub flushed_indexes: Vec<u64>,
     pub routing: Routing,
     reporting: Reporting,
 }
@@ -200,7 +201,7 @@ impl Session {
             port: Port::Ordinary,
             labels: Held::new(Table::Sessions),
             pushes: Pushes::default(),
-            atomic: Atomic::default(),
+            flushed_indexes: Vec::new(),
             routing: Routing::default(),
             reporting: Reporting::default(),
             arrival: None,

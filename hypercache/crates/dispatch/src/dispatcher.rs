@@ -331,7 +331,7 @@ impl Dispatch {
     /// locks.
     #[inline]
     fn finish_flushes(&self, session: &mut Session) {
-        if !session.atomic.flushed_indexes.is_empty() {
+        if !session.flushed_indexes.is_empty() {
             self.node.admin.drop_flushed_indexes(session);
         }
     }

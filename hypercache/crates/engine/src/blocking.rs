@@ -112,11 +112,7 @@ impl Waiters {
 
     /// Fails the commands that are blocked on a dropped store. Its shards must be locked.
     pub fn refuse_all_of(&self, store: usize, error: &ReplyError) {
-        let waiters: Vec<_> =
-            self.by_id.lock().values().filter(|waiter| waiter.store.index == store).cloned().collect();
-        for waiter in waiters {
-            waiter.parked.refuse(error);
-        }
+        self.refuse(error, |waiter| waiter.store.index == store);
     }
 
     /// Fails the commands that are blocked on shards that this node no longer leads. `holds` selects those shards by
@@ -125,18 +121,20 @@ impl Waiters {
         if self.is_empty() {
             return;
         }
-        self.refuse(|waiter| waiter.keys.iter().any(|(place, _)| holds((place.store, place.shard))));
+        self.refuse(&NO_LONGER_LED, |waiter| {
+            waiter.keys.iter().any(|(place, _)| holds((place.store, place.shard)))
+        });
     }
 
     /// Ends the wait of every command that would change data, because the node has become a replica.
     pub fn refuse_writers(&self) {
-        self.refuse(|waiter| waiter.parked.command.spec.flags.has(Flags::WRITE));
+        self.refuse(&NO_LONGER_LED, |waiter| waiter.parked.command.spec.flags.has(Flags::WRITE));
     }
 
-    fn refuse(&self, concerns: impl Fn(&Waiter) -> bool) {
+    fn refuse(&self, error: &ReplyError, concerns: impl Fn(&Waiter) -> bool) {
         let waiters: Vec<_> = self.by_id.lock().values().filter(|waiter| concerns(waiter)).cloned().collect();
         for waiter in waiters {
-            waiter.parked.refuse(&NO_LONGER_LED);
+            waiter.parked.refuse(error);
         }
     }
 
@@ -311,6 +309,7 @@ impl Engine {
         let held = Held::admit(Table::Sessions, bytes)?;
         let parked = Arc::new(Parked::new(call, Some(wait.unserved)));
         let place = |at: usize| Some((KeyPlace::of(&self.registry, session.store, call.args.get(at)?)?, at));
+        let positions = call.command.spec.keys.positions(call.args);
         let waiter = Waiter {
             parked: Arc::clone(&parked),
             client: Arc::clone(&session.client),
@@ -321,14 +320,7 @@ impl Engine {
             awaited: wait.awaited,
             retry_at: AtomicU64::new(wait.awaited.retry_at()),
             keys: wait.keys.filter_map(place).collect(),
-            touched: call
-                .command
-                .spec
-                .keys
-                .positions(call.args)
-                .filter_map(place)
-                .map(|(place, _)| place)
-                .collect(),
+            touched: positions.filter_map(place).map(|(place, _)| place).collect(),
             _held: held,
         };
         let id = self.waiters.enter(waiter, locks);

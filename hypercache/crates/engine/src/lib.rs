@@ -178,9 +178,7 @@ impl Engine {
     pub fn registry(&self) -> &Arc<Registry> {
         &self.registry
     }
-}
 
-impl Engine {
     pub fn reach(&self, call: &Call<'_>, session: &Session) -> Result<Reach, ReplyError> {
         Reach::of(&self.registry, call.command, call.args, session.store)
     }

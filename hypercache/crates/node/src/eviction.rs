@@ -6,9 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
-use hypercache_store::Registry;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::eviction::EvictionReporter;
+use hypercache_store::{Registry, eviction};
 use hypercache_telemetry::nanoseconds;
 
 use crate::{NodeError, stoppable};
@@ -31,7 +30,7 @@ impl EvictionThread {
     pub fn start(state: &NodeState) -> Result<Self, NodeError> {
         let (registry, profiler) = (Arc::clone(&state.registry), Arc::clone(&state.profiler));
         let evictor = state.evictor();
-        let reporter = EvictionReporter::new(Arc::clone(&registry), state.telemetry.clone());
+        let telemetry = state.telemetry.clone();
         let stopping = Arc::new(AtomicBool::new(false));
         let (stores, stopped) = (Arc::clone(&registry), Arc::clone(&stopping));
         let run = move || {
@@ -50,11 +49,11 @@ impl EvictionThread {
                 }
                 stores.eviction().note_exceeded(more);
                 if !more || reported_at.elapsed() >= PAUSE {
-                    reporter.report();
+                    eviction::report(&stores, &telemetry);
                     reported_at = Instant::now();
                 }
             }
-            reporter.report();
+            eviction::report(&stores, &telemetry);
         };
         let thread = stoppable::spawn("eviction", Box::new(run))?;
         Ok(Self { registry, stopping, thread })

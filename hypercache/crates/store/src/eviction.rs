@@ -20,7 +20,7 @@ use hypercache_config as config;
 use hypercache_data::keyspace::eviction::{Order, Policy, Pool};
 use hypercache_data::value::split_mix;
 use parking_lot::{Mutex, MutexGuard};
-pub use reporter::EvictionReporter;
+pub use reporter::report;
 pub use settings::Settings;
 pub use tally::Tally;
 

@@ -110,9 +110,9 @@ impl Feed {
         let mut state = self.state.lock();
         let stream = state.stream.get_or_insert_with(|| Stream { setup, ..Stream::default() });
         stream.selected = None;
-        stream.readers.insert(reader, Reader { offset: stream.backlog.end(), capabilities });
+        stream.readers.insert(reader, Reader { offset: stream.backlog.end, capabilities });
         self.is_active.store(true, Relaxed);
-        Position { id: stream.setup.id.clone(), offset: stream.backlog.end() }
+        Position { id: stream.setup.id.clone(), offset: stream.backlog.end }
     }
 
     /// Adds a reader at an earlier position. Returns false if the backlog does not have it, or has a later
@@ -122,7 +122,7 @@ impl Feed {
         let Some(stream) = state.stream.as_mut().filter(|stream| stream.setup.id == position.id) else {
             return false;
         };
-        let can_resume = (stream.backlog.start()..=stream.backlog.end()).contains(&position.offset)
+        let can_resume = (stream.backlog.start..=stream.backlog.end).contains(&position.offset)
             && stream
                 .needed_until
                 .iter()
@@ -155,7 +155,7 @@ impl Feed {
     pub fn read(&self, reader: u64, out: &mut Vec<u8>, timeout: Duration) -> Result<(), &'static str> {
         let mut state = self.state.lock();
         let is_current =
-            |stream: &Stream| stream.readers.get(&reader).is_some_and(|it| it.offset == stream.backlog.end());
+            |stream: &Stream| stream.readers.get(&reader).is_some_and(|it| it.offset == stream.backlog.end);
         if state.stream.as_ref().is_some_and(is_current) {
             self.grown.wait_for(&mut state, timeout);
         }
@@ -171,11 +171,11 @@ impl Feed {
     /// The end of the stream.
     pub fn position(&self) -> Option<Position> {
         let state = self.state.lock();
-        state.stream.as_ref().map(|it| Position { id: it.setup.id.clone(), offset: it.backlog.end() })
+        state.stream.as_ref().map(|it| Position { id: it.setup.id.clone(), offset: it.backlog.end })
     }
 
     pub fn backlog_bytes(&self) -> u64 {
-        self.state.lock().stream.as_ref().map_or(0, |it| it.backlog.end() - it.backlog.start())
+        self.state.lock().stream.as_ref().map_or(0, |it| it.backlog.end - it.backlog.start)
     }
 
     /// Appends commands. Several become one transaction.
@@ -183,7 +183,7 @@ impl Feed {
         let mut state = self.state.lock();
         let State { stream: Some(stream), dropped, examples, .. } = &mut *state else { return };
         batch.write(&mut stream.selected, |bytes| stream.backlog.push(bytes));
-        let end = stream.backlog.end();
+        let end = stream.backlog.end;
         stream.needed_until.extend(batch.needs().map(|need| (need, end)));
         examples.extend(batch.examples.iter().map(|(need, example)| (*need, example.clone())));
         stream.readers.retain(|id, reader| {

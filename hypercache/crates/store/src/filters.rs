@@ -22,14 +22,12 @@ const SEGMENTS_PER_HOLD: usize = 1;
 pub struct FilterBuilder {
     registry: Arc<Registry>,
     stores: HashMap<usize, Tracked>,
-    /// Numbers the rounds, to detect stores that were dropped.
-    round: u64,
+    has_run: bool,
 }
 
 struct Tracked {
     selected: Selected,
     name: String,
-    seen: u64,
     /// The slot count when the size was last logged.
     slots_logged: u64,
     building: Option<Building>,
@@ -43,46 +41,47 @@ struct Building {
 
 impl FilterBuilder {
     pub fn new(registry: Arc<Registry>) -> Self {
-        Self { registry, stores: HashMap::new(), round: 0 }
+        Self { registry, stores: HashMap::new(), has_run: false }
     }
 
     /// The delay until the next round.
     pub fn interval(&self) -> Duration {
-        if self.round > 0 && self.stores.is_empty() { IDLE_INTERVAL } else { INTERVAL }
+        if self.has_run && self.stores.is_empty() { IDLE_INTERVAL } else { INTERVAL }
     }
 
     /// Runs one round: builds filters within the time budget and logs the changes. Returns whether work remains.
     pub fn run_round(&mut self) -> bool {
-        self.round += 1;
-        let until = Instant::now() + INTERVAL / INTERVAL_SHARE;
-        let mut left = false;
-        let registry = Arc::clone(&self.registry);
-        for store in registry.all() {
+        self.has_run = true;
+        let (until, mut left) = (Instant::now() + INTERVAL / INTERVAL_SHARE, false);
+        // The stores that stay in `before` are gone. Dropping an unfinished build records it as cancelled.
+        let mut before = std::mem::take(&mut self.stores);
+        for store in self.registry.all() {
             let Some(status) = store.keyspace().filter_stats() else { continue };
-            left |= self.update_store(store, &status, until);
+            let known = before.remove(&store.index()).filter(|known| known.selected == store.selected());
+            let mut tracked = known.unwrap_or_else(|| Tracked::new(store, &status));
+            left |= tracked.update(store, &status, until);
+            self.stores.insert(store.index(), tracked);
         }
-        let round = self.round;
-        // Dropping an unfinished build records it as cancelled.
-        self.stores.retain(|_, tracked| tracked.seen == round);
         left
     }
+}
 
-    fn update_store(&mut self, store: &Store, status: &FilterStats, until: Instant) -> bool {
-        let round = self.round;
-        let tracked = self.stores.entry(store.index()).or_insert_with(|| Tracked::new(store, status));
-        if tracked.selected != store.selected() {
-            *tracked = Tracked::new(store, status);
-        }
-        tracked.seen = round;
+impl Tracked {
+    fn new(store: &Store, status: &FilterStats) -> Self {
+        Self { selected: store.selected(), name: store.name(), slots_logged: status.slots, building: None }
+    }
+
+    /// Builds the store's filter until `until`. Returns whether work remains.
+    fn update(&mut self, store: &Store, status: &FilterStats, until: Instant) -> bool {
         if !status.is_built() {
-            tracked.building.get_or_insert_with(|| Building {
+            self.building.get_or_insert_with(|| Building {
                 operation: operation::FILTER_BUILD.in_store(&store.name()).start(),
                 began: Instant::now(),
                 built_before: status.tally.built,
             });
         }
-        let Some(building) = &tracked.building else {
-            tracked.log_size(status);
+        let Some(building) = &self.building else {
+            self.log_size(status);
             return false;
         };
         building.operation.scope(|| build(store, until));
@@ -90,23 +89,11 @@ impl FilterBuilder {
         if !status.is_built() {
             return true;
         }
-        if let Some(building) = tracked.building.take() {
+        if let Some(building) = self.building.take() {
             building.succeed(store, &status);
-            tracked.slots_logged = status.slots;
+            self.slots_logged = status.slots;
         }
         false
-    }
-}
-
-impl Tracked {
-    fn new(store: &Store, status: &FilterStats) -> Self {
-        Self {
-            selected: store.selected(),
-            name: store.name(),
-            seen: 0,
-            slots_logged: status.slots,
-            building: None,
-        }
     }
 
     /// Logs an event if the slot count has doubled or halved since the last one.

@@ -63,14 +63,10 @@ pub trait Recorder: Debug + Send + Sync {
 pub(super) struct PackedWalPolicy(AtomicU8);
 
 const LOGS: u8 = 1;
-const FSYNC: [Fsync; 3] = [Fsync::Never, Fsync::Periodic, Fsync::Always];
-const COMPRESSION: [Compression; 3] = [Compression::None, Compression::Lz4, Compression::Zstd];
 
 impl PackedWalPolicy {
     pub(super) fn set(&self, persistence: &Persistence) {
-        let place = |found: Option<usize>| u8::try_from(found.unwrap_or(0)).unwrap_or(0);
-        let fsync = place(FSYNC.iter().position(|fsync| *fsync == persistence.fsync));
-        let compression = place(COMPRESSION.iter().position(|one| *one == persistence.compression));
+        let (fsync, compression) = (persistence.fsync as u8, persistence.compression as u8);
         self.0.store(u8::from(persistence.mode.logs()) | fsync << 1 | compression << 3, Relaxed);
     }
 
@@ -81,8 +77,8 @@ impl PackedWalPolicy {
             return None;
         }
         Some(WalPolicy {
-            fsync: FSYNC[usize::from(packed >> 1 & 3).min(2)],
-            compression: COMPRESSION[usize::from(packed >> 3 & 3).min(2)],
+            fsync: Fsync::ALL[usize::from(packed >> 1 & 3).min(2)],
+            compression: Compression::ALL[usize::from(packed >> 3 & 3).min(2)],
         })
     }
 }
@@ -97,8 +93,8 @@ mod tests {
     fn a_wal_policy_survives_packing() {
         let packed = PackedWalPolicy::default();
         assert_eq!(packed.wal_policy(), None);
-        for fsync in FSYNC {
-            for compression in COMPRESSION {
+        for fsync in Fsync::ALL {
+            for compression in Compression::ALL {
                 let mut persistence = Persistence { fsync, compression, ..Persistence::default() };
                 persistence.mode = PersistenceMode::AofOnly;
                 packed.set(&persistence);

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 
 use hypercache_config as config;
 use hypercache_config::PersistenceMode;
-use hypercache_data::keyspace::LockedShard;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::shard::Shard;
 
@@ -72,7 +71,8 @@ impl Registry {
         {
             return Err(Refusal::Contended);
         }
-        let mut held = self.lock_pair(store, shadow)?;
+        let ascending = if index < shadow.index() { [store, shadow] } else { [shadow, store] };
+        let mut held = self.lock_keyspaces(&ascending.map(Store::keyspace))?;
         let (lower, upper) = held.split_at_mut(self.shards);
         let (own, others) = if index < shadow.index() { (lower, upper) } else { (upper, lower) };
         let rules = config::Store {
@@ -102,11 +102,5 @@ impl Registry {
         }
         switched();
         Ok(old)
-    }
-
-    /// Locks all shards of two stores, those with the lower index first.
-    fn lock_pair<'a>(&self, one: &'a Store, other: &'a Store) -> Result<Vec<LockedShard<'a>>, Refusal> {
-        let ordered = if one.index() < other.index() { [one, other] } else { [other, one] };
-        self.lock_keyspaces(&ordered.map(Store::keyspace))
     }
 }

@@ -24,9 +24,9 @@ const SPINS: u32 = 128;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overdue {
     /// `EVAL` or a variant. `SCRIPT KILL` stops it.
-    Script,
+    Script = 1,
     /// `FCALL`. `FUNCTION KILL` stops it.
-    Function,
+    Function = 2,
 }
 
 /// Why a lock was not taken.
@@ -41,7 +41,7 @@ pub enum Denied {
 #[derive(Default)]
 pub struct ScriptGate {
     escalating: AtomicBool,
-    /// 0: none, 1: a script, 2: a function.
+    /// An `Overdue`, or 0 for none.
     overdue: AtomicU8,
     /// The thread of the last overdue script.
     thread: Mutex<Option<ThreadId>>,
@@ -79,11 +79,7 @@ impl ScriptGate {
         if overdue.is_some() {
             *self.thread.lock() = Some(thread::current().id());
         }
-        let code = match overdue {
-            None => 0,
-            Some(Overdue::Script) => 1,
-            Some(Overdue::Function) => 2,
-        };
+        let code = overdue.map_or(0, |overdue| overdue as u8);
         if self.overdue.swap(code, AcqRel) != code
             && let Some(changed) = self.observer.get()
         {

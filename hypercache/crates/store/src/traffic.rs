@@ -44,7 +44,7 @@ pub struct Top {
     pub halvings: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Traffic {
     state: Mutex<State>,
 }
@@ -59,18 +59,10 @@ struct State {
     quiet_until: u64,
 }
 
-impl Default for Traffic {
+impl Default for State {
     fn default() -> Self {
         let hitters = || HeavyHitters::new(COUNTERS);
-        Self {
-            state: Mutex::new(State {
-                counters: COUNTERS,
-                by_count: hitters(),
-                by_bytes: hitters(),
-                seconds: 0,
-                quiet_until: 0,
-            }),
-        }
+        Self { counters: COUNTERS, by_count: hitters(), by_bytes: hitters(), seconds: 0, quiet_until: 0 }
     }
 }
 

@@ -77,13 +77,13 @@ pub fn hold(
 /// Remembers the indexes of a flush that has run in a transaction or a script, for `finish`.
 pub fn note(call: &Call<'_>, session: &mut Session, node: &NodeState) {
     let mut ids = flushed_by(call, session, node);
-    ids.retain(|id| !session.atomic.flushed_indexes.contains(id));
-    session.atomic.flushed_indexes.append(&mut ids);
+    ids.retain(|id| !session.flushed_indexes.contains(id));
+    session.flushed_indexes.append(&mut ids);
 }
 
 /// Drops the indexes that `note` has remembered. The keys are gone already, so a failure is only logged.
 pub fn finish(session: &mut Session, node: &NodeState) {
-    let (ids, editor) = (std::mem::take(&mut session.atomic.flushed_indexes), Editor::of(session));
+    let (ids, editor) = (std::mem::take(&mut session.flushed_indexes), Editor::of(session));
     if let Err(error) = block_in_place(|| node.telemetry.scope(|| drop_indexes(node, &ids, &editor))) {
         let message = &format!("a flush has left search indexes in place: {}", error.text);
         audit::refused(&session.store.to_string(), message, &editor);

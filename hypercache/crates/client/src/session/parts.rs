@@ -22,13 +22,6 @@ pub struct Pushes {
     pub monitoring: Option<Box<Monitoring>>,
 }
 
-/// The state of the running transaction or script.
-#[derive(Default)]
-pub struct Atomic {
-    /// The IDs of the search indexes of the stores that the running transaction or script has flushed.
-    pub flushed_indexes: Vec<u64>,
-}
-
 /// The state that the `routing` crate owns.
 #[derive(Default)]
 pub struct Routing {

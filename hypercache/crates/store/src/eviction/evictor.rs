@@ -96,8 +96,7 @@ impl Evictor {
         let (mut freed, has_policy) = (Freed::default(), |store: &Store, _: usize| store.policy().is_some());
         while freed.bytes < bytes {
             let left = bytes - freed.bytes;
-            if self.free_among((Scope::All, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later
-            {
+            if self.free((Scope::All, Some(&has_policy)), left, u32::MAX, now, &mut freed) != End::Later {
                 break;
             }
         }
@@ -224,7 +223,7 @@ impl Evictor {
                 (_, 1..) if Instant::now() < until => continue,
                 _ => break End::Later,
             }
-            match self.free(scope, over.min(BATCH_BYTES), STEPS_PER_CLOCK_CHECK, now, freed) {
+            match self.free((scope, None), over.min(BATCH_BYTES), STEPS_PER_CLOCK_CHECK, now, freed) {
                 End::Nothing => break End::Nothing,
                 _ if Instant::now() >= until => break End::Later,
                 _ => {}
@@ -330,13 +329,14 @@ impl Evictor {
         }
         let quota = over.min(quota);
         let before = freed.bytes;
-        let mut end = self.free(scope, quota, u32::MAX, now, freed);
+        let mut end = self.free((scope, None), quota, u32::MAX, now, freed);
         let left = |freed: &Freed| over.saturating_sub(freed.bytes - before);
         if left(freed) > BATCH_BYTES {
             overtime::work(self.registry.eviction().time_limit(), Instant::now, || {
                 let should_continue = end == End::Enough && left(freed) > BATCH_BYTES;
                 if should_continue
-                    && self.free(scope, left(freed), STEPS_PER_CLOCK_CHECK, now, freed) == End::Nothing
+                    && self.free((scope, None), left(freed), STEPS_PER_CLOCK_CHECK, now, freed)
+                        == End::Nothing
                 {
                     end = End::Nothing;
                 }

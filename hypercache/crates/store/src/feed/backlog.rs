@@ -8,21 +8,13 @@ const BLOCK_BYTES: usize = 64 << 10;
 pub(super) struct Backlog {
     /// All but the last one are full.
     blocks: VecDeque<Vec<u8>>,
-    start: u64,
-    end: u64,
+    /// The offset of its first byte.
+    pub start: u64,
+    /// The offset after its last byte.
+    pub end: u64,
 }
 
 impl Backlog {
-    /// The offset of its first byte.
-    pub(super) fn start(&self) -> u64 {
-        self.start
-    }
-
-    /// The offset after its last byte.
-    pub(super) fn end(&self) -> u64 {
-        self.end
-    }
-
     pub(super) fn push(&mut self, mut bytes: &[u8]) {
         self.end += bytes.len() as u64;
         while !bytes.is_empty() {

@@ -112,7 +112,7 @@ impl Evictor {
             let (excess, before) = (resident().saturating_sub(goal), freed.bytes);
             // No key is evicted if even evicting all keys would not make room.
             if self.shares().iter().map(|(_, bytes)| bytes).sum::<u64>() >= excess {
-                self.free(Scope::All, quota.max(excess), u32::MAX, now, freed);
+                self.free((Scope::All, None), quota.max(excess), u32::MAX, now, freed);
             }
             if freed.bytes > before {
                 freed.garbage.clear();

@@ -205,7 +205,7 @@ impl Evictor {
         let (began, keys_before) = (Instant::now(), freed.keys);
         let is_held =
             |store: &Store, shard| layout.leads_on(holder, self.registry.section(store, shard).partition);
-        let end = self.free_among((Scope::All, Some(&is_held)), target, steps, now, freed);
+        let end = self.free((Scope::All, Some(&is_held)), target, steps, now, freed);
         layout.evicted_keys.fetch_add(freed.keys - keys_before, Relaxed);
         if layout.is_sample_spent() {
             self.registry.note_memory_change();

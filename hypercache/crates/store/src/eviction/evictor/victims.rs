@@ -33,26 +33,14 @@ type Shares<'a> = SmallVec<(&'a Store, u64), 4>;
 pub(super) type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 impl Evictor {
-    /// Evicts until `target` bytes are freed, in at most `steps` steps.
-    pub(super) fn free(
-        &self,
-        scope: Scope<'_>,
-        target: u64,
-        steps: u32,
-        now: UnixMillis,
-        freed: &mut Freed,
-    ) -> End {
-        self.free_among((scope, None), target, steps, now, freed)
-    }
-
     pub(super) fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
         !self.registry.following().is_active()
             && (self.registry.leads(store, shard) || matches!(self.audience, Audience::Recovery(_)))
             && among.is_none_or(|among| among(store, shard))
     }
 
-    /// As `free`, from some shards only.
-    pub(super) fn free_among(
+    /// Evicts until `target` bytes are freed, in at most `steps` steps.
+    pub(super) fn free(
         &self,
         (scope, among): (Scope<'_>, Among<'_>),
         target: u64,
