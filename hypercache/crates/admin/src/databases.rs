@@ -103,7 +103,7 @@ impl Administration {
 
     /// Does the checks and the bookkeeping of `Routed` and `Dispatch` for a command that does not reach them.
     fn admit(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
-        if let Some(overdue) = self.node.registry.script_gate().overdue()
+        if let Some(overdue) = self.node.registry.script_gate.overdue()
             && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
         {
             return Err(ReplyError::busy(overdue));

@@ -65,7 +65,7 @@ impl Role {
             offset: it.offset,
             lag_seconds: it.acknowledged.elapsed().as_secs(),
         }));
-        role.offset = node.registry.feed().position().map_or(role.offset, |position| position.offset);
+        role.offset = node.registry.feed.position().map_or(role.offset, |position| position.offset);
         role
     }
 }
@@ -90,7 +90,7 @@ fn members(node: &NodeState) -> Vec<ShownReplica> {
 
 /// Whether `HELLO` reports a replica.
 pub(super) fn is_replica(session: &Session, node: &NodeState) -> bool {
-    node.registry.following().is_active()
+    node.registry.following.is_active()
         || reported::role(session, node).is_some_and(|role| role.link.is_some())
 }
 

@@ -73,7 +73,7 @@ fn shutdown(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcom
     let (file, is_persistent) = (cx.node.rdb_file.get(), cx.node.durability.storage_in_use().is_some());
     if let Some(file) = file.filter(|_| !abort && save == Some(true)) {
         // If a long script is running, the shutdown waits for the script and saves afterwards.
-        if cx.node.registry.script_gate().overdue().is_none() {
+        if cx.node.registry.script_gate.overdue().is_none() {
             // As in Redis, the server continues to run if it cannot write the file.
             match file.save_before_stop(is_persistent) {
                 // Writing the RDB file has also taken the snapshots.
@@ -89,7 +89,7 @@ fn shutdown(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcom
         (true, _) => Err(NO_SHUTDOWN),
         (false, Some(true)) if !is_persistent && file.is_none() => Err(NOTHING_TO_SAVE_TO),
         (false, save) => {
-            if let Some(overdue) = cx.node.registry.script_gate().overdue().filter(|_| save.is_none()) {
+            if let Some(overdue) = cx.node.registry.script_gate.overdue().filter(|_| save.is_none()) {
                 return Err(ReplyError::busy(overdue));
             }
             cx.node.durability.set_shutdown_snapshots(match save {

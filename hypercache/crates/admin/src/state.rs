@@ -123,7 +123,7 @@ impl NodeState {
     /// Decays the counts of hot keys, and logs at most one per store and minute.
     fn log_hot_keys(&self) {
         for store in self.registry.all() {
-            let Some((key, share)) = store.traffic().tick() else { continue };
+            let Some((key, share)) = store.traffic.tick() else { continue };
             let shown = self.telemetry.shown_key(&key);
             let field =
                 |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
@@ -245,7 +245,7 @@ impl NodeState {
 
     /// Recomputes the memory limit for all clients together, and evicts clients that exceed it.
     pub fn limit_clients(&self) {
-        self.clients.pool().resolve_memory_limit(self.registry.limit_bytes());
+        self.clients.pool.resolve_memory_limit(self.registry.limit_bytes());
         self.clients.evict();
     }
 }

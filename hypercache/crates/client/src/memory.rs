@@ -198,13 +198,13 @@ mod tests {
     fn the_hard_limit_disconnects_immediately_and_the_soft_limit_later() {
         let clients = Arc::new(Clients::default());
         let (hard, soft, free) = (connect(&clients), connect(&clients), connect(&clients));
-        clients.pool().set_output_limit(ClientClass::Normal, limit(100, 0, 0));
+        clients.pool.set_output_limit(ClientClass::Normal, limit(100, 0, 0));
         hard.client().deliver(&[0; 99]);
         assert_eq!(hard.client().close_reason(), None);
         hard.client().deliver(&[0; 1]);
         assert_eq!(hard.client().close_reason(), Some(CloseReason::OutputLimit));
         assert_eq!(hard.client().mailbox.waiting_bytes(), 99, "a message over the limit is dropped");
-        clients.pool().set_output_limit(ClientClass::Normal, limit(0, 100, 0));
+        clients.pool.set_output_limit(ClientClass::Normal, limit(0, 100, 0));
         soft.client().note_unsent(100);
         assert_eq!(soft.client().close_reason(), None);
         std::thread::sleep(Duration::from_millis(5));
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(soft.client().close_reason(), Some(CloseReason::OutputLimit));
         free.client().note_unsent(99);
         assert_eq!(
-            (free.client().close_reason(), clients.pool().disconnect_count(CloseReason::OutputLimit)),
+            (free.client().close_reason(), clients.pool.disconnect_count(CloseReason::OutputLimit)),
             (None, 2)
         );
     }
@@ -225,13 +225,13 @@ mod tests {
         other.client().note_task(200);
         other.client().note_queued(500);
         other.client().account();
-        assert_eq!(clients.pool().held_bytes(), 2 * size_of::<Client>() + 1700);
+        assert_eq!(clients.pool.held_bytes(), 2 * size_of::<Client>() + 1700);
         one.client().mailbox.take();
         one.client().account();
         drop(other);
-        assert_eq!(clients.pool().held_bytes(), size_of::<Client>());
+        assert_eq!(clients.pool.held_bytes(), size_of::<Client>());
         drop(one);
-        assert_eq!(clients.pool().held_bytes(), 0);
+        assert_eq!(clients.pool.held_bytes(), 0);
     }
 
     #[test]
@@ -242,7 +242,7 @@ mod tests {
             registration.client().deliver(&vec![0; 10_000 * (index + 1)]);
         }
         all[3].client().set_no_evict(true);
-        let pool = clients.pool();
+        let pool = &clients.pool;
         assert_eq!((pool.excess_bytes(), clients.evict()), (0, 0));
         pool.set_memory_setting(-50);
         pool.resolve_memory_limit(2 * (pool.held_bytes() as u64 - 25_000));
@@ -263,7 +263,7 @@ mod tests {
         let clients = Arc::new(Clients::default());
         let all: Vec<_> = (0..2).map(|_| connect(&clients)).collect();
         all[1].client().deliver(&[0; 10_000]);
-        let pool = clients.pool();
+        let pool = &clients.pool;
         pool.set_pressure_limit(Some(pool.held_bytes() as u64 - 1));
         assert_eq!((pool.excess_bytes(), clients.evict()), (1, 1));
         assert_eq!(

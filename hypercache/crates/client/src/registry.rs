@@ -25,7 +25,7 @@ pub struct Clients {
     admitted: AtomicU64,
     refused: AtomicU64,
     connected: Mutex<HashMap<u64, Arc<Client>>>,
-    pool: Arc<ClientPool>,
+    pub pool: Arc<ClientPool>,
     ledger: Ledger,
     failures: Failures,
     rules: Arc<ClientRules>,
@@ -74,10 +74,6 @@ impl Clients {
         let client = Arc::new(client);
         connected.insert(client.id, Arc::clone(&client));
         Some(Registration { clients: Arc::clone(self), client })
-    }
-
-    pub fn pool(&self) -> &ClientPool {
-        &self.pool
     }
 
     pub fn ledger(&self) -> &Ledger {
@@ -206,7 +202,7 @@ mod tests {
         let here = SocketAddr::from(([127, 0, 0, 1], 1));
         let [large, small] = [(); 2].map(|()| clients.register(here, here, 2).unwrap());
         large.client().note_task(1_000_000);
-        clients.pool().set_pressure_limit(Some(100_000));
+        clients.pool.set_pressure_limit(Some(100_000));
         assert_eq!(clients.evict(), 1);
         // The first step of dropping a registration.
         clients.connected.lock().remove(&large.client().id);

@@ -45,7 +45,7 @@ impl Settings {
     /// Whether this node serves reads from its in-sync replicas.
     #[inline]
     pub fn replica_reads(&self) -> bool {
-        self.registry.settings().get(const { Slot::of("cluster.replica_reads") }) != 0
+        self.registry.settings.get(const { Slot::of("cluster.replica_reads") }) != 0
     }
 
     /// The availability zone that the node reports. Empty if it has none.
@@ -81,7 +81,7 @@ impl Settings {
     }
 
     pub fn max_connections(&self) -> usize {
-        self.registry.settings().get(MAX_CONNECTIONS) as usize
+        self.registry.settings.get(MAX_CONNECTIONS) as usize
     }
 
     /// The most connections that the operating system allows, if known.
@@ -92,7 +92,7 @@ impl Settings {
     /// Caps the connection limit, now and for later changes.
     pub fn limit_connections(&self, ceiling: usize) {
         self.connections_ceiling.store(ceiling, Relaxed);
-        self.registry.settings().set(MAX_CONNECTIONS, self.max_connections().min(ceiling) as u64);
+        self.registry.settings.set(MAX_CONNECTIONS, self.max_connections().min(ceiling) as u64);
     }
 
     /// None if idle clients are never closed.
@@ -107,20 +107,20 @@ impl Settings {
 
     /// The keepalive interval for new connections, or none if probes are disabled.
     pub fn tcp_keepalive(&self) -> Option<Duration> {
-        let seconds = self.registry.settings().get(const { Slot::of("network.tcp_keepalive") });
+        let seconds = self.registry.settings.get(const { Slot::of("network.tcp_keepalive") });
         (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
     /// The size limit of a client's unprocessed input.
     #[inline]
     pub fn max_query_buffer(&self) -> usize {
-        self.registry.settings().get(const { Slot::of("network.max_query_buffer") }) as usize
+        self.registry.settings.get(const { Slot::of("network.max_query_buffer") }) as usize
     }
 
     #[inline]
     pub fn request_limits(&self, authenticated: bool) -> Limits {
         Limits {
-            bulk_bytes: self.registry.settings().get(const { Slot::of("network.max_bulk_bytes") }) as usize,
+            bulk_bytes: self.registry.settings.get(const { Slot::of("network.max_bulk_bytes") }) as usize,
             arguments: self.max_arguments,
             inline_bytes: self.max_inline_bytes,
             authenticated,

@@ -14,11 +14,11 @@ pub fn later(
     work: impl FnOnce(&mut Shard) + Send + 'static,
 ) {
     let Some(found) = registry.slot(store) else { return };
-    match registry.script_gate().lock(found.keyspace(), shard, false) {
+    match registry.script_gate.lock(found.keyspace(), shard, false) {
         Ok(mut locked) => work(&mut locked),
         Err(_) => {
             let again = Arc::clone(registry);
-            registry.script_gate().defer(Box::new(move || {
+            registry.script_gate.defer(Box::new(move || {
                 if let Some(found) = again.slot(store) {
                     work(&mut found.keyspace().lock(shard));
                 }

@@ -39,7 +39,7 @@ struct WatchedKey {
 
 impl WatchList {
     pub fn new(registry: Arc<Registry>) -> Self {
-        registry.interests().add_watcher();
+        registry.interests.add_watcher();
         Self { registry, keys: Vec::new(), positions: HashMap::new(), held: Held::new(Table::Sessions) }
     }
 
@@ -123,7 +123,7 @@ impl WatchList {
     /// Counts a transaction that has run, and unwatches the keys.
     pub fn committed(self, now: UnixMillis) {
         for (store, key) in self.keys().filter_map(|(store, key)| Some((self.registry.get(store)?, key))) {
-            store.conflicts().committed(key, now);
+            store.conflicts.committed(key, now);
         }
     }
 }
@@ -136,6 +136,6 @@ impl Drop for WatchList {
                 shard.watches().end(place.hash);
             });
         }
-        self.registry.interests().remove_watcher();
+        self.registry.interests.remove_watcher();
     }
 }

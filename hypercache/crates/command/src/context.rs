@@ -145,7 +145,7 @@ impl<'a> Context<'a> {
             recorded: Recorded::default(),
             replayed_ttl_ms: None,
             known: Known::Nothing,
-            interest: registry.interests().now(),
+            interest: registry.interests.now(),
             emptied: false,
             aside: None,
         }
@@ -156,7 +156,7 @@ impl<'a> Context<'a> {
     #[inline(always)]
     pub fn begin(&mut self) {
         self.stamp.now = self.locks.settle(self.registry, self.stamp.now);
-        self.interest = self.registry.interests().now();
+        self.interest = self.registry.interests.now();
     }
 
     /// Returns the locks to the caller. If everything is locked, first publishes the shards' current sizes.

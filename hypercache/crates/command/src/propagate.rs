@@ -46,12 +46,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
     /// Returns `None` if no replica follows the store.
     #[inline]
     pub fn begin(registry: &'a Registry, store: &'l Store, locks: &'l mut Locks<'a>) -> Option<Self> {
-        registry.feed().covers(store).then(|| Self {
-            registry,
-            store,
-            batch: locks.writes.take_batch(),
-            locks,
-        })
+        registry.feed.covers(store).then(|| Self { registry, store, batch: locks.writes.take_batch(), locks })
     }
 
     /// Adds a command that has just changed data. `has_default_ttl` says whether the store gave a TTL to its
@@ -68,7 +63,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
 
     /// Adds the exchange of this store's keys with those of another.
     pub fn swap(mut self, other: usize) {
-        let (feed, own) = (self.registry.feed(), self.store.index());
+        let (feed, own) = (&self.registry.feed, self.store.index());
         if !self.registry.get(other).is_some_and(|store| feed.covers(store)) {
             return feed.end("a store was swapped with one that replicas do not receive");
         }
@@ -99,7 +94,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
 
     /// Adds commands that recreate a key's current state.
     fn value(&mut self, key: &[u8]) {
-        let feed = self.registry.feed();
+        let feed = &self.registry.feed;
         let (mut out, found) = self.find(key);
         let Some(found) = found else { return out.push([b"DEL", key]) };
         let (Ok(value), deadline) = (found.value(), found.deadline()) else { return feed.end(DAMAGED) };
@@ -138,7 +133,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
 
     /// Adds commands that recreate the current state of these hash fields.
     fn fields<'f>(&mut self, key: &[u8], fields: impl IntoIterator<Item = &'f [u8]>) {
-        let feed = self.registry.feed();
+        let feed = &self.registry.feed;
         let (mut out, found) = self.find(key);
         let Ok(value) = found.map(Seen::value).transpose() else { return feed.end(DAMAGED) };
         let (Some(hash), deadline) = (value.and_then(ValueRef::as_hash), found.and_then(Seen::deadline))
@@ -155,7 +150,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
 
 impl Drop for Propagation<'_, '_> {
     fn drop(&mut self) {
-        self.locks.writes.put_batch(self.registry.feed(), std::mem::take(&mut self.batch));
+        self.locks.writes.put_batch(&self.registry.feed, std::mem::take(&mut self.batch));
     }
 }
 

@@ -285,8 +285,8 @@ impl Bench {
 
     /// Like `listen`, with these letters of `notify-keyspace-events`.
     pub fn listen_to(&mut self, letters: &str) {
-        self.registry.interests().select(Selection::parse(letters.as_bytes()).unwrap());
-        self.registry.interests().add_tracker();
+        self.registry.interests.select(Selection::parse(letters.as_bytes()).unwrap());
+        self.registry.interests.add_tracker();
     }
 
     /// Runs each line and compares its events. Each is written as `event:key`, with `@store` for another

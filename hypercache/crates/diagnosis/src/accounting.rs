@@ -205,12 +205,12 @@ impl Accounting {
             Area::Data => entries,
             Area::Tables => tables,
             Area::Clients => {
-                (self.clients.pool().held_bytes()
+                (self.clients.pool.held_bytes()
                     + BUDGET.table_bytes(Table::Sessions)
                     + BUDGET.table_bytes(Table::Cursors)) as u64
             }
             Area::Scripts => (self.scripts)(),
-            Area::Tracking => self.notifier.tracking().held_bytes() as u64,
+            Area::Tracking => self.notifier.tracking.held_bytes() as u64,
             Area::Pubsub => (self.broker.held_bytes() + BUDGET.table_bytes(Table::RelayQueues)) as u64,
             Area::Replication => replication.map_or(0, |it| it.backlog_bytes() as u64),
             Area::SyncBuffers => replication.map_or(0, |it| it.buffers().bytes() as u64),

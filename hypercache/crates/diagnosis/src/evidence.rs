@@ -224,7 +224,7 @@ impl Diagnoser {
         let (basis, limit) = registry.current_size(store);
         let census = store.census();
         let predict = |it: Prediction| Some([it.hit_ratio(2)?, it.hit_ratio(4)?, it.hit_ratio(8)?]);
-        let stampedes = store.stampedes().recent().into_iter().map(|it| Stampede {
+        let stampedes = store.stampedes.recent().into_iter().map(|it| Stampede {
             seconds_ago: now.saturating_sub(it.last) / 1000,
             bursts: it.bursts,
             misses: it.misses,
@@ -232,7 +232,7 @@ impl Diagnoser {
             was_removed: it.was_removed,
             key: it.key,
         });
-        let conflicts = store.conflicts().lasting(now).into_iter().map(|it| {
+        let conflicts = store.conflicts.lasting(now).into_iter().map(|it| {
             let (aborts, commits) = it.totals();
             Conflict { key: it.key, aborts, commits, host: it.host.to_string() }
         });

@@ -88,7 +88,7 @@ impl LockWatch {
         now: Moment,
     ) {
         let mut contended = Vec::new();
-        store.locks().retain(|hash, activity| {
+        store.locks.retain(|hash, activity| {
             let may_be_lock = match activity.name.hint {
                 Hint::None => activity.taken >= 2,
                 hint => hint != Hint::Lookalike,
@@ -117,7 +117,7 @@ impl LockWatch {
             }
             let is_waited_for = watch.refused.is_some() && watch.activity.name.hint != Hint::None;
             if is_waited_for != watch.activity.is_pinned {
-                store.locks().update(hash, |activity| activity.is_pinned = is_waited_for);
+                store.locks.update(hash, |activity| activity.is_pinned = is_waited_for);
             }
             watches.insert(key, watch);
         }

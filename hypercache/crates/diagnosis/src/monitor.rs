@@ -59,7 +59,7 @@ impl Diagnoser {
         self.tick_queues();
         for store in self.stores() {
             sources.registry.tick_patterns(store, unix_millis());
-            store.stampedes().tick(store.keyspace(), unix_millis());
+            store.stampedes.tick(store.keyspace(), unix_millis());
             self.readings.lock().measure_hot_keys(store);
         }
         let exists = |name: &String| sources.registry.find_by_name(name).is_some();
@@ -111,7 +111,7 @@ impl Readings {
         if self.baselines.get(&name).is_some_and(|(at, _)| at.elapsed() < HOT_PERIOD) {
             return;
         }
-        let top = store.traffic().top(Measure::Count, 2 * HOT_KEYS);
+        let top = store.traffic.top(Measure::Count, 2 * HOT_KEYS);
         let Some((at, before)) = self.baselines.insert(name.clone(), (Instant::now(), top.clone())) else {
             return;
         };

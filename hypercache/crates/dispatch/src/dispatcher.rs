@@ -42,7 +42,7 @@ impl Dispatch {
     /// router.
     pub fn new(engine: Arc<Engine>, node: Services) -> Self {
         if let Some(router) = &node.router {
-            router.set_tracking(Arc::clone(node.notifier.tracking()));
+            router.set_tracking(Arc::clone(&node.notifier.tracking));
             router.share_monitors(&node.profiler);
             router.set_clients(Arc::clone(&node.clients));
         }
@@ -67,7 +67,7 @@ impl Executor for Dispatch {
             session.fail_transaction();
             return Err(NO_DEBUG);
         }
-        if let Some(overdue) = self.engine.registry().script_gate().overdue()
+        if let Some(overdue) = self.engine.registry().script_gate.overdue()
             && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
         {
             return Err(reject(call, session, ReplyError::busy(overdue)));

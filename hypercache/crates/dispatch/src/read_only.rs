@@ -13,7 +13,7 @@ const LOADING: ReplyError =
 /// cut-over. No client may read an incomplete data set.
 #[inline(always)]
 pub fn admit(registry: &Registry, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
-    if registry.following().link() == session.link { Ok(()) } else { admit_other(registry, call) }
+    if registry.following.link() == session.link { Ok(()) } else { admit_other(registry, call) }
 }
 
 #[cold]
@@ -26,7 +26,7 @@ fn admit_other(registry: &Registry, call: &Call<'_>) -> Result<(), ReplyError> {
     };
     match () {
         () if spec.flags.has(Flags::WRITE) => Err(READ_ONLY),
-        () if uses_data && registry.following().is_loading() => Err(LOADING),
+        () if uses_data && registry.following.is_loading() => Err(LOADING),
         () => Ok(()),
     }
 }

@@ -186,7 +186,7 @@ impl Unblocker for Engine {
             return true;
         }
         let Some(found) = self.registry.get(store) else { return true };
-        let Ok(mut data) = self.registry.script_gate().lock(found.keyspace(), shard, false) else {
+        let Ok(mut data) = self.registry.script_gate.lock(found.keyspace(), shard, false) else {
             return false;
         };
         let places = data.waits().changed().iter().map(|hash| KeyPlace { store, shard, hash: *hash });

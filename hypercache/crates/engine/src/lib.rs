@@ -329,7 +329,7 @@ impl Engine {
     fn broadcast(&self, locks: &mut Locks<'_>) {
         if !locks.changes.is_empty() {
             cold_path();
-            self.notifier.tracking().broadcast(&std::mem::take(&mut locks.changes));
+            self.notifier.tracking.broadcast(&std::mem::take(&mut locks.changes));
         }
     }
 
@@ -425,7 +425,7 @@ impl Engine {
         };
         if call.command.spec.flags.has(Flags::READONLY) && client.tracking.remembers() {
             cold_path();
-            self.notifier.tracking().remember(client, call.keys());
+            self.notifier.tracking.remember(client, call.keys());
         }
         self.count_effects(store, context.effects());
         outcome.map(|()| wait)

@@ -32,7 +32,7 @@ pub(super) fn look_for_stampede(context: &Context<'_>, call: &Call<'_>, client: 
 /// As `look_for_stampede`, for a command that has changed data.
 #[inline(always)]
 pub(super) fn look_for_refill(context: &Context<'_>, call: &Call<'_>, client: &Client) {
-    if context.store().stampedes().awaits_refills(context.now()) {
+    if context.store().stampedes.awaits_refills(context.now()) {
         note_refills(context, call, client);
     }
 }
@@ -83,7 +83,7 @@ fn count_activity(context: &Context<'_>, call: &Call<'_>, (client, costs): (&Cli
 #[inline(never)]
 fn note_misses(context: &Context<'_>, call: &Call<'_>, client: &Client) {
     let (store, effects, now) = (context.store(), context.effects(), context.now());
-    let (stampedes, keyspace) = (store.stampedes(), store.keyspace());
+    let (stampedes, keyspace) = (&store.stampedes, store.keyspace());
     let wants_value = matches!(call.command.spec.usage, Usage::Get | Usage::GetEx | Usage::Exists);
     if effects.departed[Departure::Expired as usize] == 0 {
         if !wants_value {
@@ -110,7 +110,7 @@ fn note_refills(context: &Context<'_>, call: &Call<'_>, client: &Client) {
     if call.command.spec.usage.figure(call.args) == Some(Figure::Puts) {
         let store = context.store();
         for key in call.keys().take(KEYS_MAX) {
-            store.stampedes().refilled(store.keyspace().hashed(key), client.id, context.now());
+            store.stampedes.refilled(store.keyspace().hashed(key), client.id, context.now());
         }
     }
 }

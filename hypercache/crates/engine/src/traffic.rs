@@ -47,7 +47,7 @@ pub(super) fn note(store: &Store, call: &Call<'_>, bytes: usize) {
     let chosen = if count == 1 { 0 } else { rand::rng().random_range(0..count) };
     if let Some(key) = positions().nth(chosen).and_then(|at| call.args.get(at)) {
         let weight = if bytes >= LARGE_BYTES { 1 } else { INTERVAL };
-        store.traffic().add(key, weight * count as u64, weight * bytes as u64);
+        store.traffic.add(key, weight * count as u64, weight * bytes as u64);
     }
 }
 
@@ -83,8 +83,8 @@ mod tests {
         note("PING");
         note("MGET a b c");
         (0..30).for_each(|_| note("GET hot"));
-        let top = store.traffic().top(Measure::Count, 9);
+        let top = store.traffic.top(Measure::Count, 9);
         assert_eq!((top.total, top.keys.len(), top.keys[0].count), (33 * 64, 1, 30 * 64));
-        assert!(store.traffic().top(Measure::Bytes, 1).keys[0].count > 30 * 64 * 100);
+        assert!(store.traffic.top(Measure::Bytes, 1).keys[0].count > 30 * 64 * 100);
     }
 }

@@ -40,14 +40,14 @@ impl EvictionThread {
                     // A plain sleep, because every write wakes the thread and would end the break.
                     std::thread::sleep(BREAK);
                 } else {
-                    stores.eviction().wait(if is_near_a_limit(&stores) { PAUSE } else { IDLE_PAUSE });
+                    stores.eviction.wait(if is_near_a_limit(&stores) { PAUSE } else { IDLE_PAUSE });
                 }
                 let freed;
                 (freed, more) = evictor.relieve(unix_millis(), WORK);
                 if freed.keys > 0 {
                     profiler.latency.sample("eviction-cycle", nanoseconds(freed.took));
                 }
-                stores.eviction().note_exceeded(more);
+                stores.eviction.note_exceeded(more);
                 if !more || reported_at.elapsed() >= PAUSE {
                     eviction::report(&stores, &telemetry);
                     reported_at = Instant::now();
@@ -61,7 +61,7 @@ impl EvictionThread {
 
     pub fn stop(self) {
         self.stopping.store(true, Relaxed);
-        self.registry.eviction().wake();
+        self.registry.eviction.wake();
         // The panic hook has already logged any panic.
         drop(self.thread.join());
     }

@@ -61,7 +61,7 @@ fn set(state: &NodeState, http: &HttpState) {
         if let Some(prediction) = state.registry.prediction(store) {
             set_prediction(&name, &prediction);
         }
-        let hottest = store.traffic().top(traffic::Measure::Count, 10);
+        let hottest = store.traffic.top(traffic::Measure::Count, 10);
         catalogue::STORE_HOT_KEYS.of(&[&name, "1"]).set(hottest.share(1));
         catalogue::STORE_HOT_KEYS.of(&[&name, "10"]).set(hottest.share(10));
         // Creating the series at 0 makes the first event visible as an increase.

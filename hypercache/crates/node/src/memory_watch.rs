@@ -185,7 +185,7 @@ impl Watch {
         // Whole milliseconds. The remainder carries over to the next check.
         let passed_ms = u64::try_from(now.saturating_sub(self.checked).as_millis()).unwrap_or(u64::MAX);
         self.checked += Duration::from_millis(passed_ms);
-        let waited_ms = if self.state.registry.defragmentation().is_running() { 0 } else { passed_ms };
+        let waited_ms = if self.state.registry.defragmentation.is_running() { 0 } else { passed_ms };
         if data_bytes < pressure.protected_bytes() {
             // Reset the target, so that the memory peak of a backup or a restore causes no eviction later.
             self.target = ResidentTarget::new(limit);
@@ -250,12 +250,12 @@ impl Watch {
     fn shed(&mut self) {
         let limit = self.state.registry.pressure().client_limit_bytes();
         let clients = &self.state.clients;
-        clients.pool().set_pressure_limit(limit);
+        clients.pool.set_pressure_limit(limit);
         if limit.is_some() {
             clients.evict();
         }
         // Read the total count, because an I/O thread may have seen the limit first and evicted clients itself.
-        let evicted = clients.pool().disconnect_count(CloseReason::Evicted);
+        let evicted = clients.pool.disconnect_count(CloseReason::Evicted);
         let shed = evicted.saturating_sub(std::mem::replace(&mut self.evicted_clients, evicted)) as usize;
         if let Some(limit_bytes) = limit.filter(|_| shed > 0) {
             ClientsShed { level: self.ladder.level().word(), clients: shed, limit_bytes }.emit();

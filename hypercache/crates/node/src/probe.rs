@@ -55,13 +55,13 @@ impl Probe for NodeProbe {
             certificate_expiry: state.tls.now().certificate().map(|certificate| certificate.not_after),
             broken_link: broken_link(&state),
             lost_messages: state.router.as_ref().map_or(0, |router| router.lost_messages()),
-            unheard: state.broker.audience().unheard(),
+            unheard: state.broker.audience.unheard(),
         })
     }
 
     fn tick(&self) {
         if let Some(state) = self.0.upgrade() {
-            state.broker.audience().tick();
+            state.broker.audience.tick();
             state.pause.report(&state.clients.ledger().activity);
         }
     }

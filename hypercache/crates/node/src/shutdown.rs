@@ -125,7 +125,7 @@ impl Node {
 async fn watch_scripts(state: &NodeState) {
     let mut reported = None;
     loop {
-        let grace = state.registry.script_gate().overdue().map_or(SCRIPT_GRACE, |_| Duration::ZERO);
+        let grace = state.registry.script_gate.overdue().map_or(SCRIPT_GRACE, |_| Duration::ZERO);
         if let Some((name, began)) = state.scripting.running().kill_after(grace) {
             let (script, duration_ns) = (name.as_str(), nanoseconds(began.elapsed()));
             if state.durability.ending() == ShutdownSnapshots::Nothing {

@@ -229,14 +229,14 @@ impl Primary {
     /// stream.
     pub fn request_acknowledgements(&self) -> Option<Position> {
         self.maintain_stream();
-        let position = self.node.registry.feed().position()?;
+        let position = self.node.registry.feed.position()?;
         self.append(&["REPLCONF", "GETACK", "*"]);
         Some(position)
     }
 
     /// The number of replicas that have acknowledged a position.
     pub fn acknowledgements(&self, position: &Position) -> usize {
-        let is_current = self.node.registry.feed().position().is_some_and(|end| end.id == position.id);
+        let is_current = self.node.registry.feed.position().is_some_and(|end| end.id == position.id);
         let has_it =
             |replica: &&Replica| is_current && replica.state == "online" && replica.offset >= position.offset;
         self.replicas.lock().values().filter(has_it).count()
@@ -245,7 +245,7 @@ impl Primary {
     fn append(&self, command: &[&str]) {
         let mut batch = Batch::default();
         batch.push(None, command.iter().map(|word| word.as_bytes()));
-        self.node.registry.feed().append(&batch);
+        self.node.registry.feed.append(&batch);
     }
 }
 

@@ -61,7 +61,7 @@ impl Router {
     /// Reports each change of this node's state from now on.
     pub(super) fn share_busy_state(self: &Arc<Self>) {
         let router = Arc::downgrade(self);
-        self.registry.script_gate().observe(move || {
+        self.registry.script_gate.observe(move || {
             if let Some(router) = router.upgrade() {
                 router.send_busy_state();
             }
@@ -70,7 +70,7 @@ impl Router {
 
     /// Repeats the report while this node is busy.
     pub(super) fn renew_busy_state(&self) {
-        if self.registry.script_gate().overdue().is_some() {
+        if self.registry.script_gate.overdue().is_some() {
             self.send_busy_state();
         }
     }
@@ -78,7 +78,7 @@ impl Router {
     fn send_busy_state(&self) {
         let (Some(relay), Some(me)) = (self.unsharded_relay(), self.view.me()) else { return };
         let _sending = self.busy.sending.lock();
-        let state: &[u8] = match self.registry.script_gate().overdue() {
+        let state: &[u8] = match self.registry.script_gate.overdue() {
             Some(Overdue::Script) => b"SCRIPT",
             Some(Overdue::Function) => b"FUNCTION",
             None => b"NO",

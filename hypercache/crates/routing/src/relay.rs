@@ -268,7 +268,7 @@ impl Relay {
         let queue = queues.entry(node).or_default();
         let id = queue.subscription.map(|(id, _)| id).unwrap_or_else(|| {
             self.subscriptions.fetch_add(1, SeqCst);
-            self.registry.interests().add_tracker();
+            self.registry.interests.add_tracker();
             rand::random()
         });
         queue.subscription = Some((id, Instant::now()));
@@ -287,7 +287,7 @@ impl Relay {
     fn unsubscribe(&self, queue: &mut Queue) {
         if queue.subscription.take().is_some() {
             self.subscriptions.fetch_sub(1, SeqCst);
-            self.registry.interests().remove_tracker();
+            self.registry.interests.remove_tracker();
         }
     }
 

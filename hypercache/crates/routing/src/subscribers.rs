@@ -130,6 +130,6 @@ impl Router {
         };
         let (map, me) = (self.view.map(), self.view.me());
         let others = map.live().filter(|node| Some(*node) != me).map(|node| node.0);
-        counts.broker.mirror().each(others, topics, Instant::now(), see).map_err(NodeId)
+        counts.broker.mirror.each(others, topics, Instant::now(), see).map_err(NodeId)
     }
 }

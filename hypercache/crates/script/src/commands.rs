@@ -175,7 +175,7 @@ impl Scripting {
             if let Some(interpreters) = self.interpreters.take_within(SLICE) {
                 return Ok(interpreters);
             }
-            if let Some(overdue) = self.registry.script_gate().overdue() {
+            if let Some(overdue) = self.registry.script_gate.overdue() {
                 return Err(ReplyError::busy(overdue));
             }
         }

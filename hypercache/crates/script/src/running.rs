@@ -172,12 +172,12 @@ impl Running {
             Activity::Running => {
                 let run = &now.run;
                 let took = run.began.elapsed();
-                let threshold = self.registry.settings().get(const { Slot::of("scripts.busy_after") });
+                let threshold = self.registry.settings.get(const { Slot::of("scripts.busy_after") });
                 if run.time_slice.is_some_and(|time_slice| took >= time_slice) && !self.acted.load(Relaxed) {
                     self.defer();
                     return Err(Fault::PutOff);
                 }
-                let gate = self.registry.script_gate();
+                let gate = &self.registry.script_gate;
                 if threshold > 0 && took >= Duration::from_millis(threshold) && gate.overdue().is_none() {
                     gate.set_overdue(Some(run.kind));
                     ScriptOverdue { script: &run.name, duration_ns: nanoseconds(took) }.emit();
@@ -249,7 +249,7 @@ impl Drop for Ending<'_> {
             now.run.command = OwnedArgs::default();
         }
         drop(now);
-        self.running.registry.script_gate().set_overdue(None);
+        self.running.registry.script_gate.set_overdue(None);
     }
 }
 

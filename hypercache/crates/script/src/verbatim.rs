@@ -97,7 +97,7 @@ fn new_scripting() -> Result<Scripting, ReplyError> {
     let config = Config::default();
     let cache = config::Cache { shards: 1, miss_ratio_curves: false, ..config.cache };
     let registry = Registry::new(&config.stores, &cache, HashSeed(0));
-    registry.settings().set(const { Slot::of("scripts.busy_after") }, 0);
+    registry.settings.set(const { Slot::of("scripts.busy_after") }, 0);
     let scripting = Scripting::new(Arc::new(registry), config.node.redis_version)?;
     // The source sends only the digest of a script that it has sent before.
     scripting.enter()?.keep_all_scripts();

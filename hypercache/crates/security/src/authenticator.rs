@@ -321,7 +321,7 @@ impl Authenticator {
 
     /// Whether protected mode refuses a client from this address.
     pub fn rejects_address(&self, from: IpAddr) -> bool {
-        let is_protected = self.registry.as_ref().is_none_or(|it| it.settings().get(PROTECTED_MODE) != 0);
+        let is_protected = self.registry.as_ref().is_none_or(|it| it.settings.get(PROTECTED_MODE) != 0);
         is_protected && !from.to_canonical().is_loopback() && !self.required()
     }
 
@@ -551,7 +551,7 @@ mod tests {
         let registry = Arc::new(Registry::new(&config.stores, &config.cache, HashSeed(7)));
         let open = open.over(Arc::clone(&registry));
         assert_eq!(let_in(&open), [true, true, true, true, false, false, false]);
-        registry.settings().set(PROTECTED_MODE, 0);
+        registry.settings.set(PROTECTED_MODE, 0);
         assert_eq!(let_in(&open), [true; 7]);
         assert_eq!(let_in(&Authenticator::new(Some(Secret("s3cret".to_owned())))), [true; 7]);
     }

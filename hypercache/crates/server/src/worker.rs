@@ -82,7 +82,7 @@ impl Worker {
 
     /// Whether a long-running script holds the thread.
     pub(super) fn is_held(&self, shared: &Shared) -> bool {
-        shared.node.registry.script_gate().held_thread() == Some(self.thread.thread().id())
+        shared.node.registry.script_gate.held_thread() == Some(self.thread.thread().id())
     }
 
     fn start(
@@ -196,7 +196,7 @@ impl Serving {
     /// by a script.
     fn hand_over(&mut self, open: Open) {
         let thread = open.state.assignment.thread;
-        let stays = thread == self.number || self.shared.node.registry.script_gate().overdue().is_some();
+        let stays = thread == self.number || self.shared.node.registry.script_gate.overdue().is_some();
         match self.others[thread].upgrade().filter(|_| !stays) {
             // A thread keeps receiving as long as a sender exists.
             Some(other) => drop(other.send(Arrival::Moved(open))),

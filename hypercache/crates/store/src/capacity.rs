@@ -340,7 +340,7 @@ impl Registry {
 
     /// The data and the capacity of each node that holds a partition that this node leads.
     pub fn holder_loads(&self) -> impl Iterator<Item = (u64, u64)> {
-        let loads = self.capacity().layout().map(|layout| {
+        let loads = self.capacity.layout().map(|layout| {
             let sizes = layout.sizes(self);
             layout.holders.iter().map(|it| (layout.load(it, &sizes).bytes, it.capacity)).collect::<Vec<_>>()
         });
@@ -350,7 +350,7 @@ impl Registry {
     /// The data on this node that other leaders can evict. It does not count against this node's own limits, because
     /// the layout decides which leader evicts.
     pub(crate) fn bytes_of_other_leaders(&self) -> u64 {
-        let layout = self.capacity().layout();
+        let layout = self.capacity.layout();
         let Some(layout) = layout.filter(|it| it.holders.iter().any(|holder| holder.is_local)) else {
             return 0;
         };
@@ -369,7 +369,7 @@ impl Registry {
 
     /// Replaces the layout, and starts to compress or evict if it requires that.
     pub fn set_layout(&self, mut layout: Layout) {
-        let (capacity, sizes, now) = (self.capacity(), layout.sizes(self), unix_millis());
+        let (capacity, sizes, now) = (&self.capacity, layout.sizes(self), unix_millis());
         for at in 0..layout.holders.len() {
             layout.holders[at].cold_keys = layout.cold_keys(&layout.holders[at], &sizes, now);
         }
@@ -386,7 +386,7 @@ impl Registry {
         capacity.held.store(self.held_bytes(), Relaxed);
         capacity.grant(0, 0);
         if has_excess {
-            self.eviction().wake();
+            self.eviction.wake();
         }
         if is_sample_spent {
             self.note_memory_change();
@@ -396,6 +396,6 @@ impl Registry {
     /// Whether the data has grown or shrunk enough for a report since the layout was set.
     #[inline]
     pub fn is_report_due(&self) -> bool {
-        self.held_bytes().abs_diff(self.capacity().held.load(Relaxed)) > self.capacity().report_step()
+        self.held_bytes().abs_diff(self.capacity.held.load(Relaxed)) > self.capacity.report_step()
     }
 }

@@ -66,7 +66,7 @@ pub struct Pass {
 
 impl Pass {
     pub fn begin(registry: &Registry, extent: Extent) -> Self {
-        registry.defragmentation().running.fetch_add(1, Relaxed);
+        registry.defragmentation.running.fetch_add(1, Relaxed);
         let (began, operation) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
         Self {
             extent,
@@ -117,7 +117,7 @@ impl Pass {
 
     /// Counts and logs the pass.
     pub fn end(self, registry: &Registry) -> Relocated {
-        let (totals, Relocated { keys, kept, bytes, .. }) = (registry.defragmentation(), self.relocated);
+        let (totals, Relocated { keys, kept, bytes, .. }) = (&registry.defragmentation, self.relocated);
         totals.moved.fetch_add(keys, Relaxed);
         totals.unmoved.fetch_add(kept, Relaxed);
         totals.running.fetch_sub(1, Relaxed);

@@ -79,7 +79,7 @@ impl Registry {
     ) -> Result<(), LimitReached> {
         let unchecked = UNCHECKED_ON_REPLICAS.get().saturating_add(bytes).min(BYTES_MIN);
         UNCHECKED_ON_REPLICAS.set(unchecked);
-        let Some(layout) = (unchecked == BYTES_MIN).then(|| self.capacity().layout()).flatten() else {
+        let Some(layout) = (unchecked == BYTES_MIN).then(|| self.capacity.layout()).flatten() else {
             return Ok(());
         };
         let (sizes, mut all_have_room) = (layout.sizes(self), true);
@@ -131,7 +131,7 @@ impl Registry {
     /// The least room on the replicas of an unsharded store. Nodes of a sharded store report their own room, as
     /// leaders.
     fn bookkeeping_room_on_replicas(&self, store: &Store) -> Option<i128> {
-        let layout = self.capacity().layout().filter(|_| !store.group().is_sharded())?;
+        let layout = self.capacity.layout().filter(|_| !store.group().is_sharded())?;
         let (sizes, partition) = (layout.sizes(self), self.section(store, 0).partition);
         let replicas = layout.holders.iter().filter(|it| !it.is_local && layout.leads_on(it, partition));
         replicas

@@ -95,12 +95,16 @@ pub struct Store {
     evictions: Evictions,
     compression: compression::Compression,
     keyspace: OnceLock<Keyspace>,
-    traffic: Traffic,
+    /// The hot key statistics.
+    pub traffic: Traffic,
     prefixes: Prefixes,
-    stampedes: Stampedes,
-    conflicts: Conflicts,
+    /// The keys that many clients have missed at the same time.
+    pub stampedes: Stampedes,
+    /// The watched keys that abort transactions.
+    pub conflicts: Conflicts,
     queues: Tracker,
-    locks: Tracker,
+    /// The keys that clients set with `NX`.
+    pub locks: Tracker,
     indexes: ArcSwap<Vec<indexes::StoredIndex>>,
     /// See `claim_index_change`.
     unclaimed_index_changes: parking_lot::Mutex<Vec<Vec<u8>>>,
@@ -265,33 +269,13 @@ impl Store {
         self.keyspace.get()
     }
 
-    /// The hot key statistics.
-    pub fn traffic(&self) -> &Traffic {
-        &self.traffic
-    }
-
     pub fn prefixes(&self) -> &Prefixes {
         &self.prefixes
-    }
-
-    /// The watched keys that abort transactions.
-    pub fn conflicts(&self) -> &Conflicts {
-        &self.conflicts
-    }
-
-    /// The keys that many clients have missed at the same time.
-    pub fn stampedes(&self) -> &Stampedes {
-        &self.stampedes
     }
 
     /// The lists, sorted sets and streams that may be queues.
     pub fn queues(&self) -> &Tracker {
         &self.queues
-    }
-
-    /// The keys that clients set with `NX`.
-    pub fn locks(&self) -> &Tracker {
-        &self.locks
     }
 
     pub fn evictions(&self) -> &Evictions {

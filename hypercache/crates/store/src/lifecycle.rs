@@ -191,7 +191,7 @@ impl Registry {
             taken
         };
         let shards = held.iter_mut().map(take).collect();
-        self.feed().append_to(store, [&b"FLUSHDB"[..]]);
+        self.feed.append_to(store, [&b"FLUSHDB"[..]]);
         self.empty(store);
         on_removed(store);
         Ok(Dropped { index: store.index(), rules: store.rules(), census, shards })
@@ -202,7 +202,7 @@ impl Registry {
         &self,
         keyspaces: &[&'a Keyspace],
     ) -> Result<Vec<LockedShard<'a>>, Refusal> {
-        let gate = self.script_gate();
+        let gate = &self.script_gate;
         'again: loop {
             let mut held = Vec::with_capacity(keyspaces.len() * self.shards);
             for (keyspace, shard) in

@@ -66,16 +66,18 @@ pub struct Registry {
     /// The approximate size of all stores, which every write compares with the limit.
     held: Arc<ByteSum>,
     limits: ArcSwap<Limits>,
-    interests: Interests,
+    pub interests: Interests,
     /// Set by `CONFIG SET hz`.
     sweep_interval_ms: AtomicU64,
-    settings: Live,
-    script_gate: ScriptGate,
+    /// The current values of the settings that are declared `changeable`.
+    pub settings: Live,
+    pub script_gate: ScriptGate,
     pressure: Pressure,
     pub(super) reclaim: Reclaim,
-    defragmentation: defragmentation::Totals,
-    capacity: Capacity,
-    eviction: eviction::Settings,
+    pub defragmentation: defragmentation::Totals,
+    /// The memory of the nodes that hold this node's partitions.
+    pub capacity: Capacity,
+    pub eviction: eviction::Settings,
     pub(super) is_compression_forced: AtomicBool,
     /// Data was restored, or loaded and compressed, and no other write has needed memory since.
     pub(super) is_as_loaded: AtomicBool,
@@ -85,8 +87,10 @@ pub struct Registry {
     streams: OnceLock<Arc<dyn Streams>>,
     /// A store whose cluster-wide id is below this, and which is not here, has been dropped.
     followed: AtomicU64,
-    following: Following,
-    feed: Feed,
+    /// Whether the stores follow a Redis primary.
+    pub following: Following,
+    /// The stream for Redis replicas.
+    pub feed: Feed,
     captures: Captures,
     pub(crate) is_recovering: AtomicBool,
     prefix_settings: prefixes::Settings,
@@ -101,12 +105,6 @@ impl Registry {
     /// Creates the configured stores. There must be a slot for each.
     pub fn new(stores: &[config::Store], cache: &config::Cache, seed: HashSeed) -> Self {
         Self::in_partitions(stores, cache, seed, 1)
-    }
-
-    /// The current values of the settings that are declared `changeable`.
-    #[inline]
-    pub fn settings(&self) -> &Live {
-        &self.settings
     }
 
     /// As `new`, for a cluster node. `partitions` is a power of two, and each partition gets its own shards.
@@ -184,18 +182,6 @@ impl Registry {
         }
     }
 
-    /// Whether the stores follow a Redis primary.
-    #[inline]
-    pub fn following(&self) -> &Following {
-        &self.following
-    }
-
-    /// The stream for Redis replicas.
-    #[inline]
-    pub fn feed(&self) -> &Feed {
-        &self.feed
-    }
-
     /// The owner of snapshots, full syncs and other capture work.
     pub fn captures(&self) -> &Captures {
         &self.captures
@@ -233,16 +219,6 @@ impl Registry {
         &self.pressure
     }
 
-    pub fn defragmentation(&self) -> &defragmentation::Totals {
-        &self.defragmentation
-    }
-
-    /// The memory of the nodes that hold this node's partitions.
-    #[inline]
-    pub fn capacity(&self) -> &Capacity {
-        &self.capacity
-    }
-
     /// Notifies the other nodes if this node's data size or limits have changed significantly.
     pub fn note_memory_change(&self) {
         if let Some(streams) = self.streams() {
@@ -254,14 +230,6 @@ impl Registry {
     #[inline]
     pub fn held_bytes(&self) -> u64 {
         self.held.get() as u64
-    }
-
-    pub fn script_gate(&self) -> &ScriptGate {
-        &self.script_gate
-    }
-
-    pub fn eviction(&self) -> &eviction::Settings {
-        &self.eviction
     }
 
     /// The settings of the statistics by key pattern.
@@ -453,10 +421,6 @@ impl Registry {
         // A target of 0 would mean no limit.
         let pressure_limit = self.pressure.eviction_limit_bytes().map(|limit| limit.max(1));
         own.into_iter().chain(pressure_limit).min().unwrap_or(0)
-    }
-
-    pub fn interests(&self) -> &Interests {
-        &self.interests
     }
 
     /// The size limits of the compact encodings.

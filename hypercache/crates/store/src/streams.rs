@@ -246,7 +246,7 @@ impl Registry {
 
     /// Sends the deletion of an expired key to the replicas, which do not expire keys themselves. The shard is locked.
     pub fn replicate_departure(&self, store: &Store, shard: usize, key: &[u8], now: UnixMillis) {
-        self.feed().append_to(store, [b"DEL", key]);
+        self.feed.append_to(store, [b"DEL", key]);
         if let Some(streams) = self.streams_for(store, shard) {
             streams.commit_departure(self.section(store, shard), store, key, now);
         }

@@ -105,7 +105,7 @@ impl Sweeper {
         self.unserved.retain(|(store, shard)| !unblocker.serve_blocked(*store, *shard));
         let due = |store: &&Store| store.census().expiring + store.census().expiring_in_part > 0;
         let registry = Arc::clone(&self.registry);
-        if registry.following().is_active() || !registry.all().any(|store| due(&store)) {
+        if registry.following.is_active() || !registry.all().any(|store| due(&store)) {
             return Sweep::default();
         }
         let running = operation::EXPIRY_CYCLE.start();
@@ -147,14 +147,14 @@ impl Sweeper {
     fn sweep_shard(&mut self, store: &Store, shard: usize, now: UnixMillis) -> Swept {
         let (mut notices, mut garbage) = (Notices::default(), Vec::new());
         let mut data = store.keyspace().lock(shard);
-        if !self.registry.leads(store, shard) || self.registry.following().is_active() {
+        if !self.registry.leads(store, shard) || self.registry.following.is_active() {
             // Only the leader expires keys: a write that extends the TTL may be in flight.
             return Swept::default();
         }
-        let interest = self.registry.interests().now();
+        let interest = self.registry.interests.now();
         // A session's expiry depends on reads, which the WAL does not record.
         let is_persisted = store.keyspace().by_session() && store.wal_policy().is_some();
-        let feeds = self.registry.feed().is_active();
+        let feeds = self.registry.feed.is_active();
         let mut expired_fields = (feeds || interest.publishes_fields()).then(Vec::new);
         let swept = data.sweep_naming(
             now,
@@ -181,7 +181,7 @@ impl Sweeper {
         for expired in &expired_fields {
             // A hash that lost its last field has been sent as a deletion.
             if feeds && data.get(store.keyspace().hashed(&expired.key)).is_some() {
-                self.registry.feed().append_expired_fields(store, &expired.key, &expired.fields);
+                self.registry.feed.append_expired_fields(store, &expired.key, &expired.fields);
             }
         }
         if interest.publishes_fields() {
@@ -322,7 +322,7 @@ mod tests {
         assert_eq!(*late.0.lock(), [(0, shard)]);
         assert_eq!(registry.get(0).unwrap().census().keys, 701);
         assert!(received.0.lock().is_empty(), "notifications are disabled");
-        registry.interests().select(Selection::parse(b"KShx").unwrap());
+        registry.interests.select(Selection::parse(b"KShx").unwrap());
         assert!(!sweeper.sweep(50_000).left);
         assert_eq!(late.0.lock()[..2], [(0, shard), (0, shard)], "a failed attempt is retried");
         assert_eq!(registry.get(0).unwrap().census().keys, 401);

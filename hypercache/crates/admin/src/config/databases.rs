@@ -87,7 +87,7 @@ pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Re
         });
         altered.map_err(|refusal| refusal.to_string())?;
     }
-    node.registry.eviction().wake();
+    node.registry.eviction.wake();
     Ok(())
 }
 

@@ -15,18 +15,18 @@ pub const PARAMETERS: &[Parameter] = &[
     applied("cache.max_memory", |node, bytes| {
         node.registry.set_limit_bytes(bytes as u64);
         node.limit_clients();
-        node.registry.eviction().wake();
+        node.registry.eviction.wake();
     }),
     settable("cache.eviction_policy", policy, set_policy),
     held(
         "maxmemory-eviction-tenacity",
-        |node| node.registry.eviction().tenacity() as i64,
-        |node, tenacity| node.registry.eviction().set_tenacity(tenacity.unsigned_abs()),
+        |node| node.registry.eviction.tenacity() as i64,
+        |node, tenacity| node.registry.eviction.set_tenacity(tenacity.unsigned_abs()),
     ),
     held(
         "maxmemory-samples",
-        |node| node.registry.eviction().samples() as i64,
-        |node, samples| node.registry.eviction().set_samples(samples as usize),
+        |node| node.registry.eviction.samples() as i64,
+        |node, samples| node.registry.eviction.set_samples(samples as usize),
     ),
 ];
 
@@ -52,6 +52,6 @@ fn set_policy<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String>
                 rules.eviction = rule;
             }
         }));
-        node.registry.eviction().wake();
+        node.registry.eviction.wake();
     }))
 }

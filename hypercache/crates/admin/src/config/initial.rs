@@ -13,7 +13,7 @@ impl NodeState {
     /// Loading the configuration has checked all names and values.
     pub fn configure(&self) {
         let network = &self.config.network;
-        let pool = self.clients.pool();
+        let pool = &self.clients.pool;
         pool.set_output_limit(ClientClass::Normal, (&network.output_limits.normal).into());
         pool.set_output_limit(ClientClass::Pubsub, (&network.output_limits.pubsub).into());
         pool.set_memory_setting(match network.max_client_memory {
@@ -21,8 +21,8 @@ impl NodeState {
             SizeOrShare::Share(percent) => -i64::from(percent),
         });
         let events = Selection::parse(self.config.cache.keyspace_events.as_bytes());
-        self.registry.interests().select(events.unwrap_or_default());
-        self.registry.settings().configure(&self.config);
+        self.registry.interests.select(events.unwrap_or_default());
+        self.registry.settings.configure(&self.config);
         parameters::all().for_each(|parameter| parameter.start(self));
         for (name, value) in &self.config.cache.parameters {
             let parameter = parameters::find(name)

@@ -43,6 +43,6 @@ fn set<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
     }
     Ok(Box::new(move || {
         drop(node.registry.alter_databases(change));
-        node.registry.eviction().wake();
+        node.registry.eviction.wake();
     }))
 }

@@ -131,7 +131,7 @@ impl Parameter {
     }
 
     fn live(&self, node: &NodeState) -> i64 {
-        node.registry.settings().get(self.slot.expect("`applied` names a `changeable` key")).cast_signed()
+        node.registry.settings.get(self.slot.expect("`applied` names a `changeable` key")).cast_signed()
     }
 
     /// The current value. For a secret, it reveals only whether one is set.
@@ -151,7 +151,7 @@ impl Parameter {
                 let (number, slot) = (number_of(self.kind, text)?, self.slot);
                 (self.precondition)(node, number)?;
                 Ok(Box::new(move || {
-                    slot.inspect(|slot| node.registry.settings().set(*slot, number.cast_unsigned()));
+                    slot.inspect(|slot| node.registry.settings.set(*slot, number.cast_unsigned()));
                     apply(node, number);
                 }))
             }

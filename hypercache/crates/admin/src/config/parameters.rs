@@ -68,7 +68,7 @@ pub fn find(name: &str) -> Option<&'static Parameter> {
 
 /// The parameters that belong to no other file.
 const PARAMETERS: &[Parameter] = &[
-    applied("network.tracking_max_keys", |node, _| node.notifier.tracking().enforce_keys_max()),
+    applied("network.tracking_max_keys", |node, _| node.notifier.tracking.enforce_keys_max()),
     // The file may give a fraction of a second, which is reported as 1, because 0 means disabled.
     held(
         "network.idle_timeout",
@@ -78,8 +78,8 @@ const PARAMETERS: &[Parameter] = &[
     checked("network.max_connections", fits_open_file_limit),
     settable(
         "cache.keyspace_events",
-        |node| node.registry.interests().now().selection().to_string(),
-        setter!(event_classes, |node, selection| node.registry.interests().select(selection)),
+        |node| node.registry.interests.now().selection().to_string(),
+        setter!(event_classes, |node, selection| node.registry.interests.select(selection)),
     ),
     settable(
         "security.requirepass",

@@ -87,7 +87,7 @@ const CLASS_NAMES: [&str; CLASSES.len()] = ["normal", "slave", "pubsub"];
 
 fn output_limits(node: &NodeState) -> String {
     let shown = CLASSES.iter().zip(CLASS_NAMES).map(|(class, name)| {
-        let OutputLimit { hard_bytes, soft_bytes, soft_seconds } = node.clients.pool().output_limit(*class);
+        let OutputLimit { hard_bytes, soft_bytes, soft_seconds } = node.clients.pool.output_limit(*class);
         format!("{name} {hard_bytes} {soft_bytes} {soft_seconds}")
     });
     shown.collect::<Vec<_>>().join(" ")
@@ -113,7 +113,7 @@ fn set_output_limits<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, 
         changes.push((class, limit));
     }
     Ok(Box::new(move || {
-        changes.iter().for_each(|(class, limit)| node.clients.pool().set_output_limit(*class, *limit));
+        changes.iter().for_each(|(class, limit)| node.clients.pool.set_output_limit(*class, *limit));
     }))
 }
 
@@ -126,7 +126,7 @@ fn class(word: &str) -> Option<ClientClass> {
 }
 
 fn client_memory(node: &NodeState) -> String {
-    match node.clients.pool().memory_setting() {
+    match node.clients.pool.memory_setting() {
         percentage @ ..0 => format!("{}%", percentage.unsigned_abs()),
         bytes => bytes.to_string(),
     }
@@ -142,7 +142,7 @@ fn set_client_memory<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, 
         Some(_) => Err(NOT_EITHER),
     }?;
     Ok(Box::new(move || {
-        node.clients.pool().set_memory_setting(setting);
+        node.clients.pool.set_memory_setting(setting);
         node.limit_clients();
     }))
 }

@@ -326,5 +326,5 @@ fn the_default_store_accepts_redis_eviction_policies() {
     assert!(fixture.raw("OBJECT IDLETIME a").starts_with("-ERR An LFU maxmemory policy is selected"));
     assert_eq!(fixture.raw("CONFIG SET maxmemory-policy ALLKEYS-LRU maxmemory-samples 9"), "+OK\r\n");
     assert_eq!(fixture.raw("OBJECT IDLETIME a"), ":0\r\n");
-    assert_eq!(fixture.node.registry.eviction().samples(), 9);
+    assert_eq!(fixture.node.registry.eviction.samples(), 9);
 }

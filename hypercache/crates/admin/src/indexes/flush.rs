@@ -23,7 +23,7 @@ use crate::{NodeState, background};
 /// with a flush.
 fn flushed_by(call: &Call<'_>, session: &Session, node: &NodeState) -> Vec<u64> {
     let mut ids = Vec::new();
-    if session.link == 0 && !node.registry.following().is_active() {
+    if session.link == 0 && !node.registry.following.is_active() {
         let is_all = matches!(call.command.spec.stores, Some(StoreAccess::All));
         for store in node.registry.all().filter(|store| is_all || store.selected() == session.selected()) {
             definitions::read(node.cluster.as_deref(), store, |all| ids.extend(all.iter().map(|it| it.id)));
@@ -59,7 +59,7 @@ pub fn hold(
         session.transaction.is_none()
             && is_valid_flush(call.args)
             && !node.durability.loading.is_active()
-            && node.registry.script_gate().overdue().is_none()
+            && node.registry.script_gate.overdue().is_none()
             && node.durability.admit_to_any(&node.registry).is_ok()
     };
     if ids.is_empty() || !will_run_now() {

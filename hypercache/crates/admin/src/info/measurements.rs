@@ -24,7 +24,7 @@ pub fn client_bytes(node: &NodeState) -> (u64, u64) {
     let replicas =
         node.redis_replication.primary.client_ids().into_iter().filter_map(|id| node.clients.get(id));
     let of_replicas: usize = replicas.map(|client| client.memory().total).sum();
-    (of_replicas as u64, node.clients.pool().held_bytes().saturating_sub(of_replicas) as u64)
+    (of_replicas as u64, node.clients.pool.held_bytes().saturating_sub(of_replicas) as u64)
 }
 
 /// Allocator and process memory statistics. Resident memory replaces any value that the allocator does not report.
@@ -100,7 +100,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("mem_allocator", if allocator::is_jemalloc() { "jemalloc" } else { "system" });
     own_memory(facts, &areas, page);
     value_compression(node, page);
-    page.line("active_defrag_running", u8::from(node.registry.defragmentation().is_running()));
+    page.line("active_defrag_running", u8::from(node.registry.defragmentation.is_running()));
     page.line("lazyfree_pending_objects", node.disposal.pending_objects());
     page.line("lazyfreed_objects", facts.counts.lazily_freed);
 }
@@ -190,7 +190,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     let counts = &facts.counts;
     let errors: u64 = counts.sums.errors.values().sum();
     let broker = &facts.node.broker;
-    let pool = facts.node.clients.pool();
+    let pool = &facts.node.clients.pool;
     let (sweeping_ns, overruns) = facts.node.profiler.sweeps.totals();
     traffic(facts, page);
     let syncs = &facts.node.redis_replication.primary.syncs;
@@ -206,7 +206,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("evicted_keys", counts.evicted);
     page.line("evicted_clients", pool.disconnect_count(CloseReason::Evicted));
     page.line("evicted_scripts", facts.node.scripting.census().evicted_scripts);
-    let eviction = facts.node.registry.eviction();
+    let eviction = &facts.node.registry.eviction;
     page.line("total_eviction_exceeded_time", eviction.exceeded().as_millis());
     page.line("current_eviction_exceeded_time", eviction.exceeded_now().as_millis());
     page.line("keyspace_hits", counts.sums.hits);
@@ -221,13 +221,13 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("total_forks", 0);
     page.line("migrate_cached_sockets", 0);
     page.line("slave_expires_tracked_keys", 0);
-    let (moved, skipped) = facts.node.registry.defragmentation().keys();
+    let (moved, skipped) = facts.node.registry.defragmentation.keys();
     // Defragmentation moves whole keys, so the key counts equal the allocation counts.
     page.line("active_defrag_hits", moved);
     page.line("active_defrag_misses", skipped);
     page.line("active_defrag_key_hits", moved);
     page.line("active_defrag_key_misses", skipped);
-    let tracked = facts.node.notifier.tracking().totals();
+    let tracked = facts.node.notifier.tracking.totals();
     page.line("tracking_total_keys", tracked.keys);
     page.line("tracking_total_items", tracked.items);
     page.line("tracking_total_prefixes", tracked.prefixes);

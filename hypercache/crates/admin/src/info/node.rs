@@ -70,7 +70,7 @@ pub fn clients(facts: &Facts<'_>, page: &mut Page) {
     page.line("client_recent_max_input_buffer", pending.unwrap_or(0));
     page.line("client_recent_max_output_buffer", waiting.unwrap_or(0));
     page.line("blocked_clients", facts.node.blocked_clients());
-    page.line("tracking_clients", facts.node.notifier.tracking().totals().clients);
+    page.line("tracking_clients", facts.node.notifier.tracking.totals().clients);
     page.line("pubsub_clients", pubsub);
     let watched = || clients.iter().map(|client| client.transaction().1).filter(|keys| *keys > 0);
     page.line("watching_clients", watched().count());

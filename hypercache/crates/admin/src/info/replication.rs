@@ -15,7 +15,7 @@ const NO_ID: &str = "0000000000000000000000000000000000000000";
 
 /// `# Replication`. As in Redis, only a replica has `master_host` and the like.
 pub fn replication(facts: &Facts<'_>, page: &mut Page) {
-    let (node, feed) = (facts.node, facts.node.registry.feed());
+    let (node, feed) = (facts.node, &facts.node.registry.feed);
     let Role { link: to_member, replicas, offset } = Role::shown_to(facts.session, node);
     let (report, stream) = (source_sentinel::report(facts.session, node), feed.position());
     page.line("role", if report.is_some() || to_member.is_some() { "slave" } else { "master" });

@@ -73,7 +73,7 @@ pub fn switch(node: &NodeState, index: usize, shadow: usize) -> Result<(), Refus
 }
 
 fn invalidate_caches(node: &NodeState, client_id: u64) {
-    if node.registry.interests().now().tracks() {
+    if node.registry.interests.now().tracks() {
         let all = Notices { emptied: true, ..Notices::default() };
         node.notifier.notify(all, client_id, &mut Vec::new());
     }

@@ -60,7 +60,7 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         databases: state.registry.database_count(),
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
         accepts_parts: true,
-        is_following: state.registry.following().is_active(),
+        is_following: state.registry.following.is_active(),
         can_compress: true,
         can_search: true,
     };

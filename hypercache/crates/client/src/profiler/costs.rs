@@ -154,7 +154,7 @@ impl Costs {
     pub fn aborted(&self, call: &Call<'_>, session: &Session, (index, key): (usize, &[u8])) {
         let Some(store) = self.registry().and_then(|registry| registry.get(index)) else { return };
         catalogue::TRANSACTIONS_ABORTED.of(&[&store.name()]).increment(1);
-        store.conflicts().aborted(key, session.client.host(), session.now());
+        store.conflicts.aborted(key, session.client.host(), session.now());
         if let Some(weight) = Stream::Failures.sample(0, 1.0, session.now()) {
             let event = Event { amounts: &[(Measure::Aborts, 1.0)], weight };
             self.add_event(session.client.source(Some(call.command)), (index, Some(key)), event);

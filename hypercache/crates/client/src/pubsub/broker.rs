@@ -30,14 +30,14 @@ pub struct Broker {
     published: AtomicU64,
     delivered: AtomicU64,
     held_bytes: AtomicUsize,
-    audience: Audience,
+    pub audience: Audience,
     /// The limit of subscriptions per client, or 0 for none.
     subscriptions_max: AtomicUsize,
     /// Sends messages to the other nodes of a cluster.
     relay: OnceLock<Arc<dyn Relay>>,
     /// The subscriber counts for the other nodes. Empty without a relay.
-    journal: Journal,
-    mirror: Mirror,
+    pub journal: Journal,
+    pub mirror: Mirror,
 }
 
 /// One client's subscriptions. Dropping it unsubscribes from all.
@@ -139,10 +139,6 @@ impl Broker {
         self.count(receivers)
     }
 
-    pub fn audience(&self) -> &Audience {
-        &self.audience
-    }
-
     /// Returns the number of receivers.
     pub fn publish_to_shard(&self, channel: &[u8], payload: &[u8]) -> usize {
         let shards = self.names(Topic::Shard).read();
@@ -167,14 +163,6 @@ impl Broker {
     /// Sends announced messages to the other nodes from now on. Only the first call counts.
     pub fn relay_to(&self, relay: Arc<dyn Relay>) {
         self.relay.get_or_init(|| relay);
-    }
-
-    pub fn journal(&self) -> &Journal {
-        &self.journal
-    }
-
-    pub fn mirror(&self) -> &Mirror {
-        &self.mirror
     }
 
     /// Records a name's count for the other nodes, while its topic is locked. Returns false on a standalone node.

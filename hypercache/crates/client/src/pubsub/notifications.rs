@@ -18,17 +18,13 @@ use crate::topics::Topic;
 pub struct Notifier {
     registry: Arc<Registry>,
     broker: Arc<Broker>,
-    tracking: Arc<Tracking>,
+    pub tracking: Arc<Tracking>,
 }
 
 impl Notifier {
     pub fn new(registry: Arc<Registry>, broker: Arc<Broker>, clients: Arc<Clients>) -> Self {
         let tracking = Arc::new(Tracking::new(Arc::clone(&registry), clients));
         Self { registry, broker, tracking }
-    }
-
-    pub fn tracking(&self) -> &Arc<Tracking> {
-        &self.tracking
     }
 
     /// Sends the notifications and invalidations for a command of client `by` (0 for none). Changes that are to be
@@ -54,7 +50,7 @@ impl Notifier {
     }
 
     fn publish(&self, notice: &Notice, event: &str) {
-        let selection = self.registry.interests().now().selection();
+        let selection = self.registry.interests.now().selection();
         let (store, key) = (notice.store, &notice.key);
         if selection.has(Channel::Keyspace) {
             let mut channel = Vec::with_capacity(key.len() + 24);

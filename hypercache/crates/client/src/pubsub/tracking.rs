@@ -116,7 +116,7 @@ impl Tracking {
         let mut state = self.state.lock();
         let State { trackers, prefixes: known, .. } = &mut *state;
         let tracker = trackers.entry(client.id).or_insert_with(|| {
-            self.registry.interests().add_tracker();
+            self.registry.interests.add_tracker();
             Tracker { client: Arc::clone(client), prefixes: Prefixes::new() }
         });
         // The empty prefix matches all keys.
@@ -148,7 +148,7 @@ impl Tracking {
         let old_table = state.trackers.is_empty().then(|| std::mem::take(&mut state.table));
         drop(state);
         drop(old_table);
-        self.registry.interests().remove_tracker();
+        self.registry.interests.remove_tracker();
     }
 
     /// The prefixes of a client in broadcast mode, in order.
@@ -287,7 +287,7 @@ impl Tracking {
 
     /// The limit of tracked keys, or 0 for none.
     fn keys_max(&self) -> usize {
-        self.registry.settings().get(const { Slot::of("network.tracking_max_keys") }) as usize
+        self.registry.settings.get(const { Slot::of("network.tracking_max_keys") }) as usize
     }
 
     /// Evicts the keys beyond a lowered limit. Their readers get invalidations.

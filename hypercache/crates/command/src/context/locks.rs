@@ -356,7 +356,7 @@ impl<'a> Locks<'a> {
         if missing.is_empty() {
             return;
         }
-        registry.script_gate().escalate(|| {
+        registry.script_gate.escalate(|| {
             for (store, shard) in missing {
                 let Some(found) = registry.get(store) else { continue };
                 let lock = Lock::new(store, shard, found.keyspace().lock(shard));
@@ -450,7 +450,7 @@ fn lock_in_order<'a>(
     registry: &'a Registry,
     wanted: impl Iterator<Item = (usize, usize)> + Clone,
 ) -> Result<(Held<'a>, u64), ReplyError> {
-    let gate = registry.script_gate();
+    let gate = &registry.script_gate;
     let mut waited = Duration::ZERO;
     'again: loop {
         let mut held = Held::with_capacity(wanted.size_hint().0);

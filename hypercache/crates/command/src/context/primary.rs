@@ -33,7 +33,7 @@ impl<'a> Context<'a> {
     /// Whether expired keys must stay, because a command that extends their TTL may be on its way from the
     /// primary.
     pub(super) fn leaves_expiry_to_primary(&self) -> bool {
-        self.registry.following().is_active() && !self.replays()
+        self.registry.following.is_active() && !self.replays()
     }
 
     /// Starts propagating commands to Redis replicas. Returns `None` if none follows the store with this
@@ -45,7 +45,7 @@ impl<'a> Context<'a> {
     /// Removes the expired fields of a hash, here and on Redis replicas, and emits the event. Returns their
     /// number.
     pub(super) fn remove_due_fields(&mut self, key: HashedKey<'_>, at: usize) -> usize {
-        let (feed, index) = (self.registry.feed(), self.locks[at].store());
+        let (feed, index) = (&self.registry.feed, self.locks[at].store());
         let feeds = feed.is_active();
         let mut names = (feeds || self.interest.publishes_fields()).then(Vec::new);
         let removed = self.locks[at].data.remove_due_fields(key, self.stamp.now, names.as_mut());

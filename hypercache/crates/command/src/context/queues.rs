@@ -41,7 +41,7 @@ impl Context<'_> {
         if self.is_client_write() {
             let (hashed, _) = self.locate(self.store.index(), key);
             let event = if is_acquired { QueueEvent::Acquired } else { QueueEvent::Refused };
-            self.store.locks().note(hashed, ("string", event), self.author.as_ref(), self.stamp.now);
+            self.store.locks.note(hashed, ("string", event), self.author.as_ref(), self.stamp.now);
         }
     }
 

@@ -22,7 +22,7 @@ impl Context<'_> {
     /// Whether changes to a store go to the WAL or may go to replicas.
     pub fn is_recorded(&self, store: usize) -> bool {
         self.registry.streams().is_some()
-            || self.registry.feed().is_active()
+            || self.registry.feed.is_active()
             || self.registry.recorder().is_some()
                 && self.registry.get(store).is_some_and(|store| store.wal_policy().is_some())
     }
@@ -30,7 +30,7 @@ impl Context<'_> {
     /// Replicates the removal of an expired key, if there are replicas.
     pub(super) fn replicate_departure(&self, key: &[u8], at: usize) {
         let (store, shard) = (self.locks[at].store(), self.locks[at].shard());
-        if (self.registry.streams().is_some() || self.registry.feed().is_active())
+        if (self.registry.streams().is_some() || self.registry.feed.is_active())
             && let Some(store) = self.registry.get(store)
         {
             self.registry.replicate_departure(store, shard, key, self.stamp.now);

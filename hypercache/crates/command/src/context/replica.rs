@@ -10,7 +10,7 @@ impl Context<'_> {
     #[inline]
     pub fn begin_at(&mut self, now: UnixMillis) {
         self.stamp.now = now;
-        self.interest = self.registry.interests().now();
+        self.interest = self.registry.interests.now();
     }
 
     /// A locked shard of the selected store.

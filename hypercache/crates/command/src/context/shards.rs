@@ -86,7 +86,7 @@ impl<'a> Context<'a> {
 
     /// Locks one shard of any store. No other lock may be held.
     fn lock_any(&self, store: &'a Store, shard: usize) -> Result<LockedShard<'a>, ReplyError> {
-        let locked = self.registry.script_gate().lock(store.keyspace(), shard, false);
+        let locked = self.registry.script_gate.lock(store.keyspace(), shard, false);
         locked.map_err(|denied| match denied {
             Denied::Busy(overdue) => ReplyError::busy(overdue),
             Denied::GiveWay => unreachable!("only who holds locks has to give way"),

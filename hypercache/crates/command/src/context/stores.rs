@@ -223,7 +223,7 @@ impl Context<'_> {
         );
         self.locks.take_stores(self.registry, stores)?;
         // A tracking client may have read from the stores before they were locked.
-        self.interest = self.registry.interests().now();
+        self.interest = self.registry.interests.now();
         Ok(())
     }
 }

@@ -141,7 +141,7 @@ impl TopKeys {
     ) -> Result<Ranking, E> {
         if self.by != By::Size {
             let measure = if self.by == By::Count { Measure::Count } else { Measure::Bytes };
-            let top = store.traffic().top(measure, self.count);
+            let top = store.traffic.top(measure, self.count);
             let keys = top.keys.into_iter().map(|it| RankedKey { key: it.key, kind: 0, amount: it.count });
             return Ok(Ranking { total: top.total, keys: keys.collect() });
         }

@@ -87,7 +87,7 @@ impl<'a> Query<'a> {
             led,
             is_sharded: registry.streams().is_some() && store.group().is_sharded(),
             began: Instant::now(),
-            timeout: Duration::from_millis(registry.settings().get(const { Slot::of("search.timeout") })),
+            timeout: Duration::from_millis(registry.settings.get(const { Slot::of("search.timeout") })),
             touches: true,
             is_awaited: &|| true,
         }

@@ -106,11 +106,11 @@ mod tests {
     fn pass(nodes: &[Arc<Broker>], seconds: u64) -> Vec<(String, Culprit)> {
         let evidence = |broker: &Arc<Broker>| {
             for _ in 0..seconds {
-                broker.audience().tick();
+                broker.audience.tick();
                 ["orders", "user:17", "ignored"].iter().for_each(|it| _ = broker.publish(it.as_bytes(), b""));
             }
             let mut evidence = Evidence::default();
-            evidence.vitals.unheard = broker.audience().unheard();
+            evidence.vitals.unheard = broker.audience.unheard();
             (String::new(), evidence)
         };
         let mut found = Vec::new();

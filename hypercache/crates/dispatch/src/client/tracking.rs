@@ -70,7 +70,7 @@ const PREFIXES_MAX: usize = 1024;
 const TOO_MANY_PREFIXES: ReplyError = ReplyError::err("too many prefixes");
 
 fn tracking(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (session, tracking, clients) = (&mut *cx.session, cx.node.notifier.tracking(), &cx.node.clients);
+    let (session, tracking, clients) = (&mut *cx.session, &cx.node.notifier.tracking, &cx.node.clients);
     let (mode, prefixes) = options(args, clients)?;
     match &args[2] {
         word if word.eq_ignore_ascii_case(b"on") => {
@@ -193,7 +193,7 @@ pub fn redirection(mode: Option<Mode>) -> i64 {
 }
 
 fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (session, tracking) = (&*cx.session, cx.node.notifier.tracking());
+    let (session, tracking) = (&*cx.session, &cx.node.notifier.tracking);
     let client = &session.client;
     let mode = client.tracking.mode();
     let is = |chosen: fn(Mode) -> bool| mode.is_some_and(chosen);

@@ -93,7 +93,7 @@ impl Dispatch {
         self.engine.finish(locks, session);
         watched.into_iter().for_each(|watched| watched.committed(session.now()));
         drop(interpreters);
-        registry.script_gate().do_deferred();
+        registry.script_gate.do_deferred();
         self.finish_flushes(session);
         Ok(Execution { flow, effects, ..Execution::default() })
     }

@@ -177,7 +177,7 @@ impl Dispatch {
             self.engine.finish(locks, session);
         }
         drop(interpreters);
-        self.engine.registry().script_gate().do_deferred();
+        self.engine.registry().script_gate.do_deferred();
         self.finish_flushes(session);
         outcome
     }

@@ -27,7 +27,7 @@ impl Engine {
         if store.wal_policy().is_some()
             || context.has_replacement()
             || self.registry.streams().is_some()
-            || self.registry.feed().is_active()
+            || self.registry.feed.is_active()
         {
             self.append_records(context, (call, store), seed);
         }

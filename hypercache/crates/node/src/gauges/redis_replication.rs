@@ -27,12 +27,8 @@ pub fn set(state: &NodeState) {
     let replicas = state.redis_replication.primary.replicas();
     let slowest =
         replicas.iter().filter(|replica| replica.state == "online").map(|replica| replica.offset).min();
-    let lag = state
-        .registry
-        .feed()
-        .position()
-        .zip(slowest)
-        .map(|(end, slowest)| end.offset.saturating_sub(slowest));
+    let lag =
+        state.registry.feed.position().zip(slowest).map(|(end, slowest)| end.offset.saturating_sub(slowest));
     catalogue::REDIS_REPLICAS.of(&[]).set(replicas.len() as f64);
     catalogue::REDIS_REPLICA_LAG.of(&[]).set(lag.unwrap_or(0) as f64);
     catalogue::REDIS_REPLICA_REFUSALS.of(&[]).increment(0);

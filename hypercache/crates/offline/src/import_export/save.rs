@@ -125,8 +125,7 @@ impl Saver {
         };
         let (whole, mut is_partial) = (Partition { group: PlacementGroup::sharded(1), number: 0 }, false);
         node.registry.note_backup();
-        let reader =
-            source.key_reader(whole, claim, || is_partial = node.registry.following().is_loading())?;
+        let reader = source.key_reader(whole, claim, || is_partial = node.registry.following.is_loading())?;
         if is_partial {
             return Err(SaveError::Refused("the full sync from the primary is incomplete".to_owned()));
         }

@@ -107,7 +107,7 @@ impl Storage {
 
     /// The size above which the WAL is rewritten, given the size of the snapshots. None if rewrites are disabled.
     pub fn rewrite_size(&self, snapshot_bytes: u64) -> Option<u64> {
-        let settings = self.registry.settings();
+        let settings = &self.registry.settings;
         let percentage = settings.get(const { Slot::of("persistence.rewrite_percentage") });
         let min_size = settings.get(const { Slot::of("persistence.rewrite_min_size") });
         (percentage > 0).then(|| min_size.max((snapshot_bytes / 100).saturating_mul(percentage)))

@@ -29,7 +29,7 @@ impl Storage {
         loading.begin(unix_millis() / 1000, self.log.size_bytes());
         // Taking all locks once waits for the commands that have already started.
         let outcome = Locks::of_all(&self.registry).map(drop).and_then(|()| {
-            self.registry.feed().end("the data is reloaded from disk");
+            self.registry.feed.end("the data is reloaded from disk");
             let settings =
                 NodePersistence { recover_to: None, recovery: Recovery::Strict, ..self.settings.clone() };
             let opening = OpenParams {

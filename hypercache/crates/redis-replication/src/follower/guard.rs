@@ -62,7 +62,7 @@ impl Follower {
         };
         // Other nodes accept the primary's identity only with a link number other than 0. Any such number may read
         // complete data.
-        let identity = (Some(Identity::of_primary()), registry.following().link().max(1));
+        let identity = (Some(Identity::of_primary()), registry.following.link().max(1));
         let counted = self.local.with_client((0, SocketAddr::from(([0; 4], 0))), identity, count)?;
         counted.map_err(|failure: Failure| failure.error)
     }

@@ -211,7 +211,7 @@ impl<'a> Link<'a> {
             return Ok(());
         }
         let has_data =
-            !self.follower.node.registry.following().is_loading() && self.follower.count_items()? > 0;
+            !self.follower.node.registry.following.is_loading() && self.follower.count_items()? > 0;
         self.change(|state| {
             if std::mem::take(&mut state.needs_empty) && has_data {
                 (state.primary, state.owner, state.is_ending) = (None, None, false);

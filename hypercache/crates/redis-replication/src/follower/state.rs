@@ -148,11 +148,11 @@ impl Follower {
         if new.revision < state.revision || new == *state {
             return;
         }
-        let following = self.node.registry.following();
+        let following = &self.node.registry.following;
         if new.primary.is_some() {
             following.start(new.epoch, new.is_loading);
             self.node.waiters.refuse_writers();
-            self.node.registry.feed().end("this server has become a replica");
+            self.node.registry.feed.end("this server has become a replica");
         } else {
             following.stop();
         }

@@ -67,7 +67,7 @@ impl Primary {
     /// What this node can serve now.
     pub(super) fn coverage(&self, is_rdb_only: bool) -> Result<Coverage, ReplyError> {
         let registry = &self.node.registry;
-        if registry.following().is_loading() || registry.following().is_active() && !is_rdb_only {
+        if registry.following.is_loading() || registry.following.is_active() && !is_rdb_only {
             return Err(FOLLOWING);
         }
         let Some(cluster) = &self.node.cluster else { return Ok(Coverage { group: None, generation: 0 }) };
@@ -123,7 +123,7 @@ impl Primary {
     /// Ends the stream if it no longer covers every write. Otherwise adds changed libraries, session deadlines and a
     /// periodic `PING` to the stream.
     pub(super) fn maintain_stream(&self) {
-        let (feed, mut baseline) = (self.node.registry.feed(), self.baseline.lock());
+        let (feed, mut baseline) = (&self.node.registry.feed, self.baseline.lock());
         let Some(baseline) =
             baseline.as_mut().filter(|it| feed.position().is_some_and(|end| end.id == it.id))
         else {

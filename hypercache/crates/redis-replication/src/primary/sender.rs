@@ -49,7 +49,7 @@ impl Sender {
         let (primary, mut link) = (&self.primary, None);
         primary.node.telemetry.scope(|| {
             let ending = self.begin(request, &mut link).and_then(|()| self.stream()).err();
-            primary.node.registry.feed().unsubscribe(self.client.id);
+            primary.node.registry.feed.unsubscribe(self.client.id);
             if let Some(link) = link.filter(|_| self.options.is_replica()) {
                 let failure = match &ending {
                     Some(Ending::Dropped(summary) | Ending::Refused(SnapshotError { summary, .. })) => {
@@ -97,7 +97,7 @@ impl Sender {
         let accepted = Link { failure: None, is_full: false, has_field_ttls: false, acknowledged: None };
         let capabilities = profile.capabilities(primary.attempts.lock().has_loaded_field_ttls(&self.peer));
         if let Request::Psync(Some(position)) = request
-            && primary.node.registry.feed().resume(self.client.id, capabilities, position)
+            && primary.node.registry.feed.resume(self.client.id, capabilities, position)
         {
             *link = Some(accepted);
             primary.attempts.lock().accept(&self.peer, Instant::now());
@@ -157,8 +157,7 @@ impl Sender {
         let (mut bytes, mut maintained) = (Vec::new(), Instant::now());
         loop {
             bytes.clear();
-            let read =
-                self.primary.node.registry.feed().read(self.client.id, &mut bytes, MAINTENANCE_INTERVAL);
+            let read = self.primary.node.registry.feed.read(self.client.id, &mut bytes, MAINTENANCE_INTERVAL);
             read.map_err(|reason| Ending::Dropped(reason.to_owned()))?;
             self.post(&bytes)?;
             if maintained.elapsed() >= MAINTENANCE_INTERVAL {

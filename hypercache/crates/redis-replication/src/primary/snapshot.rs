@@ -76,7 +76,7 @@ pub(super) fn check(sender: &Sender, profile: Profile) -> Result<(), SnapshotErr
         return Err(SnapshotError { summary: need.reason().to_owned(), reply: need.reason().to_owned() });
     }
     for (need, (store, key)) in
-        registry.feed().examples().into_iter().filter(|(need, _)| !capabilities.meet(*need))
+        registry.feed.examples().into_iter().filter(|(need, _)| !capabilities.meet(*need))
     {
         let Some(store) = registry.get(store).filter(|store| coverage.includes(store)) else { continue };
         let Place { shard, hash, .. } = Place::within(store, &key);
@@ -125,7 +125,7 @@ pub(super) fn write(sender: &Sender, profile: Profile) -> Result<Snapshot, Snaps
             let entry = EntryRef { key: entry.key(), value: entry.value(), deadline, idle, frequency: None };
             let mut needs = Need::of(entry.value).into_iter().chain([Need::Database(store)]);
             if let Some(need) = needs.find(|need| !capabilities.meet(*need)) {
-                primary.node.registry.feed().add_example(need, (store, entry.key.to_vec()));
+                primary.node.registry.feed.add_example(need, (store, entry.key.to_vec()));
                 return Err(SnapshotError::unmet(need, entry.key));
             }
             writer.entry(&entry).map_err(|error| match error {
@@ -177,7 +177,7 @@ fn begin(
         if !sender.options.is_rdb_only {
             let capabilities = profile.capabilities(format != Format::Redis7_0);
             let setup = Setup { id, group: coverage.group, lag_bytes_max };
-            position = node.registry.feed().subscribe(sender.client.id, capabilities, setup);
+            position = node.registry.feed.subscribe(sender.client.id, capabilities, setup);
         }
     })?;
     Ok((key_reader, position, format))

@@ -102,7 +102,7 @@ impl Reporter {
             self.compression_waits.note_map(&map);
         }
         let Some(me) = view.me() else { return };
-        let changes = registry.capacity().limit_changes();
+        let changes = registry.capacity.limit_changes();
         if std::mem::replace(&mut self.limit_changes, changes) != changes {
             self.limit_changed_at = Some(Instant::now());
         }
@@ -111,7 +111,7 @@ impl Reporter {
         let drift: u64 = led().map(|id| report.size(id).bytes.abs_diff(self.report.size(id).bytes)).sum();
         let is_urgent = report.limits != self.report.limits
             || report.condition != self.report.condition
-            || drift > registry.capacity().report_step() / 2
+            || drift > registry.capacity.report_step() / 2
             || self.needs_samples(registry, is_periodic);
         if is_new_map || is_urgent || is_periodic && report != *self.report {
             let samples = led().map(|id| (id, registry.sample_of(id, unix_millis())));
@@ -137,7 +137,7 @@ impl Reporter {
         };
         let is_old = self.sampled_at.is_some_and(|at| at.elapsed() >= SAMPLE_AGE_MAX);
         let has_samples = !self.report.samples.is_empty();
-        registry.capacity().is_sample_spent() || is_old && has_samples && registry.holder_loads().any(is_full)
+        registry.capacity.is_sample_spent() || is_old && has_samples && registry.holder_loads().any(is_full)
     }
 
     /// The current report, with the previous samples.

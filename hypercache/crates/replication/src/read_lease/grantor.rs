@@ -59,8 +59,8 @@ impl Replication {
             || granting.suspended_until.is_some_and(|until| now < until)
             || !self.view().may_serve_at(now)
             || registry.has_frozen_store()
-            || registry.following().is_active()
-            || registry.script_gate().overdue().is_some()
+            || registry.following.is_active()
+            || registry.script_gate.overdue().is_some()
             || ask.layout != self.layout();
         if is_refused {
             return Grants::default();

@@ -41,11 +41,11 @@ impl SubscriberCounts {
 
     async fn follow(self: Arc<Self>, node: NodeId) {
         self.left.run_until_cancelled(self.read_while_member(node)).await;
-        self.broker.mirror().remove(node.0);
+        self.broker.mirror.remove(node.0);
     }
 
     async fn read_while_member(&self, node: NodeId) {
-        let mirror = self.broker.mirror();
+        let mirror = &self.broker.mirror;
         let (mut cursor, mut missed) = (Cursor::default(), Missed::default());
         let (mut lease, mut partial_since) = (Instant::now(), None);
         loop {
@@ -89,7 +89,7 @@ impl SubscriberCounts {
         let (map, me) = (Arc::clone(&self.view.map()), self.view.me());
         // A reader may be applying its last page, so the tables are removed on its thread.
         let (this, members) = (Arc::clone(self), Vec::from_iter(map.members.keys().copied()));
-        let remove = async move { members.iter().for_each(|node| this.broker.mirror().remove(node.0)) };
+        let remove = async move { members.iter().for_each(|node| this.broker.mirror.remove(node.0)) };
         drop(self.runtime.spawn(remove).await);
         let others = map.live().filter(|node| Some(*node) != me);
         let calls: Vec<_> = others.map(|node| self.send(node, &Message::Leave, LEAVE_DEADLINE)).collect();

@@ -39,7 +39,7 @@ impl SubscriberCounts {
     /// # Errors
     /// The request is malformed.
     pub async fn answer(self: Arc<Self>, from: NodeId, body: Bytes) -> Result<Bytes, serde_json::Error> {
-        let (arrived, journal) = (Instant::now(), self.broker.journal());
+        let (arrived, journal) = (Instant::now(), &self.broker.journal);
         let note = |cursor| {
             self.readers.send_modify(|readers| {
                 readers.insert(from, Reader { cursor, granted: arrived });
@@ -75,7 +75,7 @@ impl SubscriberCounts {
             cursors.extend(readers.values().filter_map(Reader::leased_cursor));
             false
         });
-        self.broker.journal().trim(cursors.into_iter());
+        self.broker.journal.trim(cursors.into_iter());
     }
 }
 
@@ -88,7 +88,7 @@ impl Router {
         if timeout(FAILOVER_WAIT, self.view.newer_than(0)).await.is_err() {
             return false;
         }
-        let (version, mut readers) = (counts.broker.journal().version(), counts.readers.subscribe());
+        let (version, mut readers) = (counts.broker.journal.version(), counts.readers.subscribe());
         // By then, every lease that was granted before the change has ended.
         let deadline = Instant::now() + GRANT;
         while Instant::now() < deadline && self.awaits_reader(counts, &readers.borrow_and_update(), version) {
@@ -103,7 +103,7 @@ impl Router {
         readers: &BTreeMap<NodeId, Reader>,
         version: u64,
     ) -> bool {
-        let is_behind = |cursor| !counts.broker.journal().has_reached(cursor, version);
+        let is_behind = |cursor| !counts.broker.journal.has_reached(cursor, version);
         if readers.values().filter_map(Reader::leased_cursor).any(is_behind) {
             return true;
         }

@@ -112,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         self.filled = read == capacity;
         if self.pending.len() > self.shared.node.settings.max_query_buffer() {
-            self.shared.node.clients.pool().count_query_buffer();
+            self.shared.node.clients.pool.count_query_buffer();
             return Ok(Progress::End(EndReason::QueryBuffer));
         }
         Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, read))).await)

@@ -260,7 +260,7 @@ impl Registry {
         }
         if store.ensure_dictionary(method, self.pressure(), held) && method == Method::Quick {
             // That thread replaces it with a trained one.
-            self.eviction().wake();
+            self.eviction.wake();
         }
     }
 }

@@ -308,7 +308,7 @@ impl Evictor {
             let (may_proceed, compressed) = self.compress_for_write(scope, (over, limit_bytes), quota);
             if may_proceed {
                 if quota < over {
-                    self.registry.eviction().wake();
+                    self.registry.eviction.wake();
                 }
                 return None;
             }
@@ -332,7 +332,7 @@ impl Evictor {
         let mut end = self.free((scope, None), quota, u32::MAX, now, freed);
         let left = |freed: &Freed| over.saturating_sub(freed.bytes - before);
         if left(freed) > BATCH_BYTES {
-            overtime::work(self.registry.eviction().time_limit(), Instant::now, || {
+            overtime::work(self.registry.eviction.time_limit(), Instant::now, || {
                 let should_continue = end == End::Enough && left(freed) > BATCH_BYTES;
                 if should_continue
                     && self.free((scope, None), left(freed), STEPS_PER_CLOCK_CHECK, now, freed)
@@ -344,7 +344,7 @@ impl Evictor {
             });
         }
         if left(freed) > 0 {
-            self.registry.eviction().wake();
+            self.registry.eviction.wake();
         }
         (end == End::Nothing
             && used_bytes - (freed.bytes - before).min(used_bytes) + Registry::ENTRY_BYTES_MIN > limit_bytes)

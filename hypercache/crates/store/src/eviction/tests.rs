@@ -128,14 +128,14 @@ fn used(store: &Store) -> u64 {
 #[test]
 fn lru_evicts_the_least_recently_used_keys_until_the_write_fits() {
     let (registry, evictor, received) = registry(&[(Rule::Lru, 200_000)], 0, 4);
-    registry.interests().select(Selection::parse(b"Ee").unwrap());
+    registry.interests.select(Selection::parse(b"Ee").unwrap());
     let store = registry.get(0).unwrap();
     for key in 0..100u64 {
         set(store, &key.to_le_bytes(), 1000, None, key * 1000);
     }
     // Touch the oldest ten.
     (0..10u64).for_each(|key| assert!(read(store, &key.to_le_bytes(), 200_000)));
-    registry.eviction().set_samples(64);
+    registry.eviction.set_samples(64);
     let wanted = 200_000 - used(store) + 5000;
     let (freed, reached) = evictor.evict_for_write(store, (wanted, Arrival::Write), 300_000);
     let freed = freed.unwrap();
@@ -226,7 +226,7 @@ fn overfill_replica(registry: &Registry, awaits_compression: bool) -> [Partition
         cold_keys: 0,
         awaits_compression,
     };
-    let limit_changes = registry.capacity().limit_changes();
+    let limit_changes = registry.capacity.limit_changes();
     registry.set_layout(Layout { partitions, holders: vec![replica], limit_changes, ..Layout::default() });
     own
 }

@@ -22,7 +22,7 @@ impl World {
     }
 
     fn set_keys_max(&self, keys: u64) {
-        self.registry.settings().set(Slot::of("network.tracking_max_keys"), keys);
+        self.registry.settings.set(Slot::of("network.tracking_max_keys"), keys);
         self.tracking.enforce_keys_max();
     }
 
@@ -90,11 +90,11 @@ fn each_reader_gets_one_invalidation_per_key() {
         (pending_messages(&first).len(), pending_messages(&second)),
         (1, vec!["invalidate -".to_owned()])
     );
-    assert!(world.registry.interests().now().tracks());
+    assert!(world.registry.interests.now().tracks());
     world.read(&first, &["c"]);
     drop(tracks);
     assert_eq!(world.tracking.totals(), Totals::default());
-    assert!(world.registry.interests().now().is_none());
+    assert!(world.registry.interests.now().is_none());
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl Evictor {
     /// Whether a write of `wanted` bytes has to call `evict_for_replicas`.
     #[inline]
     pub fn must_check_replicas(&self, wanted: u64) -> bool {
-        !self.registry.capacity().spend(wanted, self.registry.held_bytes())
+        !self.registry.capacity.spend(wanted, self.registry.held_bytes())
     }
 
     /// Frees memory for a write to these partitions of `store`, on every node that holds one of the partitions. Returns
@@ -39,7 +39,7 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
-        let (registry, capacity) = (&*self.registry, self.registry.capacity());
+        let (registry, capacity) = (&*self.registry, &self.registry.capacity);
         let (layout, mut sizes) = self.await_other_leaders(partitions, arrival)?;
         let mut credit = u64::MAX;
         let reserved = if arrival == Arrival::Write { registry.pressure().reserved_bytes() } else { 0 };
@@ -89,7 +89,7 @@ impl Evictor {
                 }
             }
             if holder.own_excess(&load, 0) > 0 {
-                registry.eviction().wake();
+                registry.eviction.wake();
             }
             let is_full = holder.refuses(&load, 0) || holder.eviction_for(&load, 0, grace) > 0;
             credit = credit.min(if is_full { 0 } else { holder.credit(&load) });
@@ -104,7 +104,7 @@ impl Evictor {
         partitions: &[Partition],
         arrival: Arrival,
     ) -> Option<(Arc<Layout>, Sizes)> {
-        let (registry, capacity) = (&*self.registry, self.registry.capacity());
+        let (registry, capacity) = (&*self.registry, &self.registry.capacity);
         let mut began = None;
         loop {
             let layout = capacity.layout()?;
@@ -162,7 +162,7 @@ impl Evictor {
     /// Compresses for each holder's excess, and then evicts this leader's part of it, until about `until`. Returns
     /// whether more is left.
     pub(super) fn relieve_replicas(&self, until: Instant, now: UnixMillis, freed: &mut Freed) -> bool {
-        let Some((layout, store)) = self.registry.capacity().layout().zip(self.registry.get(0)) else {
+        let Some((layout, store)) = self.registry.capacity.layout().zip(self.registry.get(0)) else {
             return false;
         };
         let (mut sizes, mut more) = (layout.sizes(&self.registry), false);

@@ -71,17 +71,11 @@ impl Evictor {
         let (mut stripe, end, mut misses) = (store.evictions().stripe(), freed.bytes + quota, 0);
         while freed.bytes < end && misses < MISSES_MAX {
             let mut best = None;
-            shard.candidates(
-                policy,
-                now,
-                stripe.random(),
-                self.registry.eviction().samples(),
-                |hash, rank| {
-                    if !is_used(store.index(), at, hash) {
-                        best = best.max(Some((rank, hash)));
-                    }
-                },
-            );
+            shard.candidates(policy, now, stripe.random(), self.registry.eviction.samples(), |hash, rank| {
+                if !is_used(store.index(), at, hash) {
+                    best = best.max(Some((rank, hash)));
+                }
+            });
             let Some((_, hash)) = best.filter(|(_, hash)| shard.rank_at(*hash, policy, now).is_some()) else {
                 misses += 1;
                 continue;

@@ -34,7 +34,7 @@ pub(super) type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
 
 impl Evictor {
     pub(super) fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
-        !self.registry.following().is_active()
+        !self.registry.following.is_active()
             && (self.registry.leads(store, shard) || matches!(self.audience, Audience::Recovery(_)))
             && among.is_none_or(|among| among(store, shard))
     }
@@ -208,7 +208,7 @@ impl Evictor {
         stripe: &mut Stripe,
         now: UnixMillis,
     ) -> (Option<(usize, LockedShard<'a>)>, bool) {
-        let wanted = self.registry.eviction().samples();
+        let wanted = self.registry.eviction.samples();
         let (mut held, mut busy, mut seen, mut shards_sampled) = (None, false, 0, 0);
         let start = stripe.random() as usize;
         for (at, mut shard) in self.evictable_shards((store, among), start, policy.expiring_only, &mut busy) {
@@ -287,7 +287,7 @@ impl Evictor {
         if !is_expired {
             store.prefixes().evicted(self.registry.prefix_settings(), entry, now);
         }
-        let interest = self.registry.interests().now();
+        let interest = self.registry.interests.now();
         if interest.is_none() {
             return;
         }
