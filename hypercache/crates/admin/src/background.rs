@@ -15,7 +15,6 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 
-use crate::survey::require_wait;
 use crate::{Context, NodeState, Outcome};
 
 const PANICKED: ReplyError = ReplyError::err("internal error; see the node's log");
@@ -148,4 +147,21 @@ pub(super) fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> Resul
         threads.spawn(run).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     });
     result.map_err(|error| ReplyError::relayed("ERR", error.to_string()))
+}
+
+/// Whether a session can wait for work that ends by itself. Transactions and scripts hold locks, so they cannot.
+pub(super) fn can_park(session: &Session) -> bool {
+    !session.in_transaction && !session.in_script
+}
+
+/// Whether a session can wait without a time limit, which an HTTP request cannot.
+pub(super) fn can_wait(session: &Session) -> bool {
+    session.may_wait() && can_park(session)
+}
+
+pub(super) fn require_wait(cx: &Context<'_>) -> Result<(), ReplyError> {
+    if can_park(cx.session) {
+        return Ok(());
+    }
+    Err(ReplyError::text(format!("{} cannot be used in a transaction or a script", cx.call.command.name)))
 }

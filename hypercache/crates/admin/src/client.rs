@@ -19,9 +19,9 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 pub use info::line;
 
 use crate::background::ParkedReply;
+use crate::background::require_wait;
 use crate::client::filter::{Action, Filter};
 use crate::handler::{admin, ok};
-use crate::survey::require_wait;
 use crate::{Context, Handler, Outcome, diagnosis, source_sentinel};
 
 pub const COMMANDS: &[Spec] = &[Spec::container("CLIENT", Group::Connection, SUBCOMMANDS)

@@ -21,10 +21,10 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 pub use measurements::{Memory, client_bytes};
 
 use crate::background::ParkedReply;
+use crate::background::can_wait;
 use crate::info::census::Census;
 use crate::info::keyspace::{Count, WriteStore};
 use crate::statistics::Counts;
-use crate::survey::can_wait;
 use crate::{Context, Handler, NodeState, Outcome, source_sentinel};
 
 pub const COMMANDS: &[Spec] = &[Spec::node("INFO", -1, &Handler::new(info))

@@ -18,8 +18,8 @@ use hypercache_routing::replica_fsyncs::ReplicaFsyncs;
 use hypercache_store::Store;
 
 use crate::background::ParkedReply;
+use crate::background::can_wait;
 use crate::handler::admin_after_load;
-use crate::survey::can_wait;
 use crate::{Context, Handler, Outcome};
 
 pub const COMMANDS: &[Spec] = &[

@@ -4,7 +4,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_client::Session;
 use hypercache_cluster::survey::{Missing, Query, Scope, Survey, describe};
 use hypercache_command::error::Cause;
 use hypercache_command::families::top_keys::NO_NODE_FILTER;
@@ -12,25 +11,8 @@ use hypercache_command::{Flow, ReplyError};
 use hypercache_protocol::resp::{Args, ReplyWriter};
 use tokio::runtime::Handle;
 
-use crate::background::ParkedReply;
+use crate::background::{ParkedReply, can_park, require_wait};
 use crate::{Context, Outcome};
-
-/// Whether a session can wait for work that ends by itself. Transactions and scripts hold locks, so they cannot.
-fn can_park(session: &Session) -> bool {
-    !session.in_transaction && !session.in_script
-}
-
-/// Whether a session can wait without a time limit, which an HTTP request cannot.
-pub(super) fn can_wait(session: &Session) -> bool {
-    session.may_wait() && can_park(session)
-}
-
-pub(super) fn require_wait(cx: &Context<'_>) -> Result<(), ReplyError> {
-    if can_park(cx.session) {
-        return Ok(());
-    }
-    Err(ReplyError::text(format!("{} cannot be used in a transaction or a script", cx.call.command.name)))
-}
 
 /// Splits off a trailing `NODE name`. Returns the number of arguments before it, and the name.
 pub(super) fn node_option(args: Args<'_>) -> (usize, Option<String>) {

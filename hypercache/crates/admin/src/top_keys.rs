@@ -10,11 +10,12 @@ use hypercache_command::{Call, Execution, ReplyError, error};
 use hypercache_diagnosis::top_keys;
 use hypercache_protocol::resp::ReplyWriter;
 
+use crate::background::can_wait;
 use crate::{Context, NodeState, survey};
 
 /// Whether `run` or `run_locked` replaces the command's handler.
 pub fn needs_node(session: &Session, node: &NodeState) -> bool {
-    node.cluster.is_some() && survey::can_wait(session) || !node.viewer(session).sees_all_keys()
+    node.cluster.is_some() && can_wait(session) || !node.viewer(session).sees_all_keys()
 }
 
 /// Runs the command on the nodes that it covers.

@@ -7,8 +7,9 @@ use hypercache_command::{Call, Execution, ReplyError, error};
 use hypercache_engine::{Engine, Executor};
 use hypercache_protocol::resp::ReplyWriter;
 
+use crate::background::can_wait;
 use crate::index_permit::Permit;
-use crate::{NodeState, search, survey, top_keys};
+use crate::{NodeState, search, top_keys};
 
 /// Runs a command that has `Flags::WRAPPED`. `locks` are those of a transaction or a script.
 #[cold]
@@ -27,7 +28,7 @@ pub fn run<'a>(
         };
     }
     let permit = is_search.then(|| Permit::new(call, session, node)).transpose()?;
-    if let Some(permit) = permit.filter(|_| locks.is_none() && survey::can_wait(session)) {
+    if let Some(permit) = permit.filter(|_| locks.is_none() && can_wait(session)) {
         return search::run(call, session, node, permit);
     }
     let mark = reply.len();

@@ -33,7 +33,7 @@ use hypercache_diagnosis::accounting::Accounting;
 use hypercache_engine::{Disposal, Engine, Executor, Observed};
 use hypercache_http::run::{Caller, Runner};
 use hypercache_http::server::Load;
-use hypercache_http::{HttpServer, batch, envelope};
+use hypercache_http::{HttpServer, envelope};
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_security::{Authenticator, Guarded};
 use hypercache_store::Registry;

@@ -18,7 +18,7 @@ use hypercache_store::{Registry, Store};
 use hypercache_system::background::Yielder;
 use tokio::sync::mpsc;
 
-use crate::outbox::{Outbox, Sender};
+use crate::outbox::{Outbox, STALL_TIMEOUT, Sender};
 use crate::{ImageError, Pages, Priority, Source};
 
 /// The size of a page.
@@ -29,8 +29,6 @@ const SMALL_PAGE_BYTES: usize = 128 << 10;
 const ENTRIES_PER_STEP: usize = 64;
 /// How long one attempt waits for a shard's lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
-/// A capture or a reader that makes no progress for this long ends the image.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Old values that writes have set aside may use this much memory, or a quarter of the data if that is more.
 const BUFFER_BYTES_MIN: u64 = 64 << 20;
 

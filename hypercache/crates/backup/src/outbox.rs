@@ -14,8 +14,9 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use crate::ImageError;
-use crate::capture::STALL_TIMEOUT;
 
+/// A capture or a reader that makes no progress for this long ends the image.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shortest time between two checks of a reader that is not ready.
 const PAUSE_MIN: Duration = Duration::from_micros(200);
 /// The longest time between two checks of a reader that is not ready.

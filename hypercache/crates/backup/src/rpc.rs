@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use crate::capture::STALL_TIMEOUT;
+use crate::outbox::STALL_TIMEOUT;
 use crate::{ImageError, Pages, Priority, Source};
 
 /// How long a node may take to respond.

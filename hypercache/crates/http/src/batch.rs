@@ -13,9 +13,6 @@ use crate::run::Runner;
 use crate::ttl::Ttl;
 use crate::{strings, value};
 
-/// The maximum number of items in one request.
-pub const ITEMS_MAX: usize = 1000;
-
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = BatchGet)]

@@ -5,22 +5,19 @@
 
 use axum::Json;
 use axum::http::StatusCode;
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use hypercache_command::Command;
 use hypercache_command::spec::{Flags, NodeCommand, Run};
 use hypercache_openapi::errors::WrongType;
 use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
 use hypercache_store::Store;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-use crate::batch::ITEMS_MAX;
 use crate::body::JsonBody;
 use crate::context::{Context, RequestContext, StoreQuery};
+use crate::item::{ITEMS_MAX, typed};
 use crate::problem::Problem;
 use crate::run::Runner;
 use crate::{body, item, top_keys};
@@ -166,43 +163,6 @@ pub fn argument(part: &RawValue) -> Result<Vec<u8>, Problem> {
         }
         Some(b'-' | b'0'..=b'9') => Ok(text.as_bytes().to_vec()),
         _ => Err(Problem::bad_request("an argument must be a string, a number, or {\"base64\": …}")),
-    }
-}
-
-/// Converts a reply to JSON. The decoder has already limited its nesting depth.
-pub fn typed(frame: Frame) -> Value {
-    match frame {
-        Frame::Simple(text) | Frame::Bulk(text) | Frame::Verbatim { text, .. } => string(&text),
-        Frame::BigNumber(digits) => string(&digits),
-        Frame::Error(text) | Frame::BulkError(text) => json!({ "error": String::from_utf8_lossy(&text) }),
-        Frame::Integer(number) => number.into(),
-        Frame::Double(number) => item::number(number),
-        Frame::Boolean(truth) => truth.into(),
-        Frame::Null => Value::Null,
-        Frame::Array(items) | Frame::Set(items) | Frame::Push(items) => {
-            items.into_iter().map(typed).collect()
-        }
-        Frame::Map(pairs) => map(pairs),
-    }
-}
-
-fn string(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.into(),
-        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
-    }
-}
-
-fn map(pairs: Vec<(Frame, Frame)>) -> Value {
-    let count = pairs.len();
-    let pairs: Vec<(Value, Value)> =
-        pairs.into_iter().map(|(key, value)| (typed(key), typed(value))).collect();
-    let object: Map<String, Value> =
-        pairs.iter().filter_map(|(key, value)| Some((key.as_str()?.to_owned(), value.clone()))).collect();
-    if object.len() == count {
-        object.into()
-    } else {
-        pairs.into_iter().map(|(key, value)| json!([key, value])).collect()
     }
 }
 

@@ -11,17 +11,19 @@ use hypercache_protocol::resp::frame::Frame;
 use hypercache_store::Store;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Map;
 use serde_json::value::RawValue;
 use serde_json::{Number, Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use crate::batch::ITEMS_MAX;
-use crate::command::typed;
 use crate::context::check_name;
 use crate::problem::Problem;
 use crate::value;
+
+/// The maximum number of items in one request.
+pub const ITEMS_MAX: usize = 1000;
 
 /// A response about a key: the `key` and `store` members, followed by those of `T`.
 #[derive(Serialize)]
@@ -293,4 +295,41 @@ pub fn elements(frame: Frame) -> Result<Vec<Frame>, Problem> {
 
 pub fn unexpected() -> Problem {
     Problem::internal("a command returned an unexpected reply type")
+}
+
+/// Converts a reply to JSON. The decoder has already limited its nesting depth.
+pub fn typed(frame: Frame) -> Value {
+    match frame {
+        Frame::Simple(text) | Frame::Bulk(text) | Frame::Verbatim { text, .. } => string(&text),
+        Frame::BigNumber(digits) => string(&digits),
+        Frame::Error(text) | Frame::BulkError(text) => json!({ "error": String::from_utf8_lossy(&text) }),
+        Frame::Integer(number) => number.into(),
+        Frame::Double(number) => self::number(number),
+        Frame::Boolean(truth) => truth.into(),
+        Frame::Null => Value::Null,
+        Frame::Array(items) | Frame::Set(items) | Frame::Push(items) => {
+            items.into_iter().map(typed).collect()
+        }
+        Frame::Map(pairs) => map(pairs),
+    }
+}
+
+fn string(bytes: &[u8]) -> Value {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => text.into(),
+        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
+    }
+}
+
+fn map(pairs: Vec<(Frame, Frame)>) -> Value {
+    let count = pairs.len();
+    let pairs: Vec<(Value, Value)> =
+        pairs.into_iter().map(|(key, value)| (typed(key), typed(value))).collect();
+    let object: Map<String, Value> =
+        pairs.iter().filter_map(|(key, value)| Some((key.as_str()?.to_owned(), value.clone()))).collect();
+    if object.len() == count {
+        object.into()
+    } else {
+        pairs.into_iter().map(|(key, value)| json!([key, value])).collect()
+    }
 }

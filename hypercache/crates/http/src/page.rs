@@ -4,8 +4,8 @@ use hypercache_protocol::resp::frame::Frame;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use crate::batch::ITEMS_MAX;
 use crate::item;
+use crate::item::ITEMS_MAX;
 use crate::item::bytes;
 use crate::problem::Problem;
 use crate::run::Runner;

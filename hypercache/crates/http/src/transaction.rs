@@ -12,10 +12,10 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::HttpState;
-use crate::batch::ITEMS_MAX;
 use crate::body::JsonBody;
-use crate::command::{REPLY_BYTES_MAX, argument, arguments, typed};
+use crate::command::{REPLY_BYTES_MAX, argument, arguments};
 use crate::context::{Context, StoreQuery};
+use crate::item::{ITEMS_MAX, typed};
 use crate::problem::Problem;
 
 #[derive(Deserialize, ToSchema)]

@@ -115,3 +115,12 @@ pub fn telemetry(error: &TelemetryError) -> &'static str {
         }
     }
 }
+
+/// What an operator can do about an address that cannot be bound.
+pub(crate) fn address(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => "stop the process that uses it, or choose another address",
+        io::ErrorKind::PermissionDenied => "choose a port above 1023",
+        _ => "choose an address of this machine",
+    }
+}

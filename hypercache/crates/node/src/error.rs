@@ -10,7 +10,7 @@ use hypercache_recovery::RecoveryError;
 use hypercache_tls::TlsError;
 use thiserror::Error;
 
-use crate::{advice, listeners};
+use crate::advice;
 
 #[derive(Debug, Error)]
 pub enum NodeError {
@@ -19,7 +19,7 @@ pub enum NodeError {
     ReplicaState(std::io::Error),
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    #[error("cannot listen for {protocol} on {address}: {error}; {} with {flag}", listeners::remedy(.error))]
+    #[error("cannot listen for {protocol} on {address}: {error}; {} with {flag}", advice::address(.error))]
     Bind {
         /// RESP, HTTP, RPC or gossip.
         protocol: &'static str,

@@ -134,12 +134,3 @@ fn is_unavailable(error: &io::Error) -> bool {
     let lacking = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
     Errno::from_io_error(error).is_some_and(|errno| lacking.contains(&errno))
 }
-
-/// What an operator can do about an address that cannot be bound.
-pub fn remedy(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => "stop the process that uses it, or choose another address",
-        io::ErrorKind::PermissionDenied => "choose a port above 1023",
-        _ => "choose an address of this machine",
-    }
-}

@@ -161,12 +161,3 @@ impl Drop for Log {
         self.inner.wake_all();
     }
 }
-
-impl Default for Log {
-    /// An in-memory WAL.
-    fn default() -> Self {
-        let disk = Arc::new(crate::disk::faulty::FaultyDisk::default());
-        Self::open(disk, Path::new("/log"), 1, LogOptions::default(), 1, b"", None)
-            .expect("an in-memory disk does not fail")
-    }
-}

@@ -17,7 +17,7 @@ mod tests;
 mod write;
 
 pub use format::{Head, Sums, VERSION};
-pub use load::{Admission, load_with};
+pub use load::{Admission, load};
 pub use progress::Progress;
 pub use read::Snapshot;
 pub use take::SnapshotTask;

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 
 use hypercache_persistence::Manifest;
 use hypercache_persistence::disk::append_all;
+use hypercache_persistence::disk::if_found;
 use hypercache_persistence::layout::{backup_directory, functions_file, snapshot_directory, wal_directory};
 use hypercache_persistence::log::{Sealed, segment};
 use hypercache_persistence::manifest::StoreEntry;
@@ -16,7 +17,6 @@ use hypercache_store::Store;
 use hypercache_store::captures::Work;
 use hypercache_store::recorder::Sequence;
 
-use crate::startup::none_if_missing;
 use crate::{Reason, SnapshotError, Storage};
 
 /// A complete backup.
@@ -101,8 +101,7 @@ impl Storage {
             let path = snapshot_directory(&self.directory).join(&snapshot.file);
             self.disk.link(&path, &snapshot_directory(directory).join(&snapshot.file))?;
         }
-        let linked = self.disk.link(&functions_file(&self.directory), &functions_file(directory));
-        linked.or_else(none_if_missing)?;
+        if_found(self.disk.link(&functions_file(&self.directory), &functions_file(directory)))?;
         for path in needed(&copied, &segments, next) {
             if let Some(name) = path.file_name() {
                 self.disk.link(path, &log.join(name))?;

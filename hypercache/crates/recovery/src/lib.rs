@@ -5,6 +5,7 @@
 
 mod backup;
 mod definitions;
+mod error;
 pub mod loading;
 mod places;
 mod snapshots;
@@ -19,9 +20,10 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 pub use backup::Backup;
+pub use error::RecoveryError;
 use hypercache_config as config;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence::disk::{Disk, if_found};
 use hypercache_persistence::layout::{set_aside_directory, snapshot_directory, wal_directory};
 use hypercache_persistence::log::AppendOptions;
 use hypercache_persistence::record::ReplayInputs;
@@ -35,7 +37,7 @@ use hypercache_store::{Registry, Store};
 use hypercache_telemetry::{Telemetry, operation};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 pub use snapshots::{Reason, Round, Running, SnapshotError, SnapshotStatus};
-pub use startup::{OpenParams, RecoveryError};
+pub use startup::OpenParams;
 
 use crate::definitions::Definitions;
 use crate::snapshots::Snapshots;
@@ -118,8 +120,7 @@ impl Storage {
 
     /// The persisted function libraries, or none if there never were any.
     pub fn functions(&self) -> io::Result<Option<Vec<u8>>> {
-        let payload = self.disk.read(&self.directory.join(FUNCTIONS), FUNCTIONS_BYTES_MAX);
-        payload.map(Some).or_else(startup::none_if_missing)
+        if_found(self.disk.read(&self.directory.join(FUNCTIONS), FUNCTIONS_BYTES_MAX))
     }
 
     /// Cancels running snapshots, then flushes and closes the WAL.

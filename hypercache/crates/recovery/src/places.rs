@@ -10,6 +10,7 @@ use std::path::Path;
 
 use hypercache_cluster::progress::Loaded;
 use hypercache_config::PlacementGroup;
+use hypercache_config::{Fsync, PersistenceMode};
 use hypercache_persistence::disk::Disk;
 use hypercache_persistence::layout::wal_directory;
 use hypercache_persistence::log::end::{FILE_BYTES_MAX, RecordedEnd};
@@ -17,11 +18,11 @@ use hypercache_persistence::manifest;
 use hypercache_protocol::epoch::since_epoch;
 use hypercache_replication::positions::Place;
 use hypercache_store::recorder::Sequence;
+use hypercache_store::{Registry, Store};
 use hypercache_system::os;
 use serde::{Deserialize, Serialize};
 
 use crate::Storage;
-use crate::startup::integrity;
 
 const FILE: &str = hypercache_persistence::layout::POSITIONS;
 const FORMAT: u32 = 1;
@@ -178,7 +179,7 @@ impl Storage {
         let run = self.positions.as_ref().map(|_| Run {
             start: start.map(Start::Own).or(earlier).unwrap_or_default(),
             synced: self.log.synced(),
-            synced_factors: integrity::synced_factors(&self.registry),
+            synced_factors: synced_factors(&self.registry),
             is_saved: record != RUNNING && !changes().any(is_unsaved),
             ..Run::present(&self.directory, log_id)
         });
@@ -192,4 +193,38 @@ impl Storage {
         })?;
         manifest::replace(&*self.disk, &self.directory, FILE, &text)
     }
+}
+
+/// How the persistent stores of one placement group are written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Persistence {
+    /// The group has no persistent store.
+    None,
+    /// At least one store has only snapshots.
+    Snapshots,
+    /// Each write is in the page cache before it is acknowledged.
+    Written,
+    /// Each write is on disk before it is acknowledged.
+    Synced,
+}
+
+impl Persistence {
+    pub(crate) fn of(registry: &Registry, group: PlacementGroup) -> Self {
+        let is_persistent =
+            |store: &&Store| store.group() == group && store.persistence_mode() != PersistenceMode::Disabled;
+        let policies: Vec<_> = registry.all().filter(is_persistent).map(Store::wal_policy).collect();
+        match () {
+            () if policies.is_empty() => Self::None,
+            () if policies.contains(&None) => Self::Snapshots,
+            () if policies.iter().flatten().all(|wal_policy| wal_policy.fsync == Fsync::Always) => {
+                Self::Synced
+            }
+            () => Self::Written,
+        }
+    }
+}
+
+/// The placement groups whose persistent stores all sync each write.
+fn synced_factors(registry: &Registry) -> Vec<PlacementGroup> {
+    PlacementGroup::all().filter(|group| Persistence::of(registry, *group) == Persistence::Synced).collect()
 }

@@ -3,7 +3,7 @@
 mod backlogs;
 mod deferred;
 mod expiry;
-pub(super) mod integrity;
+mod integrity;
 mod overflow;
 mod reload;
 mod set_aside;
@@ -12,17 +12,17 @@ mod target;
 mod wal_replay;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use hashbrown::HashMap;
 use hypercache_config::{NodePersistence, PersistenceMode, RecoverTo, Recovery};
 use hypercache_engine::replay::Destination;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence::disk::{Disk, if_found};
 use hypercache_persistence::log::read::Damage;
 use hypercache_persistence::log::{LogOptions, read, segment};
-use hypercache_persistence::manifest::{ManifestError, StoreEntry};
+use hypercache_persistence::manifest::StoreEntry;
 use hypercache_persistence::position::Notes;
 use hypercache_persistence::snapshot::{Progress, Snapshot};
 use hypercache_persistence::{Log, Manifest, snapshot};
@@ -34,7 +34,6 @@ use hypercache_telemetry::events::persistence::{
     DamageFound, RecoveryFinished, RecoveryStarted, RecoveryTargetUnreachable,
 };
 use hypercache_telemetry::{Event, Telemetry, nanoseconds, operation};
-use thiserror::Error;
 
 use crate::definitions::Definitions;
 use crate::loading::Loading;
@@ -44,58 +43,7 @@ use crate::startup::deferred::Deferred;
 use crate::startup::integrity::Evidence;
 use crate::startup::overflow::{Overflow, loading_threads};
 use crate::wal_telemetry::WalTelemetry;
-use crate::{Reason, SnapshotError, Storage, places, rules_of, snapshot_directory, wal_directory};
-
-/// Why recovery failed.
-#[derive(Debug, Error)]
-pub enum RecoveryError {
-    #[error("{path}: {error}")]
-    Disk { path: PathBuf, error: io::Error },
-    #[error(transparent)]
-    Manifest(#[from] ManifestError),
-    #[error(transparent)]
-    Log(#[from] read::ReadError),
-    /// A file is corrupt, and recovery is strict.
-    #[error(
-        "{path} is corrupt at byte {offset}: {reason}. No files were changed. To start with the intact \
-         data, back up the data directory and use --recovery repair"
-    )]
-    Damaged { path: PathBuf, offset: u64, reason: String },
-    /// The recovery target is older than the data on disk.
-    #[error("cannot restore store {store} to {moment}: the oldest data on disk is more recent")]
-    TooEarly { store: String, moment: RecoverTo },
-    /// A definition has changed since the recovery target, and cannot be changed back.
-    #[error("cannot restore {subject} to {moment}: the state before a later change is no longer on disk")]
-    Forgotten { subject: String, moment: RecoverTo },
-    /// The cluster metadata cannot go back to the recovery target.
-    #[error("cannot restore the cluster's stores and function libraries to {moment}: {reason}")]
-    ClusterStores { moment: RecoverTo, reason: String },
-    /// The files that recovery would replace cannot be preserved.
-    #[error("cannot set the data files aside in {path}: {error}. No data was discarded")]
-    SetAside { path: PathBuf, error: io::Error },
-    /// The recovery target means something else on each replica.
-    #[error(
-        "record numbers differ between the nodes of a cluster; give --recover-to the same time on every node. No files were changed"
-    )]
-    RecordInCluster,
-    /// The data can neither fit into the process nor be evicted.
-    #[error(
-        "the data needs about {needed_mb}MB of memory, but the limit is {limit}, and too few keys can be evicted. \
-         Raise that limit to this size, or to {recommended_mb}MB to leave room for writes. No files were changed"
-    )]
-    Memory { needed_mb: u64, recommended_mb: u64, limit: String },
-    /// A persisted store cannot be created.
-    #[error("store {store}: {reason}")]
-    Store { store: String, reason: String },
-    #[error("WAL replay panicked; see the node's log")]
-    Panicked,
-    /// The function libraries cannot be loaded or persisted.
-    #[error("function libraries: {0}")]
-    Functions(String),
-    /// The snapshots that must follow a point-in-time recovery failed.
-    #[error("cannot write snapshots of the restored data: {0}")]
-    Snapshot(#[from] SnapshotError),
-}
+use crate::{Reason, RecoveryError, Storage, places, rules_of, snapshot_directory, wal_directory};
 
 /// The inputs for opening a data directory.
 pub struct OpenParams<'a> {
@@ -369,8 +317,7 @@ impl OpenParams<'_> {
         let threads = loading_threads(self.registry);
         let progress = Progress::default();
         let limits = self.registry.limits();
-        let load =
-            || snapshot::load_with(&snapshot, store.keyspace(), threads, limits, &progress, Some(overflow));
+        let load = || snapshot::load(&snapshot, store.keyspace(), threads, limits, &progress, Some(overflow));
         let loaded = overflow.load_snapshot(store, load)?;
         self.loading.advance(snapshot.bytes(), loaded.keys);
         Ok(())
@@ -494,7 +441,7 @@ impl OpenParams<'_> {
 
     /// Removes the old WAL after a point-in-time recovery.
     fn remove_log(&self, directory: &Path) -> Result<(), RecoveryError> {
-        let paths = self.disk.list(directory).or_else(none_if_missing);
+        let paths = if_found(self.disk.list(directory)).map(Option::unwrap_or_default);
         let removed = paths.and_then(|paths| paths.iter().try_for_each(|path| self.disk.remove(path)));
         removed.map_err(|error| RecoveryError::Disk { path: directory.to_owned(), error })
     }
@@ -508,8 +455,4 @@ impl OpenParams<'_> {
 fn empty(store: &Store) {
     let keyspace = store.keyspace();
     (0..keyspace.shards()).for_each(|shard| drop(keyspace.lock(shard).take(keyspace.empty_shard())));
-}
-
-pub(super) fn none_if_missing<T: Default>(error: io::Error) -> io::Result<T> {
-    if error.kind() == io::ErrorKind::NotFound { Ok(T::default()) } else { Err(error) }
 }

@@ -39,8 +39,6 @@ impl fmt::Debug for WalTelemetry {
 }
 
 impl LogObserver for WalTelemetry {
-    fn written(&self, _: u64, _: u64, _: Duration) {}
-
     fn synced(&self, records: u64, took: Duration) {
         self.telemetry.succeeded_with(&operation::LOG_SYNC, took, || {
             catalogue::LOG_SYNC_RECORDS.of(&[]).record(records as f64);

@@ -17,8 +17,8 @@ use hypercache_protocol::resp::{Args, ReplyWriter};
 use hypercache_store::Store;
 use hypercache_system::background::Yielder;
 
+use crate::background::can_wait;
 use crate::cluster::{LOCKED, Topology, lock_timeout, parse_slot, slot_ranges};
-use crate::survey::can_wait;
 use crate::{Context, Outcome, background};
 
 const BAD_METRIC: ReplyError = ReplyError::err("Unrecognized sort metric for ORDERBY.");

@@ -238,9 +238,9 @@ fn the_item_limit_is_the_real_one() {
         "/FilterKeys/properties/keys",
         "/Push/properties/items",
     ] {
-        assert_eq!(schemas.pointer(path).unwrap()["maxItems"], batch::ITEMS_MAX, "{path}");
+        assert_eq!(schemas.pointer(path).unwrap()["maxItems"], hypercache_http::item::ITEMS_MAX, "{path}");
     }
-    assert_eq!(schemas["Pop"]["properties"]["count"]["maximum"], batch::ITEMS_MAX);
+    assert_eq!(schemas["Pop"]["properties"]["count"]["maximum"], hypercache_http::item::ITEMS_MAX);
 }
 
 #[tokio::test]

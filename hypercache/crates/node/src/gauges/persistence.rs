@@ -86,7 +86,8 @@ mod tests {
 
     use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode};
     use hypercache_fixtures::node::Fixture;
-    use hypercache_persistence::log::AppendOptions;
+    use hypercache_persistence::disk::faulty::FaultyDisk;
+    use hypercache_persistence::log::{AppendOptions, LogOptions};
 
     use super::*;
 
@@ -115,7 +116,16 @@ mod tests {
                 && without.contains("\nhypercache_disk_size_bytes ")
         );
 
-        node.durability.set_log(Arc::new(Log::default()));
+        let log = Log::open(
+            Arc::new(FaultyDisk::default()),
+            "/log".as_ref(),
+            1,
+            LogOptions::default(),
+            1,
+            b"",
+            None,
+        );
+        node.durability.set_log(Arc::new(log.unwrap()));
         let log = node.durability.log().unwrap();
         let handling = AppendOptions { store: 0, fsync: Fsync::Periodic, compression: Compression::None };
         log.append(b"record", handling);

@@ -6,7 +6,7 @@ use hypercache_recovery::wal_telemetry::*;
 
 fn fault(consecutive: u64, broken: bool) -> LogFault {
     let error = "no space left".to_owned();
-    LogFault { operation: LogOperation::Write, error, errno: Some(28), consecutive, broken }
+    LogFault { operation: LogOperation::Write, error, consecutive, broken }
 }
 
 #[test]

@@ -265,9 +265,6 @@ impl Inner {
         if wrote.frames > 0 {
             self.counters.wrote(wrote.frames, wrote.bytes, took);
             self.wrote.notify_one();
-            if let Some(observer) = &self.observer {
-                observer.written(wrote.records, wrote.bytes, took);
-            }
         }
         if writer.current.bytes >= self.options.segment_size && !self.rotation_requested.swap(true, AcqRel) {
             self.signal.wake();
@@ -302,8 +299,8 @@ impl Inner {
     fn report(&self, operation: LogOperation, error: &io::Error, broken: bool) {
         let consecutive = self.counters.failed();
         if let Some(observer) = &self.observer {
-            let (errno, error) = (error.raw_os_error(), error.to_string());
-            observer.failed(&LogFault { operation, error, errno, consecutive, broken });
+            let error = error.to_string();
+            observer.failed(&LogFault { operation, error, consecutive, broken });
         }
     }
 

@@ -24,7 +24,6 @@ named_enum! {
 pub struct LogFault {
     pub operation: LogOperation,
     pub error: String,
-    pub errno: Option<i32>,
     /// The failures since the last success, including this one.
     pub consecutive: u64,
     /// Whether the WAL is now broken; see `LogState::Broken`.
@@ -33,7 +32,6 @@ pub struct LogFault {
 
 /// Receives the WAL's events on the thread that does the I/O. It must be fast and must not call the WAL.
 pub trait LogObserver: Debug + Send + Sync {
-    fn written(&self, records: u64, bytes: u64, took: Duration);
     fn synced(&self, records: u64, took: Duration);
     fn rotated(&self, first: Sequence, took: Duration);
     fn removed(&self, segments: u64, bytes: u64);

@@ -55,7 +55,6 @@ pub(super) struct Writer {
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct WriteOutcome {
     pub(super) frames: u64,
-    pub(super) records: u64,
     pub(super) bytes: u64,
 }
 
@@ -127,7 +126,6 @@ impl Writer {
             }
             let Some(chunk) = self.queue.pop_front() else { break };
             wrote.frames += 1;
-            wrote.records += u64::from(chunk.count);
             wrote.bytes += bytes.len() as u64;
             self.written = chunk.first + u64::from(chunk.count) - 1;
             self.marked = self.marked.max(synced);

@@ -74,7 +74,7 @@ struct Loader<'a> {
 /// # Errors
 /// Reading failed or was cancelled, or the file is corrupt and was not opened for repair. Some keys may already have
 /// been inserted.
-pub fn load_with(
+pub fn load(
     snapshot: &Snapshot,
     keyspace: &Keyspace,
     threads: usize,

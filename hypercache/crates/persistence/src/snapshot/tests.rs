@@ -23,7 +23,7 @@ use crate::disk::faulty::FaultyDisk;
 use crate::snapshot::load::Loaded;
 use crate::snapshot::read::ReadError;
 use crate::snapshot::take::{Pace, Summary, TakeError};
-use crate::snapshot::{Head, Progress, Snapshot, SnapshotTask, load_with};
+use crate::snapshot::{Head, Progress, Snapshot, SnapshotTask, load};
 
 mod crash;
 mod damage;
@@ -136,5 +136,5 @@ fn take(disk: &FaultyDisk, keyspace: &Keyspace, id: u64) -> Result<Summary, Take
 
 fn load_into(disk: &FaultyDisk, keyspace: &Keyspace, repair: bool) -> Result<Loaded, ReadError> {
     let snapshot = Snapshot::open(disk, Path::new(PATH), repair)?;
-    load_with(&snapshot, keyspace, 2, Limits::DEFAULT, &Progress::default(), None)
+    load(&snapshot, keyspace, 2, Limits::DEFAULT, &Progress::default(), None)
 }

@@ -3,15 +3,15 @@
 
 use hypercache_cluster::progress::Loaded;
 use hypercache_cluster::recovery::Integrity;
-use hypercache_config::{Fsync, PersistenceMode, PlacementGroup};
+use hypercache_config::PlacementGroup;
 use hypercache_persistence::position;
 use hypercache_persistence::position::Notes;
 use hypercache_replication::backlog::Position;
 use hypercache_replication::positions::{Mark, Positions};
+use hypercache_store::Registry;
 use hypercache_store::recorder::Sequence;
-use hypercache_store::{Registry, Store};
 
-use crate::places::{Previous, Run, Start};
+use crate::places::{Persistence, Previous, Run, Start};
 
 /// What recovery found in the data directory.
 #[derive(Debug, Default)]
@@ -32,40 +32,6 @@ pub(super) struct Evidence {
     pub previous: Previous,
     /// The circumstances of this process, for comparison with `previous`.
     pub present: Run,
-}
-
-/// How the persistent stores of one placement group are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Persistence {
-    /// The group has no persistent store.
-    None,
-    /// At least one store has only snapshots.
-    Snapshots,
-    /// Each write is in the page cache before it is acknowledged.
-    Written,
-    /// Each write is on disk before it is acknowledged.
-    Synced,
-}
-
-impl Persistence {
-    fn of(registry: &Registry, group: PlacementGroup) -> Self {
-        let is_persistent =
-            |store: &&Store| store.group() == group && store.persistence_mode() != PersistenceMode::Disabled;
-        let policies: Vec<_> = registry.all().filter(is_persistent).map(Store::wal_policy).collect();
-        match () {
-            () if policies.is_empty() => Self::None,
-            () if policies.contains(&None) => Self::Snapshots,
-            () if policies.iter().flatten().all(|wal_policy| wal_policy.fsync == Fsync::Always) => {
-                Self::Synced
-            }
-            () => Self::Written,
-        }
-    }
-}
-
-/// The placement groups whose persistent stores all sync each write.
-pub(crate) fn synced_factors(registry: &Registry) -> Vec<PlacementGroup> {
-    PlacementGroup::all().filter(|group| Persistence::of(registry, *group) == Persistence::Synced).collect()
 }
 
 impl Evidence {

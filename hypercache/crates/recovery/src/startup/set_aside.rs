@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use hypercache_config::PersistenceMode;
 use hypercache_persistence::Manifest;
-use hypercache_persistence::disk::{Disk, append_all, read_up_to};
+use hypercache_persistence::disk::{Disk, append_all, if_found, read_up_to};
 use hypercache_persistence::layout::{definitions_directory, functions_file, set_aside_directory};
 use hypercache_persistence::manifest::StoreEntry;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::persistence::FilesSetAside;
 
 use crate::backup::unique_name;
-use crate::startup::{OpenParams, RecoveryError, none_if_missing};
+use crate::startup::{OpenParams, RecoveryError};
 use crate::{snapshot_directory, wal_directory};
 
 const COPY_BUFFER_BYTES: usize = 1 << 20;
@@ -59,14 +59,13 @@ impl OpenParams<'_> {
         };
         for (from, to) in directories(self.directory).iter().zip(directories(target)) {
             disk.create_dir(&to)?;
-            let paths: Vec<PathBuf> = disk.list(from).or_else(none_if_missing)?;
+            let paths: Vec<PathBuf> = if_found(disk.list(from))?.unwrap_or_default();
             for name in paths.iter().filter_map(|path| path.file_name()) {
                 link_or_copy(disk, &from.join(name), &to.join(name))?;
             }
             to.ancestors().take_while(|path| *path != target).try_for_each(|path| disk.sync_dir(path))?;
         }
-        link_or_copy(disk, &functions_file(self.directory), &functions_file(target))
-            .or_else(none_if_missing)?;
+        if_found(link_or_copy(disk, &functions_file(self.directory), &functions_file(target)))?;
         manifest.write(disk, target)?;
         disk.sync_dir(&set_aside_directory(self.directory))?;
         disk.sync_dir(self.directory)

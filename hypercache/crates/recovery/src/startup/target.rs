@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hypercache_config::RecoverTo;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence::disk::{Disk, if_found};
 use hypercache_persistence::manifest::{Base, StoreEntry};
 use hypercache_persistence::{Manifest, layout, manifest};
 use hypercache_store::clock::unix_millis;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Storage;
 use crate::definitions::Definitions;
-use crate::startup::{OpenParams, RecoveryError, none_if_missing};
+use crate::startup::{OpenParams, RecoveryError};
 
 const FILE: &str = "recovered-to.json";
 const BYTES_MAX: u64 = 1024;
@@ -105,7 +105,7 @@ impl OpenParams<'_> {
         let path = layout::functions_file(self.directory);
         let replaced = match payload {
             None => Ok(()),
-            Some(payload) if payload.is_empty() => self.disk.remove(&path).or_else(none_if_missing),
+            Some(payload) if payload.is_empty() => if_found(self.disk.remove(&path)).map(drop),
             Some(payload) => manifest::replace(&*self.disk, self.directory, layout::FUNCTIONS, &payload),
         };
         replaced.map_err(|error| RecoveryError::Disk { path, error })

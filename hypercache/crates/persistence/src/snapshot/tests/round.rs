@@ -110,7 +110,7 @@ fn a_cancelled_snapshot_leaves_no_file_and_no_capture() {
     let progress = Progress::default();
     progress.cancel();
     let snapshot = Snapshot::open(&disk, Path::new(PATH), false).unwrap();
-    let loaded = load_with(&snapshot, &Keyspace::new(1, setup()), 1, Limits::DEFAULT, &progress, None);
+    let loaded = load(&snapshot, &Keyspace::new(1, setup()), 1, Limits::DEFAULT, &progress, None);
     assert!(matches!(loaded, Err(ReadError::Cancelled)));
 }
 
