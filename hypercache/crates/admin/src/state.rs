@@ -124,17 +124,9 @@ impl NodeState {
     fn log_hot_keys(&self) {
         for store in self.registry.all() {
             let Some((key, share)) = store.traffic.tick() else { continue };
-            let shown = self.telemetry.shown_key(&key);
-            let field =
-                |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
-            KeyHot {
-                store: &store.name(),
-                share,
-                key_text: field("hypercache.key.text"),
-                key_hash: field("hypercache.key.hash"),
-                key_prefix: field("hypercache.key.prefix"),
-            }
-            .emit();
+            let shown = self.telemetry.redaction().key(Some(&key));
+            let (key_text, hash, key_prefix) = shown.parts();
+            KeyHot { store: &store.name(), share, key_text, key_hash: hash.as_deref(), key_prefix }.emit();
         }
     }
 

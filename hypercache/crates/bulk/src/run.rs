@@ -92,7 +92,8 @@ impl Task {
             let start = || operation::BULK_JOB.start();
             let (span, began) =
                 (self.trace.as_ref().map_or_else(start, |trace| trace.scope(start)), Instant::now());
-            let pattern = node.telemetry.shown_key(&self.job.request.pattern).map(|(_, text)| text);
+            let shown = node.telemetry.redaction().key(Some(&self.job.request.pattern));
+            let pattern = shown.value();
             span.scope(|| self.log_start(pattern.as_deref()));
             // A new client ID, because `CLIENT TRACKING NOLOOP` would hide the changes from the client that started the
             // job.

@@ -107,7 +107,8 @@ impl Diagnoser {
     pub fn set_rule(&self, rule: &Rule, user: &str, client: SocketAddr) -> Result<(), RuleError> {
         rule.validate()?;
         let (conditions, telemetry) = (&rule.conditions, &self.sources.telemetry);
-        let prefix = conditions.prefix.as_ref().and_then(|prefix| telemetry.shown_key(prefix));
+        let shown = telemetry.redaction().key(conditions.prefix.as_deref());
+        let prefix = shown.value();
         let commands = conditions.commands.join(",");
         let event = RuleSet {
             name: &rule.name,
@@ -118,7 +119,7 @@ impl Diagnoser {
             client_name: conditions.client_name.as_deref(),
             host: conditions.host.as_deref(),
             commands: Some(commands.as_str()).filter(|commands| !commands.is_empty()),
-            prefix: prefix.as_ref().map(|(_, shown)| shown.as_str()),
+            prefix: prefix.as_deref(),
             duration_ns: nanoseconds(Duration::from_millis(rule.until - rule.since)),
             user,
             client,

@@ -151,11 +151,6 @@ impl Telemetry {
         Builder { config, node, commands: command_names, stores: store_names, console: None }
     }
 
-    /// The log field's name and value for a key, redacted as configured. `None` if nothing may be shown.
-    pub fn shown_key(&self, key: &[u8]) -> Option<(&'static str, String)> {
-        self.redaction().key(Some(key)).field().map(|(field, text)| (field, text.into_owned()))
-    }
-
     /// The counters of the hot path.
     pub fn meters(&self) -> &Arc<Meters> {
         &self.inner.meters

@@ -45,6 +45,16 @@ impl ShownKey {
         self.field().map(|(_, value)| value)
     }
 
+    /// The text, the hash and the prefix, for an event with a field for each. At most one is present.
+    pub fn parts(&self) -> (Option<&str>, Option<String>, Option<&str>) {
+        match self {
+            Self::Nothing => (None, None, None),
+            Self::Text(text) => (Some(text), None, None),
+            Self::Hash(_) => (None, self.value().map(Cow::into_owned), None),
+            Self::Prefix(prefix) => (None, None, Some(prefix)),
+        }
+    }
+
     /// The field's ECS name and its value.
     pub(super) fn field(&self) -> Option<(&'static str, Cow<'_, str>)> {
         match self {

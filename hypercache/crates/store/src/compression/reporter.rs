@@ -30,16 +30,9 @@ fn emit(change: Change, store: &Store, telemetry: &Telemetry) {
             telemetry.succeeded_with(COMPRESSION_TRAIN.in_store(name), took, || trained.emit());
         }
         Change::Damaged { key } => {
-            let shown = telemetry.shown_key(&key);
-            let field =
-                |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
-            ValueDamaged {
-                store: name,
-                key_text: field("hypercache.key.text"),
-                key_hash: field("hypercache.key.hash"),
-                key_prefix: field("hypercache.key.prefix"),
-            }
-            .emit();
+            let shown = telemetry.redaction().key(Some(&key));
+            let (key_text, hash, key_prefix) = shown.parts();
+            ValueDamaged { store: name, key_text, key_hash: hash.as_deref(), key_prefix }.emit();
         }
     }
 }
