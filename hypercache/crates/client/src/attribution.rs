@@ -60,9 +60,9 @@ impl Clients {
         if opened + pushed > 0 {
             let amounts =
                 &[(activity::Measure::Connections, opened as f64), (activity::Measure::Bytes, pushed as f64)];
-            self.ledger().activity.add(client.source(None), Event { amounts, weight: 1.0 });
+            self.ledger.activity.add(client.source(None), Event { amounts, weight: 1.0 });
         }
-        self.ledger().add(client.owner(), client.host(), new);
+        self.ledger.add(client.owner(), client.host(), new);
     }
 
     #[cold]
@@ -70,7 +70,7 @@ impl Clients {
         let mut source = client.source(None);
         source.host.take_if(|host| host.is_unspecified());
         let party = Party { id: client.id, source, owner: &|| client.owner() };
-        self.failures().note(&party, occurrence, (Instant::now(), unix_millis()));
+        self.failures.note(&party, occurrence, (Instant::now(), unix_millis()));
     }
 
     /// Notes a connection that has not become a client, from an address that may be unknown.
@@ -145,7 +145,7 @@ mod tests {
         client.set_name(Some("worker".into()));
         client.meter.was_slow();
         clients.collect(&client);
-        let accounts = clients.ledger().accounts();
+        let accounts = clients.ledger.accounts();
         let totals = |name| accounts.iter().find(|(owner, _)| owner.name == name).map(|(_, it)| it.totals);
         assert_eq!(totals("web"), Some([0, 500, 0, 0, 1, 0, 1]));
         assert_eq!(totals("worker"), Some([0, 0, 0, 0, 0, 1, 0]));
@@ -159,10 +159,7 @@ mod tests {
             (0..probes).for_each(|_| clients.note_probe(&client, (7, true), probe));
             client.note_command(last_command);
             clients.note_end(&client, "client");
-            assert_eq!(
-                clients.failures().recent(Instant::now()).iter().map(|it| it.count).sum::<u64>(),
-                count
-            );
+            assert_eq!(clients.failures.recent(Instant::now()).iter().map(|it| it.count).sum::<u64>(), count);
         }
     }
 }

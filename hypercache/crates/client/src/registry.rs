@@ -26,9 +26,9 @@ pub struct Clients {
     refused: AtomicU64,
     connected: Mutex<HashMap<u64, Arc<Client>>>,
     pub pool: Arc<ClientPool>,
-    ledger: Ledger,
-    failures: Failures,
-    rules: Arc<ClientRules>,
+    pub ledger: Ledger,
+    pub failures: Failures,
+    pub rules: Arc<ClientRules>,
 }
 
 /// A client's entry in the registry. Dropping it unregisters the client.
@@ -74,18 +74,6 @@ impl Clients {
         let client = Arc::new(client);
         connected.insert(client.id, Arc::clone(&client));
         Some(Registration { clients: Arc::clone(self), client })
-    }
-
-    pub fn ledger(&self) -> &Ledger {
-        &self.ledger
-    }
-
-    pub fn failures(&self) -> &Failures {
-        &self.failures
-    }
-
-    pub fn rules(&self) -> &Arc<ClientRules> {
-        &self.rules
     }
 
     /// Brings the ledger up to date.

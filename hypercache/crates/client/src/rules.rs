@@ -70,7 +70,7 @@ impl ClientRules {
 impl Clients {
     /// The rules in force, each with its counts and the number of this node's connections that it applies to.
     pub fn rule_reports(&self) -> Vec<Report> {
-        let rules = self.rules().active();
+        let rules = self.rules.active();
         let clients = if rules.is_empty() { Vec::new() } else { self.in_any_order() };
         let report = |active: &Arc<ActiveRule>| {
             let connections = clients.iter().filter(|client| active.applies_to(client)).count() as u64;

@@ -150,7 +150,7 @@ impl Diagnoser {
 
     /// Ends the rules that have expired, and logs the counts that have changed.
     pub(super) fn tick_rules(&self) {
-        let rules = self.sources.clients.rules();
+        let rules = &self.sources.clients.rules;
         self.enforce(|| rules.active().iter().map(|active| active.rule.clone()).collect());
         let mut log = self.rule_store.log.lock();
         if log.time.is_none_or(|time| time.elapsed() >= LOG_INTERVAL) {
@@ -164,7 +164,7 @@ impl Diagnoser {
         let mut log = self.rule_store.log.lock();
         let (mut rules, now) = (rules(), unix_millis());
         rules.retain(|rule| rule.until > now);
-        for ended in self.sources.clients.rules().replace(rules) {
+        for ended in self.sources.clients.rules.replace(rules) {
             let Rule { name, dry_run, until, .. } = &ended.rule;
             log.write(&ended);
             log.counts.retain(|(logged, _)| logged != name);

@@ -64,7 +64,7 @@ impl Query for Request {
 
     fn answer(&self, diagnosis: &Diagnoser) -> Result<Self::Reply, String> {
         diagnosis.collect_usage();
-        let ledger = diagnosis.sources.clients.ledger();
+        let ledger = &diagnosis.sources.clients.ledger;
         Ok(match self.table {
             Table::Clients => ledger.accounts(),
             Table::Identities => ledger.identities(),

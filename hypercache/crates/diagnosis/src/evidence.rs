@@ -175,8 +175,8 @@ impl Diagnoser {
         let mut evidence = Evidence {
             outlooks: sources.recording.outlooks(),
             open_problems: sources.recording.open_problems(),
-            clients: sources.clients.ledger().accounts(),
-            expensive: sources.clients.ledger().expensive(),
+            clients: sources.clients.ledger.accounts(),
+            expensive: sources.clients.ledger.expensive(),
             vitals: self.vitals(),
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
             fragmented_bytes: sources.registry.fragmented_bytes(),

@@ -56,7 +56,7 @@ impl Diagnoser {
         let stores = self.stores().filter(|_| settings.samples() > 0);
         let patterns =
             stores.flat_map(|store| self.patterns(store, &store.prefixes().snapshot(settings), now));
-        let ledger = self.sources.clients.ledger();
+        let ledger = &self.sources.clients.ledger;
         Series {
             patterns: patterns.collect(),
             accounts: ledger.identities(),

@@ -55,7 +55,7 @@ impl Diagnoser {
         self.collect_usage();
         self.tick_rules();
         self.watch_vitals();
-        sources.clients.ledger().tick(Instant::now());
+        sources.clients.ledger.tick(Instant::now());
         self.tick_queues();
         for store in self.stores() {
             sources.registry.tick_patterns(store, unix_millis());

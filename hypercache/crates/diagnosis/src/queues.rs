@@ -113,7 +113,7 @@ impl StoreWatches {
     /// Takes new readings, and drops the keys that are no longer of interest.
     fn read(&mut self, store: &Store, registry: &Registry, now: UnixMillis) {
         let mut tracked = Vec::new();
-        store.queues().retain(|hash, activity| {
+        store.queues.retain(|hash, activity| {
             let is_watched = self.queues.get(&activity.key).is_some_and(|watch| watch.role.is_some());
             if activity.rank() > 0 || is_watched {
                 tracked.push((Reverse(activity.rank()), hash, Arc::clone(&activity.key)));
@@ -147,12 +147,12 @@ impl StoreWatches {
             }
             let is_pinned = watch.deserves_pin(is_idle);
             if is_pinned != activity.is_pinned {
-                store.queues().update(hash, |activity| activity.is_pinned = is_pinned);
+                store.queues.update(hash, |activity| activity.is_pinned = is_pinned);
             }
             self.queues.insert(key, watch);
         }
         if !dropped.is_empty() {
-            store.queues().retain(|hash, _| !dropped.contains(&hash));
+            store.queues.retain(|hash, _| !dropped.contains(&hash));
         }
     }
 

@@ -165,7 +165,7 @@ impl Diagnoser {
     pub(super) fn collect_usage(&self) {
         self.sources.clients.collect_usage();
         if let Some(probe) = self.probe.get() {
-            probe.collect_scripts(self.sources.clients.ledger());
+            probe.collect_scripts(&self.sources.clients.ledger);
         }
     }
 
@@ -226,7 +226,7 @@ impl Diagnoser {
         let connections = watch.hosts.connections(&sources.clients, reading.connections_limit, now);
         let periods = watch.latency.iter().zip(watch.latency.iter().skip(1));
         Vitals {
-            failures: sources.clients.failures().recent(now),
+            failures: sources.clients.failures.recent(now),
             password_variable: sources.password_variable.clone(),
             connections,
             pause: reading.pause.map(|pause| (pause.clone(), ago(pause.seconds).since)),

@@ -101,7 +101,7 @@ impl<'a> Runner<'a> {
         for args in commands.map(OwnedArgs::view) {
             let call =
                 Call { command: self.state.names.resolve(args), args, received: self.received, position: 0 };
-            self.state.clients.rules().anticipate(&call, &mut self.session);
+            self.state.clients.rules.anticipate(&call, &mut self.session);
         }
     }
 

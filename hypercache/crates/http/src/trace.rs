@@ -110,7 +110,7 @@ pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, 
         }
         // A command that the console's command line cannot run does not count as an application's failure.
         let is_exempt = credentials::is_open(&path) || is_typed && problem.code == "NOT_OVER_HTTP";
-        if !is_exempt && !state.clients.failures().has_noted(peer.client_id, began) {
+        if !is_exempt && !state.clients.failures.has_noted(peer.client_id, began) {
             note_failure(&state, (&peer, identity.as_deref()), (&method, &route), problem.code);
         }
         let allowed = response.headers_mut().remove(header::ALLOW);

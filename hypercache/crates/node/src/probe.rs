@@ -62,7 +62,7 @@ impl Probe for NodeProbe {
     fn tick(&self) {
         if let Some(state) = self.0.upgrade() {
             state.broker.audience.tick();
-            state.pause.report(&state.clients.ledger().activity);
+            state.pause.report(&state.clients.ledger.activity);
         }
     }
 

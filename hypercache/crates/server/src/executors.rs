@@ -13,7 +13,7 @@ use hypercache_security::renamed::Renamed;
 pub fn for_clients(dispatch: &Dispatch) -> Arc<dyn Executor> {
     let state = dispatch.services();
     let routed = Routed::new(dispatch.clone(), state.router.clone());
-    let (authenticator, rules) = (Arc::clone(&state.authenticator), Arc::clone(state.clients.rules()));
+    let (authenticator, rules) = (Arc::clone(&state.authenticator), Arc::clone(&state.clients.rules));
     let guarded = Guarded::new(Prepared::new(routed, dispatch), authenticator, rules);
     let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.profiler));
     if state.names.is_default() { Arc::new(observed) } else { Arc::new(Renamed(Box::new(observed))) }

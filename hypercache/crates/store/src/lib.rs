@@ -102,7 +102,8 @@ pub struct Store {
     pub stampedes: Stampedes,
     /// The watched keys that abort transactions.
     pub conflicts: Conflicts,
-    queues: Tracker,
+    /// The lists, sorted sets and streams that may be queues.
+    pub queues: Tracker,
     /// The keys that clients set with `NX`.
     pub locks: Tracker,
     indexes: ArcSwap<Vec<indexes::StoredIndex>>,
@@ -271,11 +272,6 @@ impl Store {
 
     pub fn prefixes(&self) -> &Prefixes {
         &self.prefixes
-    }
-
-    /// The lists, sorted sets and streams that may be queues.
-    pub fn queues(&self) -> &Tracker {
-        &self.queues
     }
 
     pub fn evictions(&self) -> &Evictions {

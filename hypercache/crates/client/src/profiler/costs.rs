@@ -125,7 +125,7 @@ impl Costs {
     }
 
     pub fn activity(&self) -> Option<&Activity> {
-        Some(&self.clients.get()?.ledger().activity)
+        Some(&self.clients.get()?.ledger.activity)
     }
 
     fn add_call(&self, call: &Call<'_>, session: &Session, event: Event<'_>) {
@@ -214,7 +214,7 @@ impl Costs {
             let holds_locks = is_exec || script.is_some() || matches!(call.command.spec.run, Run::Data(_));
             let began = unix_millis().saturating_sub(ns / 1_000_000);
             let execution = Execution { command: &call.command.name, script, began, ns, holds_locks };
-            clients.ledger().note_expensive(session.client.owner(), session.client.host(), execution);
+            clients.ledger.note_expensive(session.client.owner(), session.client.host(), execution);
         }
         ns
     }

@@ -13,7 +13,7 @@ impl Context<'_> {
     pub fn note_queue<C: DataType>(&self, key: &[u8], event: QueueEvent<'_>) {
         if self.is_client_write() {
             let (hashed, _) = self.locate(self.store.index(), key);
-            self.store.queues().note(hashed, (C::NAMES[0], event), self.author.as_ref(), self.stamp.now);
+            self.store.queues.note(hashed, (C::NAMES[0], event), self.author.as_ref(), self.stamp.now);
         }
     }
 
@@ -26,7 +26,7 @@ impl Context<'_> {
     /// Counts a range read, if the key is tracked.
     pub fn note_range_read(&self, key: &[u8], event: QueueEvent<'_>) {
         let (hashed, _) = self.locate(self.store.index(), key);
-        self.store.queues().update(hashed.hash, |activity| activity.note(event, None, self.stamp.now));
+        self.store.queues.update(hashed.hash, |activity| activity.note(event, None, self.stamp.now));
     }
 
     /// Counts an `XREAD`. The engine completes this, because a read does not know its client.

@@ -93,7 +93,7 @@ pub(crate) fn row(RuleReport { rule, counts }: &RuleReport, now: UnixMillis) -> 
 }
 
 pub(crate) fn write_metrics(diagnosis: &Diagnoser, page: &mut Page) {
-    let (rules, now) = (diagnosis.sources.clients.rules().active(), unix_millis());
+    let (rules, now) = (diagnosis.sources.clients.rules.active(), unix_millis());
     let labelled = || {
         rules.iter().map(|active| {
             let rule = &active.rule;

@@ -153,7 +153,7 @@ pub(super) fn search(store: &Store, registry: &Registry, searched: &mut HashSet<
                         None if Name::of(entry.key()).hint.is_strong() => Event::Added(0),
                         None => return,
                     };
-                    store.queues().note(keyspace.hashed(entry.key()), (name, event), None, now);
+                    store.queues.note(keyspace.hashed(entry.key()), (name, event), None, now);
                 });
             }
         }
@@ -178,7 +178,7 @@ impl Reading {
         now: UnixMillis,
     ) -> Option<Self> {
         let mut activity = None;
-        store.queues().update(key.hash, |it| activity = Some(it.clone()));
+        store.queues.update(key.hash, |it| activity = Some(it.clone()));
         let blocked = shard.waits().queue(key.hash).count();
         let mut reading = Self { activity: activity?, blocked, ..Self::default() };
         let Some(entry) = shard.see(key).filter(|entry| !entry.expired(now)) else { return Some(reading) };
@@ -193,7 +193,7 @@ impl Reading {
                 reading.groups = groups.map(|it| GroupReading::of(it, stream.log(), now)).collect();
                 if reading.activity.groups.len() > stream.groups().len() {
                     store
-                        .queues()
+                        .queues
                         .update(key.hash, |it| it.groups.retain(|it| stream.group(&it.name).is_some()));
                 }
                 stream.log().len()

@@ -33,7 +33,7 @@ impl Collector {
     pub(super) fn collect(&mut self, diagnoser: &Diagnoser, patterns: &[Pattern], end: UnixMillis) -> Frame {
         let seconds = std::mem::replace(&mut self.read_at, Instant::now()).elapsed().as_secs_f64();
         let (sums, registry) =
-            (diagnoser.sources.clients.ledger().activity.take(), &diagnoser.sources.registry);
+            (diagnoser.sources.clients.ledger.activity.take(), &diagnoser.sources.registry);
         let mut totals = Totals::step(seconds, sums.variances);
         for (Source { host, name, user, command, store }, pattern, amounts) in sums.rows.into_values() {
             let printable =
