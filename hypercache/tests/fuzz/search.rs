@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hypercache::resp::frame::{FrameLimits, skip};
 use hypercache::resp::{Protocol, ReplyWriter};
 use hypercache::value::{Value, json};
+use hypercache_protocol::resp::OwnedArgs;
 use hypercache_search::{Aggregation, Definition, Index, Request};
 
 const SCHEMA: &str = "i ON JSON SCHEMA $.t AS t TEXT INDEXEMPTY $..u AS u TEXT NOSTEM $.g[*] AS g TAG \
@@ -46,7 +47,7 @@ pub fn run(data: &[u8]) -> bool {
     let mut lines = data.splitn(3, |byte| *byte == b'\n');
     let [query, options, fields] = [(); 3].map(|()| lines.next().unwrap_or_default());
     let schema: Vec<_> = words(SCHEMA.as_bytes()).chain(words(fields)).collect();
-    let Ok(definition) = Definition::parse(&schema).map(Arc::new) else { return false };
+    let Ok(definition) = Definition::parse(OwnedArgs::new(schema).view()).map(Arc::new) else { return false };
     let args: Vec<_> = [query].into_iter().chain(words(options)).collect();
     let values = DOCUMENTS.map(|text| {
         Value::from(json::parse(text.as_bytes(), None).and_then(json::Json::new).expect("a valid document"))
@@ -54,9 +55,12 @@ pub fn run(data: &[u8]) -> bool {
     let read = |at: usize| definition.read(values[at].view(), 0).expect("the index is on JSON");
     let mut index = Index::new(Arc::clone(&definition));
     (0..values.len()).for_each(|at| index.put(at.to_string().as_bytes(), at, None, read(at)));
-    let is_aggregation =
-        Aggregation::parse(&definition, &args).map(|it| aggregate(&it, &index, &values)).is_ok();
-    let Ok(request) = Request::parse(&definition, &args) else { return is_aggregation };
+    let is_aggregation = Aggregation::parse(&definition, OwnedArgs::new(&args).view())
+        .map(|it| aggregate(&it, &index, &values))
+        .is_ok();
+    let Ok(request) = Request::parse(&definition, OwnedArgs::new(&args).view()) else {
+        return is_aggregation;
+    };
     let found = index.search(&request, &|_| true, &|| false).expect("a small index is within the limits");
     assert!(found.hits.len() <= request.count.min(found.total as usize));
     assert!(found.hits.is_sorted_by(|left, right| left.order < right.order));

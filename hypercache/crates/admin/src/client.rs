@@ -9,13 +9,12 @@ use std::time::Duration;
 use hypercache_client::failures::{Class, Occurrence};
 use hypercache_client::pause::Held;
 use hypercache_client::{Client, CloseReason, Session};
-use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Group, NodeCommand, SessionCommand, Spec, Tip};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_data::value::number::decimal;
 use hypercache_dispatch::client as own;
 use hypercache_dispatch::client::tracking;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 pub use info::line;
 
 use crate::background::ParkedReply;

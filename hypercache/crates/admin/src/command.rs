@@ -7,13 +7,12 @@ mod tips;
 use std::iter::once;
 use std::sync::{LazyLock, OnceLock};
 
-use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Keys, Run, Secrets, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, Names, ReplyError, error};
 use hypercache_data::value::glob;
 use hypercache_dispatch::modules;
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
 use hypercache_security::acl::categories::CATEGORIES;
 
 use crate::{Context, Handler, Outcome};

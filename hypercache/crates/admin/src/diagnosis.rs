@@ -1,13 +1,12 @@
 //! `PREFIXES`, `QUEUES`, `CLIENT COSTS` and `DIAGNOSE`.
 
 use hypercache_cluster::survey::{Missing, write_missing};
-use hypercache_command::args::Cursor;
 use hypercache_command::families::why::write_lines;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, store_options};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_diagnosis::recording::timeline;
 use hypercache_diagnosis::{Report, clients, comparison, findings, missing_nodes, prefixes, queues};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_report_text::coverage::MissingNode;
 use hypercache_report_text::findings::Diagnosis;
 use hypercache_report_text::queues::Queues;
@@ -166,7 +165,7 @@ pub(super) fn options<'a>(
 }
 
 fn text(cursor: &mut Cursor<'_>) -> Result<String, ReplyError> {
-    cursor.required().map(|text| String::from_utf8_lossy(text).into_owned())
+    Ok(String::from_utf8_lossy(cursor.required()?).into_owned())
 }
 
 fn wrong_by(reason: &str) -> ReplyError {

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use hypercache_client::profiler::hot_keys::{Counted, TrackingOptions};
 use hypercache_cluster::survey::{Missing, Survey, write_missing};
-use hypercache_command::args::Cursor;
 use hypercache_command::families::top_keys;
 use hypercache_command::spec::{Group, Spec, Tip};
 use hypercache_command::{ReplyError, error};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
 use crate::handler::admin_after_load;
 use crate::hot_keys::tracking::{Control, Read, Results};

@@ -77,7 +77,7 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
 }
 
 fn parse(index: &StoredIndex) -> Result<Definition, ReplyError> {
-    Definition::parse(&index.arg_slices()).map_err(|error| ReplyError::text(error.to_string()))
+    Definition::parse(index.arguments().view()).map_err(|error| ReplyError::text(error.to_string()))
 }
 
 fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {

@@ -3,10 +3,9 @@
 use std::f64::consts::TAU;
 
 use hypercache_command::Flow;
-use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Spec};
 use hypercache_engine::version::VERSION;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
 use crate::{Context, Handler, Outcome};
 

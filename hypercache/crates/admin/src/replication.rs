@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 
 use hypercache_client::parked::{Parked, Waiting};
 use hypercache_client::{Session, Slot};
-use hypercache_command::args::Cursor;
 use hypercache_command::context::wait::{Unserved, milliseconds};
 use hypercache_command::spec::{Flags, Group, Merge, NodeCommand, Route, Spec, Tip};
 use hypercache_command::{Call, Flow, ReplyError, error};
 use hypercache_config::PlacementGroup;
 use hypercache_persistence::Log;
 use hypercache_persistence::log::{LogFailure, Sequence};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_routing::replica_fsyncs::ReplicaFsyncs;
 use hypercache_store::Store;
 

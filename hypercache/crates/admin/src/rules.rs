@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hypercache_client::rules::{Action, Conditions, Rule};
 use hypercache_cluster::survey::Scope;
 use hypercache_command::ReplyError;
-use hypercache_command::args::{Cursor, float};
+use hypercache_command::args::float;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};

@@ -1,10 +1,9 @@
 //! `ROLE`, `SHUTDOWN` and `TIME`.
 
-use hypercache_command::args::Cursor;
 use hypercache_command::spec::{Flags, Spec, Tip};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_durability::ShutdownSnapshots;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::clock::unix_time;
 
 use crate::{Context, Handler, Outcome, role, sentinel};

@@ -1,11 +1,10 @@
 //! A job's request, state and counts.
 
-use hypercache_command::args::Cursor;
 use hypercache_command::{ReplyError, error};
 use hypercache_config::words;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 

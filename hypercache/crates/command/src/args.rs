@@ -1,76 +1,20 @@
-//! A cursor over a command's arguments, with Redis's errors.
+//! Parses single arguments, with Redis's errors.
 
 use std::ops::RangeBounds;
 
 use hypercache_data::value::number;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::cursor::BadArgument;
 
 use crate::{ReplyError, error};
 
-/// Reads arguments from left to right.
-#[derive(Debug, Clone, Copy)]
-pub struct Cursor<'a> {
-    args: Args<'a>,
-    at: usize,
-}
-
-impl<'a> Cursor<'a> {
-    /// Starts at `index`.
-    pub fn at(args: Args<'a>, index: usize) -> Self {
-        Self { args, at: index }
-    }
-
-    /// The next argument, or a syntax error if there is none.
-    pub fn required(&mut self) -> Result<&'a [u8], ReplyError> {
-        self.next().ok_or(error::SYNTAX)
-    }
-
-    /// The next argument as an integer, or a syntax error if there is none.
-    pub fn integer(&mut self) -> Result<i64, ReplyError> {
-        integer(self.required()?)
-    }
-
-    /// Consumes the next argument if it is this word, ignoring case. Returns whether it was.
-    pub fn word(&mut self, word: &str) -> bool {
-        let found =
-            self.args.get(self.at).is_some_and(|argument| argument.eq_ignore_ascii_case(word.as_bytes()));
-        self.at += usize::from(found);
-        found
-    }
-
-    /// Consumes the next argument if it is one of these words, and returns that word's value.
+impl From<BadArgument> for ReplyError {
     #[inline]
-    pub fn one_of<T, const N: usize>(&mut self, words: [(&str, T); N]) -> Option<T> {
-        keyword(self.args.get(self.at)?, words).inspect(|_| self.at += 1)
+    fn from(bad: BadArgument) -> Self {
+        match bad {
+            BadArgument::Syntax => error::SYNTAX,
+            BadArgument::NotAnInteger => error::NOT_AN_INTEGER,
+        }
     }
-
-    /// The number of unread arguments.
-    pub fn remaining(&self) -> usize {
-        self.args.len().saturating_sub(self.at)
-    }
-
-    /// Returns a syntax error if any argument is unread.
-    pub fn end(&self) -> Result<(), ReplyError> {
-        if self.remaining() == 0 { Ok(()) } else { Err(error::SYNTAX) }
-    }
-}
-
-impl<'a> Iterator for Cursor<'a> {
-    type Item = &'a [u8];
-
-    fn next(&mut self) -> Option<&'a [u8]> {
-        let argument = self.args.get(self.at)?;
-        self.at += 1;
-        Some(argument)
-    }
-}
-
-/// The value of the word that an argument equals, ignoring case.
-#[inline]
-pub fn keyword<T, const N: usize>(argument: &[u8], words: [(&str, T); N]) -> Option<T> {
-    words
-        .into_iter()
-        .find_map(|(word, value)| argument.eq_ignore_ascii_case(word.as_bytes()).then_some(value))
 }
 
 /// An argument as a 64-bit integer.

@@ -2,11 +2,11 @@
 
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, keyword};
 use hypercache_store::prefixes::{Access, Figure, Sample, Writer};
 use smallvec::SmallVec;
 
-use crate::args::{integer, keyword};
+use crate::args::integer;
 use crate::spec::{Flags, Ttl, Usage, has_option};
 use crate::{Call, Context};
 

@@ -1,9 +1,9 @@
 //! Selects random elements of a collection by index, with the same result on every replica.
 
 use hashbrown::HashMap;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::context::memory::Reserved;
 use crate::{Context, ReplyError};
 

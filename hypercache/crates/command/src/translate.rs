@@ -18,11 +18,11 @@ pub use dialect::Dialect;
 pub use expiry::Clock;
 use hypercache_data::rdb::{Loss, payload};
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, OwnedArgs, Protocol, ReplyWriter};
 pub use search::IndexChange;
 pub use unsupported::filter_type;
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::spec::{Flags, Keys, Run};
 use crate::table::table;
 use crate::{Context, Outcome, ReplyError, error};

@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use hypercache_protocol::resp::OwnedArgs;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -35,8 +36,8 @@ impl StoredIndex {
     }
 
     /// The arguments in the form that the parser takes.
-    pub fn arg_slices(&self) -> Vec<&[u8]> {
-        self.args.iter().map(Vec::as_slice).collect()
+    pub fn arguments(&self) -> OwnedArgs {
+        OwnedArgs::new(&self.args)
     }
 
     /// The length of the stored line.

@@ -3,10 +3,10 @@
 use hypercache_client::Session;
 use hypercache_client::pubsub::broker::Subscriptions;
 use hypercache_client::session::ReplyMode;
-use hypercache_command::args::{Cursor, integer};
+use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, Secrets, SessionCommand, Spec, StoreAccess, Tip, argument};
 use hypercache_command::{Flow, ReplyError, error};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
 use hypercache_security::acl::log::DenialContext;
 use hypercache_store::Selected;
 use hypercache_telemetry::Event;

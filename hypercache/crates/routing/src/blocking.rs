@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use hypercache_command::args::Cursor;
 use hypercache_command::context::wait;
 use hypercache_command::error::NotRun;
 use hypercache_command::spec::{Flags, Timeout};
 use hypercache_command::{Call, Command, ReplyError};
-use hypercache_protocol::resp::{Args, OwnedArgs};
+use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
 
 /// Whether a command that ended its wait with this error has had no effect, and can be sent to the leader again.
 pub fn can_resend(call: &Call<'_>, error: &ReplyError) -> bool {

@@ -14,11 +14,13 @@ mod value;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
+
 use crate::aggregate::plan::Planner;
 use crate::aggregate::steps::Step;
 use crate::aggregate::table::{Layout, Table};
 use crate::arguments;
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::definition::{Definition, FIELDS_MAX, KeyType};
 use crate::error::Error;
 use crate::meter::Meter;
@@ -52,27 +54,27 @@ pub struct CursorOptions {
 /// A step as the client has written it. Its properties can be resolved only once the query is parsed.
 enum Written<'a> {
     LoadAll,
-    Load(&'a [&'a [u8]]),
-    Group(&'a [&'a [u8]], Vec<WrittenReducer<'a>>),
+    Load(Args<'a>),
+    Group(Args<'a>, Vec<WrittenReducer<'a>>),
     Apply { expression: &'a [u8], name: &'a [u8] },
     Filter(&'a [u8]),
-    Sort { keys: &'a [&'a [u8]], max: usize },
+    Sort { keys: Args<'a>, max: usize },
     Limit { offset: usize, count: usize },
 }
 
 struct WrittenReducer<'a> {
     function: &'a [u8],
-    args: &'a [&'a [u8]],
+    args: Args<'a>,
     name: Option<&'a [u8]>,
 }
 
 impl Aggregation {
     /// Parses the arguments after the index name, beginning with the query.
-    pub fn parse(definition: &Arc<Definition>, args: &[&[u8]]) -> Result<Self, Error> {
-        let mut args = Arguments(args);
+    pub fn parse(definition: &Arc<Definition>, args: Args<'_>) -> Result<Self, Error> {
+        let mut args = Cursor::at(args, 0);
         let (mut search, mut written) = (vec![args.value("the query")?], Vec::new());
         let (mut cursor, mut scorer, mut adds_scores) = (None, None, false);
-        while let (before, Some(option)) = (args.0, args.take()) {
+        while let (before, Some(option)) = (args, args.next()) {
             let name = keyword(option);
             match &*name {
                 "WITHCURSOR" => cursor = Some(CursorOptions::parse(&mut args)?),
@@ -80,7 +82,7 @@ impl Aggregation {
                 "SCORER" => scorer = Some(args.value("SCORER")?),
                 "VERBATIM" | "NOSTOPWORDS" | "WITHCOUNT" => search.push(option),
                 "TIMEOUT" | "DIALECT" | "LANGUAGE" => search.extend([option, args.value(&name)?]),
-                "PARAMS" => search.extend(&before[..2 + args.list("PARAMS", LIST_MAX)?.len()]),
+                "PARAMS" => search.extend(before.take(2 + args.list("PARAMS", LIST_MAX)?.len())),
                 _ => written.push(Written::parse(option, &mut args)?),
             }
             Error::check_limit("The number of steps", written.len(), STEPS_MAX)?;
@@ -90,7 +92,7 @@ impl Aggregation {
             search.push(b"WITHSCORES");
             search.extend(scorer.into_iter().flat_map(|scorer| [&b"SCORER"[..], scorer]));
         }
-        let request = Request::parse(definition, &search)?;
+        let request = Request::parse(definition, OwnedArgs::new(search).view())?;
         if request.returns_arrays() && definition.key_type == KeyType::Json {
             return Err(Error::Unsupported("DIALECT 3 in an aggregation of JSON documents".to_owned()));
         }
@@ -119,12 +121,12 @@ impl Aggregation {
 }
 
 impl CursorOptions {
-    fn parse(args: &mut Arguments<'_>) -> Result<Self, Error> {
+    fn parse(args: &mut Cursor<'_>) -> Result<Self, Error> {
         let mut options = Self { count: CURSOR_ROWS, idle_max: CURSOR_IDLE_MAX };
         loop {
-            if args.accept("COUNT") {
-                options.count = args.count("COUNT", 1, usize::MAX)?;
-            } else if args.accept("MAXIDLE") {
+            if args.word("COUNT") {
+                options.count = args.count_of("COUNT", 1, usize::MAX)?;
+            } else if args.word("MAXIDLE") {
                 // redis-py sends a fraction.
                 let millis = arguments::amount("MAXIDLE", args.value("MAXIDLE")?, f64::MAX)?;
                 options.idle_max = Duration::from_millis(millis.max(1.0) as u64).min(CURSOR_IDLE_MAX);
@@ -136,14 +138,14 @@ impl CursorOptions {
 }
 
 impl<'a> Written<'a> {
-    fn parse(option: &[u8], args: &mut Arguments<'a>) -> Result<Self, Error> {
-        let alias = |args: &mut Arguments<'a>| args.accept("AS").then(|| args.value("AS")).transpose();
+    fn parse(option: &[u8], args: &mut Cursor<'a>) -> Result<Self, Error> {
+        let alias = |args: &mut Cursor<'a>| args.word("AS").then(|| args.value("AS")).transpose();
         Ok(match &*keyword(option) {
-            "LOAD" if args.accept("*") => Self::LoadAll,
+            "LOAD" if args.word("*") => Self::LoadAll,
             "LOAD" => Self::Load(args.list("LOAD", 3 * FIELDS_MAX)?),
             "GROUPBY" => {
                 let (properties, mut reducers) = (args.list("GROUPBY", FIELDS_MAX)?, Vec::new());
-                while args.accept("REDUCE") {
+                while args.word("REDUCE") {
                     let (function, list) = (args.value("REDUCE")?, args.list("REDUCE", FIELDS_MAX)?);
                     reducers.push(WrittenReducer { function, args: list, name: alias(args)? });
                     Error::check_limit("The number of reducers", reducers.len(), FIELDS_MAX)?;
@@ -159,12 +161,12 @@ impl<'a> Written<'a> {
                 let keys = args.list("SORTBY", FIELDS_MAX)?;
                 Self::Sort {
                     keys,
-                    max: if args.accept("MAX") { args.count("MAX", 0, usize::MAX)? } else { 0 },
+                    max: if args.word("MAX") { args.count_of("MAX", 0, usize::MAX)? } else { 0 },
                 }
             }
             "LIMIT" => Self::Limit {
-                offset: args.count("LIMIT", 0, usize::MAX)?,
-                count: args.count("LIMIT", 0, usize::MAX)?,
+                offset: args.count_of("LIMIT", 0, usize::MAX)?,
+                count: args.count_of("LIMIT", 0, usize::MAX)?,
             },
             _ => return Err(arguments::refuse(option, UNSUPPORTED)),
         })

@@ -1,40 +1,35 @@
-//! A cursor over the arguments of a command.
+//! Reads the options of a command, with the errors of Redis's search.
 
 use hypercache_protocol::number;
+use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::error::{Error, excerpt, invalid};
 
-/// The remaining arguments. Each method takes the name of the option that it reads, for its errors.
-pub struct Arguments<'a>(pub &'a [&'a [u8]]);
+/// Each method takes the name of the option that it reads, for its errors.
+pub trait OptionValues<'a> {
+    fn value(&mut self, option: &str) -> Result<&'a [u8], Error>;
 
-impl<'a> Arguments<'a> {
-    pub fn take(&mut self) -> Option<&'a [u8]> {
-        self.0.split_off_first().copied()
-    }
-
-    /// Consumes the next argument if it is `keyword`, in any case.
-    pub fn accept(&mut self, keyword: &str) -> bool {
-        self.0.first().is_some_and(|next| next.eq_ignore_ascii_case(keyword.as_bytes()))
-            && self.take().is_some()
-    }
-
-    pub fn value(&mut self, option: &str) -> Result<&'a [u8], Error> {
-        self.take().ok_or_else(|| missing(option))
-    }
-
-    pub fn count(&mut self, option: &'static str, min: usize, max: usize) -> Result<usize, Error> {
+    fn count_of(&mut self, option: &'static str, min: usize, max: usize) -> Result<usize, Error> {
         count(option, self.value(option)?, min, max)
     }
 
-    pub fn number(&mut self, option: &str) -> Result<f64, Error> {
+    fn number(&mut self, option: &str) -> Result<f64, Error> {
         number::float(self.value(option)?)
             .ok_or_else(|| invalid!("Bad arguments for {option}: expected a number"))
     }
 
     /// A count and that many arguments.
-    pub fn list(&mut self, option: &'static str, max: usize) -> Result<&'a [&'a [u8]], Error> {
-        let count = self.count(option, 0, max)?;
-        self.0.split_off(..count).ok_or_else(|| missing(option))
+    fn list(&mut self, option: &'static str, max: usize) -> Result<Args<'a>, Error>;
+}
+
+impl<'a> OptionValues<'a> for Cursor<'a> {
+    fn value(&mut self, option: &str) -> Result<&'a [u8], Error> {
+        self.next().ok_or_else(|| missing(option))
+    }
+
+    fn list(&mut self, option: &'static str, max: usize) -> Result<Args<'a>, Error> {
+        let count = self.count_of(option, 0, max)?;
+        self.several(count).ok_or_else(|| missing(option))
     }
 }
 

@@ -3,9 +3,10 @@
 pub mod field;
 
 use hypercache_protocol::named_enum;
+use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::arguments;
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::definition::field::Field;
 use crate::error::{Error, excerpt, invalid};
 use crate::text::{Language, StopWords};
@@ -42,10 +43,10 @@ pub struct Definition {
 impl Definition {
     /// Parses the arguments after `FT.CREATE`, beginning with the name. They are also the stored form, whose limit the
     /// caller checks first.
-    pub fn parse(args: &[&[u8]]) -> Result<Self, Error> {
-        let mut args = Arguments(args);
+    pub fn parse(args: Args<'_>) -> Result<Self, Error> {
+        let mut args = Cursor::at(args, 0);
         let name =
-            args.take().filter(|name| !name.is_empty()).ok_or_else(|| invalid!("The index name is empty"))?;
+            args.next().filter(|name| !name.is_empty()).ok_or_else(|| invalid!("The index name is empty"))?;
         Error::check_limit("The length of the index name", name.len(), NAME_BYTES_MAX)?;
         let mut definition = Self {
             name: name.into(),
@@ -56,13 +57,13 @@ impl Definition {
             stop_words: StopWords::Default,
             fields: Vec::new(),
         };
-        while !args.accept("SCHEMA") {
+        while !args.word("SCHEMA") {
             definition.parse_option(&mut args)?;
         }
         if definition.prefixes.is_empty() {
             definition.prefixes.push(Box::default());
         }
-        while let Some(identifier) = args.take() {
+        while let Some(identifier) = args.next() {
             let field = Field::parse(identifier, definition.key_type, &mut args)?;
             if definition.field(&field.name).is_some() {
                 return Err(invalid!("Duplicate field in schema - {}", excerpt(&field.name)));
@@ -76,8 +77,8 @@ impl Definition {
         Ok(definition)
     }
 
-    fn parse_option(&mut self, args: &mut Arguments<'_>) -> Result<(), Error> {
-        let option = args.take().ok_or_else(|| invalid!("No schema found"))?;
+    fn parse_option(&mut self, args: &mut Cursor<'_>) -> Result<(), Error> {
+        let option = args.next().ok_or_else(|| invalid!("No schema found"))?;
         match &*keyword(option) {
             "ON" => {
                 self.key_type = match &*keyword(args.value("ON")?) {
@@ -87,8 +88,7 @@ impl Definition {
                 }
             }
             "PREFIX" => {
-                self.prefixes
-                    .extend(args.list("PREFIX", PREFIXES_MAX)?.iter().map(|prefix| Box::from(*prefix)));
+                self.prefixes.extend(args.list("PREFIX", PREFIXES_MAX)?.iter().map(Box::from));
                 Error::check_limit("PREFIX", self.prefixes.len(), PREFIXES_MAX)?;
             }
             "LANGUAGE" => self.language = Language::parse(args.value("LANGUAGE")?)?,

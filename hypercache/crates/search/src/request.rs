@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hypercache_protocol::number;
+use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::aggregate::source::Column;
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::definition::field::Kind;
 use crate::definition::{Definition, FIELDS_MAX, KeyType};
 use crate::error::{Error, excerpt, invalid};
@@ -83,14 +84,14 @@ pub enum Source {
 struct Deferred<'a> {
     settings: Settings<'a>,
     sort: Option<(&'a [u8], bool)>,
-    returned: Option<&'a [&'a [u8]]>,
+    returned: Option<Args<'a>>,
     no_content: bool,
 }
 
 impl Request {
     /// Parses the arguments after the index name, beginning with the query.
-    pub fn parse(definition: &Arc<Definition>, args: &[&[u8]]) -> Result<Self, Error> {
-        let mut args = Arguments(args);
+    pub fn parse(definition: &Arc<Definition>, args: Args<'_>) -> Result<Self, Error> {
+        let mut args = Cursor::at(args, 0);
         let text = args.value("the query")?;
         let mut request = Self {
             offset: 0,
@@ -116,7 +117,7 @@ impl Request {
             scope: definition.text_fields().collect(),
         };
         let mut deferred = Deferred { settings, sort: None, returned: None, no_content: false };
-        while let Some(option) = args.take() {
+        while let Some(option) = args.next() {
             request.parse_option(option, &mut args, &mut deferred)?;
         }
         request.query = query::parse(definition, &deferred.settings, text)?;
@@ -158,7 +159,7 @@ impl Request {
     fn parse_option<'a>(
         &mut self,
         option: &[u8],
-        args: &mut Arguments<'a>,
+        args: &mut Cursor<'a>,
         deferred: &mut Deferred<'a>,
     ) -> Result<(), Error> {
         let settings = &mut deferred.settings;
@@ -170,12 +171,12 @@ impl Request {
             // The total is always exact.
             "WITHCOUNT" => {}
             "LIMIT" => {
-                self.offset = args.count("LIMIT", 0, RESULTS_MAX)?;
-                self.count = args.count("LIMIT", 0, RESULTS_MAX)?;
+                self.offset = args.count_of("LIMIT", 0, RESULTS_MAX)?;
+                self.count = args.count_of("LIMIT", 0, RESULTS_MAX)?;
                 Error::check_limit("LIMIT", self.offset + self.count, RESULTS_MAX)?;
             }
-            "TIMEOUT" => self.timeout_ms = Some(args.count("TIMEOUT", 0, u32::MAX as usize)? as u64),
-            "DIALECT" => match args.count("DIALECT", 1, usize::MAX)? {
+            "TIMEOUT" => self.timeout_ms = Some(args.count_of("TIMEOUT", 0, u32::MAX as usize)? as u64),
+            "DIALECT" => match args.count_of("DIALECT", 1, usize::MAX)? {
                 dialect @ ..=3 => settings.dialect = dialect,
                 dialect => return Err(Error::Unsupported(format!("DIALECT {dialect}"))),
             },
@@ -187,15 +188,11 @@ impl Request {
             "SORTBY" if deferred.sort.is_some() => {
                 return Err(invalid!("Multiple SORTBY steps are not allowed"));
             }
-            "SORTBY" => {
-                deferred.sort = Some((args.value("SORTBY")?, !args.accept("ASC") && args.accept("DESC")))
-            }
+            "SORTBY" => deferred.sort = Some((args.value("SORTBY")?, !args.word("ASC") && args.word("DESC"))),
             "RETURN" if deferred.returned.is_some() => return Err(invalid!("RETURN was specified twice")),
             "RETURN" => deferred.returned = Some(args.list("RETURN", 3 * FIELDS_MAX)?),
             "PARAMS" => add_parameters(&mut settings.parameters, args.list("PARAMS", LIST_MAX)?)?,
-            "INKEYS" => {
-                self.keys = Some(args.list("INKEYS", LIST_MAX)?.iter().map(|key| Box::from(*key)).collect())
-            }
+            "INKEYS" => self.keys = Some(args.list("INKEYS", LIST_MAX)?.iter().map(Box::from).collect()),
             "INFIELDS" => {
                 let names = args.list("INFIELDS", FIELDS_MAX)?.iter();
                 let fields = names.map(|name| self.field_of_type("INFIELDS", name, "TEXT"));
@@ -245,16 +242,12 @@ impl Request {
         }
     }
 
-    fn resolve_returned(&self, names: &[&[u8]]) -> Result<Vec<Returned>, Error> {
-        Error::check_limit(
-            "The size of RETURN",
-            names.iter().map(|name| name.len()).sum(),
-            RETURN_BYTES_MAX,
-        )?;
-        let mut names = Arguments(names);
+    fn resolve_returned(&self, names: Args<'_>) -> Result<Vec<Returned>, Error> {
+        Error::check_limit("The size of RETURN", names.bytes(), RETURN_BYTES_MAX)?;
+        let mut names = Cursor::at(names, 0);
         let mut returned = Vec::<Returned>::new();
-        while let Some(identifier) = names.take() {
-            let name = if names.accept("AS") { names.value("RETURN path AS name")? } else { identifier };
+        while let Some(identifier) = names.next() {
+            let name = if names.word("AS") { names.value("RETURN path AS name")? } else { identifier };
             if returned.iter().all(|earlier| *earlier.name != *name) {
                 returned.push(Returned { name: name.into(), source: self.source(identifier)? });
             }
@@ -280,7 +273,8 @@ impl Request {
     }
 }
 
-fn add_parameters<'a>(parameters: &mut BTreeMap<&'a [u8], &'a [u8]>, list: &[&'a [u8]]) -> Result<(), Error> {
+fn add_parameters<'a>(parameters: &mut BTreeMap<&'a [u8], &'a [u8]>, list: Args<'a>) -> Result<(), Error> {
+    let list = Vec::from_iter(list.iter());
     let (pairs, []) = list.as_chunks() else {
         return Err(invalid!("Parameters must be specified in PARAM VALUE pairs"));
     };
@@ -296,7 +290,7 @@ fn add_parameters<'a>(parameters: &mut BTreeMap<&'a [u8], &'a [u8]>, list: &[&'a
 }
 
 /// A bound of `FILTER`, and whether it is exclusive.
-fn bound(args: &mut Arguments<'_>) -> Result<(f64, bool), Error> {
+fn bound(args: &mut Cursor<'_>) -> Result<(f64, bool), Error> {
     let text = args.value("FILTER")?;
     let exclusive = text.strip_prefix(b"(");
     let number = number::float(exclusive.unwrap_or(text));

@@ -15,7 +15,7 @@ use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::{Value, json};
 use hypercache_protocol::resp::frame::{Frame, FrameLimits};
-use hypercache_protocol::resp::{Protocol, ReplyWriter, frame};
+use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter, frame};
 
 use crate::{Definition, Error, Index, Matches, Request};
 
@@ -50,7 +50,7 @@ impl Fixture {
     fn request(&self, query: &str, options: &str) -> Result<Request, Error> {
         let options = arguments(options);
         let args: Vec<_> = [query.as_bytes()].into_iter().chain(options.iter().map(Vec::as_slice)).collect();
-        Request::parse(&self.definition, &args)
+        Request::parse(&self.definition, OwnedArgs::new(args).view())
     }
 
     fn search(&self, query: &str, options: &str) -> Result<Matches, Error> {
@@ -102,7 +102,7 @@ fn arguments(line: &str) -> Vec<Vec<u8>> {
 }
 
 fn define(line: &str) -> Result<Definition, Error> {
-    Definition::parse(&arguments(line).iter().map(Vec::as_slice).collect::<Vec<_>>())
+    Definition::parse(OwnedArgs::new(arguments(line)).view())
 }
 
 fn blob(vector: &[f32]) -> Vec<u8> {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use frostem::{Algorithm, Stemmer};
+use hypercache_protocol::resp::Args;
 
 use crate::error::{Error, excerpt};
 
@@ -60,7 +61,7 @@ pub enum StopWords {
 }
 
 impl StopWords {
-    pub fn custom(words: &[&[u8]]) -> Self {
+    pub fn custom(words: Args<'_>) -> Self {
         let mut words: Vec<_> = words.iter().map(|word| fold(word).into_owned()).collect();
         words.sort_unstable();
         words.dedup();

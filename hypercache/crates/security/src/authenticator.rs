@@ -436,8 +436,8 @@ impl Authenticator {
         if session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
             return Ok(());
         }
-        let definition =
-            Definition::parse(&index.arg_slices()).map_err(|error| ReplyError::text(error.to_string()))?;
+        let definition = Definition::parse(index.arguments().view())
+            .map_err(|error| ReplyError::text(error.to_string()))?;
         let user = self.users.of(session.user.as_ref());
         access::check_index(&user.account, call.command, call.args, self.scope(session), &definition)
             .map_err(|denial| Denied::Rules(denial).reply(user.identity.name(), call))

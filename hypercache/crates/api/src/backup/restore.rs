@@ -79,7 +79,8 @@ async fn create_indexes(
 ) -> Result<(), Problem> {
     let existing = store.indexes();
     for index in indexes.iter().filter(|index| existing.iter().all(|other| other.args != index.args)) {
-        let command = [vec![&b"FT.CREATE"[..]], index.arg_slices()].concat();
+        let command =
+            Vec::from_iter([&b"FT.CREATE"[..]].into_iter().chain(index.args.iter().map(Vec::as_slice)));
         context
             .runner(store)
             .run_internal(command)

@@ -54,5 +54,5 @@ impl Plan {
 
 /// Why the target cannot have an index.
 fn obstacle(index: &StoredIndex) -> Option<String> {
-    Definition::parse(&index.arg_slices()).err().map(|error| error.to_string())
+    Definition::parse(index.arguments().view()).err().map(|error| error.to_string())
 }

@@ -3,9 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypercache_protocol::resp::{OwnedArgs, ReplyWriter};
+use hypercache_protocol::resp::{Cursor, OwnedArgs, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::{Context, ReplyError};
 
 /// What a command waits for at a key.

@@ -4,9 +4,9 @@ mod operator;
 
 use hypercache_data::value::string::{BYTES_MAX, Str, StrRef};
 use hypercache_data::value::{bits, number};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, index_range, integer, integer_in};
+use crate::args::{index_range, integer, integer_in};
 use crate::context::EventClass;
 use crate::families::bit::operator::Operator;
 use crate::spec::{Access, Flags, Group, Keys, Spec};

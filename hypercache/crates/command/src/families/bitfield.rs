@@ -2,10 +2,10 @@
 
 use hypercache_data::value::bits;
 use hypercache_data::value::string::{BYTES_MAX, StrRef};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use smallvec::SmallVec;
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::context::EventClass;
 use crate::families::bit::{BAD_OFFSET, bit_offset, bytes_with, growth};
 use crate::spec::{Access, Flags, Group, Spec, Usage, has_option};

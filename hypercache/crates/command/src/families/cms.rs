@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use hypercache_data::value::number;
 use hypercache_data::value::sketch::count_min::{CountMin, Shape};
 use hypercache_data::value::sketch::grid::DEPTH_MAX;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Usage};
 use crate::{Context, Outcome, ReplyError};

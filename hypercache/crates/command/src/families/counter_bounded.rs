@@ -4,9 +4,8 @@ mod arithmetic;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::EventClass;
 use crate::families::counter_bounded::arithmetic::{Bounds, Float, Number};
 use crate::families::expiry::remove_deadline;

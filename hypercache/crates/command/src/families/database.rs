@@ -3,11 +3,10 @@
 use hypercache_data::value::string::StrRef;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::{Value, number};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::Registry;
 use hypercache_store::streams::WHOLE_STORE;
 
-use crate::args::Cursor;
 use crate::context::EventClass;
 use crate::spec::{
     Access, Flags, Group, Handler, Keys, Merge, Positions, Route, Spec, StoreAccess, Tip, argument,

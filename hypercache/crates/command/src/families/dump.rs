@@ -4,9 +4,9 @@ mod part;
 
 use hypercache_data::rdb::payload::Refused;
 use hypercache_data::rdb::{footprint, payload};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Spec, Tip};
 use crate::{Context, Outcome, ReplyError, error, propagate};

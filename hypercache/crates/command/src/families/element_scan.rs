@@ -4,9 +4,8 @@ use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::records::Position;
 use hypercache_data::value::records::cursor::{cursor_at, position_of};
 use hypercache_data::value::{Collection, glob};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::spec::Group;
 use crate::{Context, Outcome, ReplyError, error};
 

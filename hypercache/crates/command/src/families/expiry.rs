@@ -1,9 +1,9 @@
 //! Commands on key TTLs.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter, keyword};
 
-use crate::args::{integer, keyword};
+use crate::args::integer;
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Handler, ReadKind, Spec, Tip, Ttl, Usage, bind, has_option};
 use crate::{Context, Outcome, ReplyError, propagate};

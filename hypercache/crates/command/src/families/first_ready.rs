@@ -4,9 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use hypercache_data::value::{Collection, DataType};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{QueueEvent, Wait, wait};
 use crate::{Context, Outcome};

@@ -4,9 +4,9 @@ use hypercache_data::value::element::Element;
 use hypercache_data::value::geo::{Place, unit_metres};
 use hypercache_data::value::number;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, float};
+use crate::args::float;
 use crate::families::zset_add;
 use crate::families::zset_add::Options;
 use crate::spec::{Access, Flags, Group, Spec, Usage};

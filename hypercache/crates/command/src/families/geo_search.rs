@@ -5,9 +5,9 @@ use hypercache_data::value::geo::Place;
 use hypercache_data::value::geo::polygon::Polygon;
 use hypercache_data::value::geo::shape::{Extent, Shape};
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, float};
+use crate::args::float;
 use crate::context::memory::{Memory, element_bytes};
 use crate::families::geo;
 use crate::families::geo::place_of;

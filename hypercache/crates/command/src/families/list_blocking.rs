@@ -1,9 +1,8 @@
 //! Blocking list commands.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{QueueEvent, Wait, wait};
 use crate::families::{first_ready, list, list_move, several_keys};

@@ -2,9 +2,9 @@
 
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter, keyword};
 
-use crate::args::{Cursor, element_range, integer, integer_in, keyword};
+use crate::args::{element_range, integer, integer_in};
 use crate::context::{EventClass, QueueEvent};
 use crate::spec::{Access, Flags, Group, Spec, Usage};
 use crate::{Context, Outcome, ReplyError, error};

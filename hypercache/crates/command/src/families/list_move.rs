@@ -1,9 +1,8 @@
 //! Commands that move an element between lists, or pop from the first of several.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::{list, several_keys};
 use crate::spec::{Access, Flags, Group, Keys, Spec, Usage, bind};

@@ -1,8 +1,7 @@
 //! `MEMORY USAGE`, the one `MEMORY` subcommand that works on data.
 
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::spec::{Access, Group, Keys, Spec};
 use crate::{Context, Outcome, error};
 

@@ -3,9 +3,8 @@
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::table::POSITION_MAX;
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::families::element_scan::{ScanOptions, parse_cursor};
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec, Tip};
 use crate::{Context, Outcome};

@@ -6,9 +6,9 @@ use hypercache_data::value::DataType;
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::set::Set;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::context::EventClass;
 use crate::context::memory::{ELEMENT_BYTES, element_bytes};
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Tip, bind};

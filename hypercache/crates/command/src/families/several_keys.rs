@@ -1,8 +1,8 @@
 //! Argument parsing for the commands that pop from one key, or from the first of several.
 
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::{ReplyError, error};
 
 const NOT_POSITIVE: ReplyError = ReplyError::err("value is out of range, must be positive");

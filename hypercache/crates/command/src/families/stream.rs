@@ -7,9 +7,8 @@ mod trim;
 
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::{stream_id, stream_reply};
 use crate::spec::{Access, Flags, Group, Spec, Tip, Usage};

@@ -2,9 +2,8 @@
 
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::stream::idempotent;
 use crate::families::{help, stream_id, stream_reply};

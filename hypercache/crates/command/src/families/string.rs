@@ -5,9 +5,8 @@ pub(super) mod options;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::EventClass;
 use crate::families::expiry::remove_deadline;
 use crate::families::string::options::{Condition, Expiry, SetOptions};

@@ -2,9 +2,8 @@
 
 use hypercache_data::value::number;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter, keyword};
 
-use crate::args::{Cursor, keyword};
 use crate::context::EventClass;
 use crate::families::hash::pairs;
 use crate::families::string::comparison::{Comparison, digest_of};

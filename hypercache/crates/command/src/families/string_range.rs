@@ -3,9 +3,9 @@
 use hypercache_data::value::lcs;
 use hypercache_data::value::lcs::Run;
 use hypercache_data::value::string::{BYTES_MAX, StrRef};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, index_range, integer};
+use crate::args::{index_range, integer};
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Keys, Spec, Usage};
 use crate::{Context, Outcome, ReplyError, error};

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use hypercache_data::value::number;
 use hypercache_data::value::sketch::t_digest::distribution::Distribution;
 use hypercache_data::value::sketch::t_digest::{COMPRESSION_MAX, TDigest};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, bind};
 use crate::{Context, Outcome, ReplyError};

@@ -9,12 +9,12 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::value::view::TYPE_NAMES;
 use hypercache_protocol::named_enum;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::traffic::{HALF_LIFE_SECONDS, Measure};
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::spec::{Flags, Group, Spec, StoreAccess, store_options};
 use crate::{Context, Outcome, ReplyError, error};
 

@@ -7,7 +7,6 @@ use hypercache_report_text::resp::{Fields, Spelling};
 use hypercache_report_text::why::{Author, Event, Flush, Identity, Life, Usage};
 use hypercache_store::names::{CLIENTS, USERS};
 
-use crate::args::Cursor;
 use crate::context::Past;
 use crate::spec::{Flags, Group, ReadKind, Spec};
 use crate::{Context, Outcome};

@@ -3,10 +3,9 @@
 use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use smallvec::SmallVec;
 
-use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::zset_bounds;
 use crate::spec::{Access, Flags, Group, Spec, Usage};

@@ -9,9 +9,9 @@ use hypercache_data::value::limits::Limits;
 use hypercache_data::value::set::Set;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, integer, integer_in};
+use crate::args::{integer, integer_in};
 use crate::context::memory::{ELEMENT_BYTES, Memory, element_bytes};
 use crate::families::zset::write_pairs;
 use crate::families::zset_bounds;

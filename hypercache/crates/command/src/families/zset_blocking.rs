@@ -2,9 +2,8 @@
 
 use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::wait;
 use crate::context::wait::Awaited;
 use crate::families::{first_ready, several_keys, zset_pop};

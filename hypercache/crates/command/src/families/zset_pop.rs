@@ -3,9 +3,8 @@
 use hypercache_data::value::element::write_element;
 use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::several_keys;
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, Usage, bind};

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use hypercache_data::value::DataType;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::{Cursor, element_range, integer};
+use crate::args::{element_range, integer};
 use crate::context::memory::element_bytes;
 use crate::context::{EventClass, QueueEvent};
 use crate::families::zset::write_pairs;

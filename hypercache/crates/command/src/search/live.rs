@@ -128,7 +128,7 @@ impl LiveIndex {
     pub fn new(stored: &StoredIndex, shards: usize, is_recovered: bool) -> Result<Arc<Self>, Failure> {
         let invalid =
             |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
-        let definition = Arc::new(Definition::parse(&stored.arg_slices()).map_err(invalid)?);
+        let definition = Arc::new(Definition::parse(stored.arguments().view()).map_err(invalid)?);
         let type_name = definition.key_type.type_name();
         let type_index = TYPE_NAMES.iter().position(|name| *name == type_name).expect("both types exist");
         let (index, builds) = (Index::new(Arc::clone(&definition)), vec![Build::Clearing; shards].into());

@@ -50,11 +50,11 @@ enum Parsed {
 
 impl Parsed {
     fn new(index: &LiveIndex, args: Args<'_>) -> Result<Self, Failure> {
-        let options: Vec<&[u8]> = args.from(2).iter().collect();
+        let options = args.from(2);
         Ok(if is(args, "FT.AGGREGATE") {
-            Self::Aggregation(Aggregation::parse(&index.definition, &options)?)
+            Self::Aggregation(Aggregation::parse(&index.definition, options)?)
         } else {
-            Self::Search(Request::parse(&index.definition, &options)?)
+            Self::Search(Request::parse(&index.definition, options)?)
         })
     }
 

@@ -3,9 +3,9 @@
 
 use hypercache_data::keyspace::entry::{TICKS_PERIOD_MS, UnixMillis};
 use hypercache_data::rdb::Loss;
-use hypercache_protocol::resp::{Args, OwnedArgs};
+use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::spec::Ttl;
 use crate::translate::{Action, Translation, command, counted};
 use crate::{ReplyError, error};

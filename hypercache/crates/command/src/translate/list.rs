@@ -1,9 +1,9 @@
 //! `LMOVEM` of Redis 8.10, and an overflow in `LSET`.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::families::list_move::end;
 use crate::translate::{Action, Dialect, Translation, command, step};
 use crate::{Context, Outcome, error};

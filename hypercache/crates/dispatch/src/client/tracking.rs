@@ -5,10 +5,9 @@ use std::sync::Arc;
 use hypercache_client::pubsub::tracking::Tracked;
 use hypercache_client::tracking_mode::Mode;
 use hypercache_client::{Clients, Session};
-use hypercache_command::args::Cursor;
 use hypercache_command::spec::{SessionCommand, Spec, StoreAccess, has_option};
 use hypercache_command::{Flow, ReplyError, error};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
 use crate::handler::{Context, Handler, Outcome, ok};
 

@@ -4,12 +4,14 @@
 //! <https://redis.io/docs/latest/develop/reference/protocol-spec/>.
 
 pub mod args;
+pub mod cursor;
 pub mod frame;
 pub mod reply;
 pub mod request;
 pub mod written;
 
 pub use args::{Args, OwnedArgs};
+pub use cursor::{Cursor, keyword};
 pub use reply::{ReplyWriter, double_text};
 
 /// Which version of the protocol a client speaks.

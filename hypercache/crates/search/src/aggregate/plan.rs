@@ -6,13 +6,15 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_protocol::resp::{Args, Cursor};
+
 use crate::aggregate::expression::Expression;
 use crate::aggregate::reducer::Reducer;
 use crate::aggregate::source::{Column, Origin};
 use crate::aggregate::steps::{Arrange, Step};
 use crate::aggregate::table::Layout;
 use crate::aggregate::{Aggregation, CursorOptions, Written, WrittenReducer};
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::definition::field::Kind;
 use crate::definition::{FIELDS_MAX, KeyType};
 use crate::error::{Error, excerpt, invalid};
@@ -75,9 +77,9 @@ impl Planner {
                 }
             }
             Written::Load(list) => {
-                let mut list = Arguments(list);
-                while let Some(identifier) = list.take().map(without_sigil) {
-                    let name = if list.accept("AS") { list.value("LOAD path AS name")? } else { identifier };
+                let mut list = Cursor::at(list, 0);
+                while let Some(identifier) = list.next().map(without_sigil) {
+                    let name = if list.word("AS") { list.value("LOAD path AS name")? } else { identifier };
                     if self.layout.slot_of(name).is_none() {
                         let (origin, slot) = (self.origin(identifier)?, self.add_slot(Some(name))?);
                         self.columns.push(Column::as_written(slot, origin));
@@ -171,9 +173,9 @@ impl Planner {
         Err(invalid!("Property `{}` not loaded nor in pipeline", excerpt(name)))
     }
 
-    fn group(&mut self, properties: &[&[u8]], written: &[WrittenReducer<'_>]) -> Result<(), Error> {
+    fn group(&mut self, properties: Args<'_>, written: &[WrittenReducer<'_>]) -> Result<(), Error> {
         let (mut keys, mut reducers, mut names) = (Vec::new(), Vec::new(), Vec::<Box<[u8]>>::new());
-        for property in properties {
+        for property in properties.iter() {
             let name = property.strip_prefix(b"@").ok_or_else(|| {
                 invalid!(
                     "Bad arguments for GROUPBY: Unknown property `{0}`. Did you mean `@{0}`?",
@@ -184,10 +186,9 @@ impl Planner {
             names.push(name.into());
         }
         for WrittenReducer { function, args, name } in written {
-            reducers.push(Reducer::parse(function, args, &mut |name| self.resolve(without_sigil(name)))?);
+            reducers.push(Reducer::parse(function, *args, &mut |name| self.resolve(without_sigil(name)))?);
             let generated = || {
-                let args =
-                    args.iter().map(|argument| without_sigil(argument)).collect::<Vec<_>>().join(&b',');
+                let args = args.iter().map(without_sigil).collect::<Vec<_>>().join(&b',');
                 [&b"__generated_alias"[..], function, &args].concat().to_ascii_lowercase().into()
             };
             names.push(name.map_or_else(generated, Box::from));
@@ -204,9 +205,9 @@ impl Planner {
         Ok(())
     }
 
-    fn sort(&mut self, list: &[&[u8]], max: usize) -> Result<(), Error> {
+    fn sort(&mut self, list: Args<'_>, max: usize) -> Result<(), Error> {
         let mut keys: Vec<(usize, bool)> = Vec::new();
-        for word in list {
+        for word in list.iter() {
             match (word.strip_prefix(b"@"), &*keyword(word), keys.last_mut()) {
                 (Some(name), ..) => keys.push((self.resolve(name)?, false)),
                 (None, order @ ("ASC" | "DESC"), Some(last)) => last.1 = order == "DESC",

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use hypercache_protocol::resp::{Args, Cursor};
+
 use crate::aggregate::expression::Resolve;
 use crate::aggregate::value::{Row, Value};
 use crate::arguments;
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::error::{Error, invalid};
 use crate::meter::Meter;
 
@@ -58,9 +60,9 @@ pub enum State {
 }
 
 impl Reducer {
-    pub fn parse(name: &[u8], args: &[&[u8]], resolve: Resolve<'_>) -> Result<Self, Error> {
-        let (name, mut args) = (keyword(name), Arguments(args));
-        let property = (name != "COUNT").then(|| args.take()).flatten();
+    pub fn parse(name: &[u8], args: Args<'_>, resolve: Resolve<'_>) -> Result<Self, Error> {
+        let (name, mut args) = (keyword(name), Cursor::at(args, 0));
+        let property = (name != "COUNT").then(|| args.next()).flatten();
         let function = match &*name {
             "COUNT" => Function::Count,
             "COUNT_DISTINCT" | "COUNT_DISTINCTISH" => Function::CountDistinct,
@@ -71,15 +73,14 @@ impl Reducer {
             "MAX" => Function::Max,
             "STDDEV" => Function::Deviation,
             "QUANTILE" => Function::Quantile(arguments::amount("QUANTILE", args.value("QUANTILE")?, 1.0)?),
-            "FIRST_VALUE" if args.accept("BY") => Function::First(Some((
-                resolve(args.value("BY")?)?,
-                !args.accept("ASC") && args.accept("DESC"),
-            ))),
+            "FIRST_VALUE" if args.word("BY") => {
+                Function::First(Some((resolve(args.value("BY")?)?, !args.word("ASC") && args.word("DESC"))))
+            }
             "FIRST_VALUE" => Function::First(None),
-            "RANDOM_SAMPLE" => Function::Sample(args.count("RANDOM_SAMPLE", 0, SAMPLE_MAX)?),
+            "RANDOM_SAMPLE" => Function::Sample(args.count_of("RANDOM_SAMPLE", 0, SAMPLE_MAX)?),
             _ => return Err(Error::Unsupported(format!("The reducer {name}"))),
         };
-        if args.take().is_some() || property.is_none() && name != "COUNT" {
+        if args.next().is_some() || property.is_none() && name != "COUNT" {
             return Err(invalid!("Bad arguments for {name}: wrong number of arguments"));
         }
         Ok(Self { function, slot: property.map(resolve).transpose()? })

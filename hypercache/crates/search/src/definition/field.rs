@@ -1,7 +1,9 @@
 //! A field of a schema.
 
+use hypercache_protocol::resp::Cursor;
+
 use crate::arguments;
-use crate::arguments::{Arguments, keyword};
+use crate::arguments::{OptionValues, keyword};
 use crate::definition::KeyType;
 use crate::error::{Error, excerpt, invalid};
 use crate::selector::Selector;
@@ -64,9 +66,9 @@ impl Kind {
 
 impl Field {
     /// Parses what follows the identifier.
-    pub fn parse(identifier: &[u8], key_type: KeyType, args: &mut Arguments<'_>) -> Result<Self, Error> {
-        let name = if args.accept("AS") { args.value("AS")? } else { identifier };
-        let kind = args.take().ok_or_else(|| invalid!("Field `{}` does not have a type", excerpt(name)))?;
+    pub fn parse(identifier: &[u8], key_type: KeyType, args: &mut Cursor<'_>) -> Result<Self, Error> {
+        let name = if args.word("AS") { args.value("AS")? } else { identifier };
+        let kind = args.next().ok_or_else(|| invalid!("Field `{}` does not have a type", excerpt(name)))?;
         let is_json = key_type == KeyType::Json;
         let kind = match &*keyword(kind) {
             "TEXT" => Kind::Text { weight: 1.0, stems: true },
@@ -107,9 +109,9 @@ impl Field {
     }
 
     /// Returns false if the next argument is not an option of this type, and so starts the next field.
-    fn parse_option(&mut self, args: &mut Arguments<'_>) -> Result<bool, Error> {
-        let mut rest = Arguments(args.0);
-        let Some(option) = rest.take() else { return Ok(false) };
+    fn parse_option(&mut self, args: &mut Cursor<'_>) -> Result<bool, Error> {
+        let mut rest = *args;
+        let Some(option) = rest.next() else { return Ok(false) };
         match (&*keyword(option), &mut self.kind) {
             ("INDEXMISSING", _) => self.index_missing = true,
             (_, Kind::Vector(_)) => return Ok(false),
@@ -150,15 +152,15 @@ impl Field {
 }
 
 impl VectorField {
-    fn parse(args: &mut Arguments<'_>) -> Result<Self, Error> {
+    fn parse(args: &mut Cursor<'_>) -> Result<Self, Error> {
         let mut algorithm = match &*keyword(args.value("VECTOR")?) {
             "FLAT" => Algorithm::Flat,
             "HNSW" => Algorithm::HNSW,
             other => return Err(Error::Unsupported(format!("The vector algorithm {other}"))),
         };
-        let mut attributes = Arguments(args.list("the number of vector attributes", usize::MAX)?);
+        let mut attributes = Cursor::at(args.list("the number of vector attributes", usize::MAX)?, 0);
         let (mut element, mut dimension, mut metric) = (None, None, None);
-        while let Some(attribute) = attributes.take() {
+        while let Some(attribute) = attributes.next() {
             let name = keyword(attribute);
             let value = attributes.value(&name)?;
             let count = |option, min, max| arguments::count(option, value, min, max);

@@ -14,8 +14,7 @@ impl Fixture {
         let parts = line.split(';').enumerate();
         let args: Vec<_> =
             parts.flat_map(|(at, it)| if at % 2 == 0 { arguments(it) } else { vec![it.into()] }).collect();
-        let aggregation =
-            Aggregation::parse(&self.definition, &Vec::from_iter(args.iter().map(Vec::as_slice)))?;
+        let aggregation = Aggregation::parse(&self.definition, OwnedArgs::new(args).view())?;
         let found = self.index.search(&aggregation.request, &|_| true, &|| false)?;
         let row = |hit: &crate::Hit| {
             let mut row = ReplyWriter::new(Protocol::Resp2);
@@ -189,7 +188,7 @@ fn expressions_have_the_operators_and_functions_of_redis() {
         (&deep, "ERR The nesting depth of an expression exceeds maximum of 64"),
     ] {
         let args = ["@n:[3 3]", "APPLY", expression, "AS", "x"].map(str::as_bytes);
-        let table = Aggregation::parse(&fixture.definition, &args)
+        let table = Aggregation::parse(&fixture.definition, OwnedArgs::new(args).view())
             .and_then(|it| it.run(1, [&b""[..]].into_iter(), &|| false));
         let found = table.map_or_else(
             |error| format!("ERR {error}"),

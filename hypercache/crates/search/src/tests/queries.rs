@@ -175,7 +175,7 @@ fn an_empty_parameter_is_no_prefix_of_anything() {
     let fixture = articles();
     for query in ["@g:{$p*}", "@g:{*$p}", "@t:$p*", "*$p*"] {
         let args = [query, "DIALECT", "2", "PARAMS", "2", "p", ""].map(str::as_bytes);
-        let request = Request::parse(&fixture.definition, &args).unwrap();
+        let request = Request::parse(&fixture.definition, OwnedArgs::new(args).view()).unwrap();
         assert_eq!(fixture.index.search(&request, &|_| true, &|| false).unwrap().total, 0, "{query}");
     }
 }

@@ -36,14 +36,14 @@ impl Selector {
             if is_too_large(args.from(1).iter()) {
                 return Ok(());
             }
-            let definition = Definition::parse(&Vec::from_iter(args.from(1).iter()));
+            let definition = Definition::parse(args.from(1));
             return definition.map_or(Ok(()), |definition| self.check_index(command, args, &definition));
         }
         let store = scope.registry.and_then(|registry| registry.get(scope.selected));
         let indexes = store.map(Store::indexes).unwrap_or_default();
         match indexes.iter().find(|index| index.name() == name) {
             Some(stored) => {
-                let definition = Definition::parse(&stored.arg_slices()).map_err(|_| Denial::Index)?;
+                let definition = Definition::parse(stored.arguments().view()).map_err(|_| Denial::Index)?;
                 self.check_index(command, args, &definition)
             }
             // It may succeed on a node that has dropped the index already.

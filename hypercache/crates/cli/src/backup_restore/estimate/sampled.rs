@@ -37,7 +37,7 @@ impl Sampled {
     /// Returns none if there is nothing to estimate.
     pub(super) fn new(indexes: &[&StoredIndex], has_sessions: bool) -> Option<Self> {
         let sample = |stored: &&StoredIndex| {
-            let definition = Arc::new(Definition::parse(&stored.arg_slices()).ok()?);
+            let definition = Arc::new(Definition::parse(stored.arguments().view()).ok()?);
             let index = Index::new(Arc::clone(&definition));
             Some(SampledIndex { definition, index, indexed_bytes: 0, covered_bytes: 0 })
         };

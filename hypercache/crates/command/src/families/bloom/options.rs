@@ -2,10 +2,10 @@
 
 use hypercache_data::value::bloom::{Settings, USUAL_CAPACITY};
 use hypercache_data::value::number;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::ReplyError;
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 
 /// The maximum capacity, as in RedisBloom.
 const CAPACITY_MAX: u64 = 1 << 30;

@@ -2,10 +2,9 @@
 
 use hypercache_data::value::cuckoo::{Settings, USUAL_CAPACITY, rate};
 use hypercache_data::value::number;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::ReplyError;
-use crate::args::Cursor;
 
 /// The maximum capacity, as in RedisBloom.
 const CAPACITY_MAX: i64 = 1 << 30;

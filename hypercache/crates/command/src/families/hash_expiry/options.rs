@@ -1,9 +1,9 @@
 //! Parses the arguments of the commands on field TTLs.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer, integer_in};
+use crate::args::{integer, integer_in};
 use crate::families::expiry::Condition;
 use crate::spec::Ttl;
 use crate::{Context, Outcome, ReplyError, error};

@@ -1,10 +1,9 @@
 //! `JSON.GET`, `JSON.MGET` and `JSON.RESP`.
 
 use hypercache_data::value::json::{Budget, Layout, Matches, Node, Object, Path};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
-use crate::args::Cursor;
 use crate::families::json::output::Format;
 use crate::families::json::{document, errors, output};
 use crate::{Context, Outcome, ReplyError};

@@ -1,9 +1,8 @@
 //! Writes JSON values as replies.
 
 use hypercache_data::value::json::{Layout, Node, TEXT_BYTES_MAX};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_protocol::resp::{ReplyWriter, keyword};
 
-use crate::args::keyword;
 use crate::families::json::errors;
 use crate::{Outcome, ReplyError};
 

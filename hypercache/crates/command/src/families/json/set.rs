@@ -1,9 +1,8 @@
 //! `JSON.SET` and `JSON.MERGE`.
 
 use hypercache_data::value::json::{Budget, Edit, Json, Node, Path, Plan, Precision, Step};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::families::json::{document, errors};
 use crate::{Context, Outcome, ReplyError, error};
 

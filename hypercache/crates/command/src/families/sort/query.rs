@@ -1,8 +1,7 @@
 //! The parsed options of `SORT`.
 
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::Cursor;
 use crate::{ReplyError, error};
 
 #[derive(Debug, Default)]

@@ -5,9 +5,8 @@ use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::idempotency::Idempotency;
 use hypercache_data::value::stream::idempotency::Retention;
 use hypercache_protocol::budget::Purpose;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 
-use crate::args::Cursor;
 use crate::families::stream_id;
 use crate::{Context, Outcome, ReplyError, error};
 

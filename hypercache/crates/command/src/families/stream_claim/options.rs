@@ -2,9 +2,9 @@
 
 use hypercache_data::value::number;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer_in};
+use crate::args::integer_in;
 use crate::families::stream_claim::Deleted;
 use crate::families::stream_id;
 use crate::{ReplyError, error};

@@ -3,9 +3,9 @@
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, ReplyWriter, keyword};
 
-use crate::args::{integer, keyword};
+use crate::args::integer;
 use crate::families::stream_id::Ids;
 use crate::families::{stream_id, stream_reply};
 use crate::{Context, Outcome, ReplyError};

@@ -3,9 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypercache_protocol::resp::{Args, OwnedArgs};
+use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
 
-use crate::args::Cursor;
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{Wait, wait};
 use crate::families::stream_reply;

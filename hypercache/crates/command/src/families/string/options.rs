@@ -2,9 +2,9 @@
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
-use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::{Args, Cursor};
 
-use crate::args::{Cursor, integer};
+use crate::args::integer;
 use crate::families::string::comparison::Comparison;
 use crate::spec::Ttl;
 use crate::{Context, Outcome, ReplyError, error};
