@@ -9,7 +9,7 @@ use hypercache_command::args::float;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_report_text::client_rules::Rules;
 use hypercache_store::clock::unix_millis;
 

@@ -1,6 +1,5 @@
 //! `MONITOR`: sends a line about every executed command to each monitoring client.
 
-use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -21,13 +20,9 @@ use crate::session::Origin;
 type SendLine = dyn Fn(&Command, usize, Origin, &[u8]) + Send + Sync;
 
 /// Passes a line to the monitors of other nodes, given its command, store and origin.
+#[derive(derive_more::Debug)]
+#[debug("Mirror")]
 pub struct Mirror(pub Box<SendLine>);
-
-impl fmt::Debug for Mirror {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Mirror")
-    }
-}
 
 #[derive(Debug, Default)]
 pub struct Monitors {

@@ -1,6 +1,5 @@
 //! This node's current map and lease. Every request reads them.
 
-use std::fmt;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -27,13 +26,9 @@ fn now() -> Instant {
 }
 
 /// A callback that sees each map before any request can.
+#[derive(derive_more::Debug)]
+#[debug("Observer")]
 struct Observer(Box<dyn Fn(&ClusterMap) + Send + Sync>);
-
-impl fmt::Debug for Observer {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Observer")
-    }
-}
 
 /// What a node knows of its cluster.
 #[derive(Debug)]

@@ -15,7 +15,8 @@ pub use not_run::NotRun;
 use crate::error::not_run::Verdict;
 
 /// An error reply.
-#[derive(Debug, Clone, Eq)]
+#[derive(Debug, Clone, Eq, derive_more::Display)]
+#[display("{prefix} {text}")]
 pub struct ReplyError {
     /// The error code, such as `ERR`, `WRONGTYPE` or `NOAUTH`.
     pub prefix: &'static str,
@@ -196,12 +197,6 @@ impl ReplyError {
     /// The expiration time is out of range. The message names `command`.
     pub fn invalid_expire(command: &str) -> Self {
         Self::text(format!("invalid expire time in '{}' command", command.to_ascii_lowercase()))
-    }
-}
-
-impl std::fmt::Display for ReplyError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}", self.prefix, self.text)
     }
 }
 

@@ -12,7 +12,9 @@ use crate::spec::Flags;
 use crate::table::table;
 
 /// Maps names to commands. The default is the table itself.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+// A new name may be a secret.
+#[debug("Names")]
 pub struct Names(Option<Arc<Changes>>);
 
 #[derive(Clone)]
@@ -28,13 +30,6 @@ struct Changes {
 pub enum RenameError {
     NoSuchCommand,
     NameExists,
-}
-
-/// A new name may be a secret.
-impl std::fmt::Debug for Names {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Names")
-    }
 }
 
 impl Names {

@@ -14,6 +14,8 @@ use crate::{Names, families};
 const NAME_BYTES_MAX: usize = 24;
 
 /// A command or subcommand with its ID.
+#[derive(derive_more::Debug)]
+#[debug("{name}")]
 pub struct Command {
     /// Its index in the table, and in the per-command metrics.
     pub id: u16,
@@ -30,12 +32,6 @@ pub struct Command {
     arguments_of_one_key: usize,
     /// The lowest argument count with which it can run, and by how many that may be exceeded.
     arguments: (usize, usize),
-}
-
-impl std::fmt::Debug for Command {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.name)
-    }
 }
 
 impl Command {

@@ -16,11 +16,13 @@ use super::{Cache, Config};
 use crate::words;
 
 /// `node.memory_limit`. `cache.max_memory` has the same syntax.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum MemoryLimit {
     /// The smallest limit of the process's cgroups, or else the machine's memory.
+    #[display("auto")]
     Auto,
     /// A size in bytes, capped at the `Auto` limit. 0 disables the limit and memory pressure.
+    #[display("{}", Size(*_0))]
     Bytes(u64),
 }
 
@@ -34,15 +36,6 @@ impl FromStr for MemoryLimit {
         text.parse()
             .map(|Size(bytes)| Self::Bytes(bytes))
             .map_err(|wrong: String| format!("{wrong}, or auto"))
-    }
-}
-
-impl fmt::Display for MemoryLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Auto => f.write_str("auto"),
-            Self::Bytes(bytes) => Size(*bytes).fmt(f),
-        }
     }
 }
 

@@ -5,9 +5,10 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Where a value was given.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Place {
     /// A line of a configuration file, counted from 1.
+    #[display("{file}:{line}")]
     Line {
         /// The file path as given.
         file: Arc<str>,
@@ -20,17 +21,6 @@ pub enum Place {
     Flag(&'static str),
     /// A flag of `redis-server` with its dashes, or the text that names Redis's defaults.
     Argument(String),
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line { file, line } => write!(f, "{file}:{line}"),
-            Self::File(file) => f.write_str(file),
-            Self::Variable(name) | Self::Argument(name) => f.write_str(name),
-            Self::Flag(name) => f.write_str(name),
-        }
-    }
 }
 
 /// Where each key was given, by its path (`network.resp_addr`, `stores[1].name`).

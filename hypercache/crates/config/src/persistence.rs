@@ -133,11 +133,13 @@ impl fmt::Display for Persistence {
 }
 
 /// A point-in-time recovery target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum RecoverTo {
     /// The last record written at or before this time, in milliseconds since the Unix epoch.
+    #[display("{_0}ms")]
     Time(u64),
     /// The WAL record with this number.
+    #[display("record:{_0}")]
     Record(u64),
 }
 
@@ -161,15 +163,6 @@ impl FromStr for RecoverTo {
             since.and_then(|since| u64::try_from(since.as_millis()).ok()).map(Self::Time)
         };
         moment.ok_or_else(|| format!("{} is not a valid recovery point: {MOMENT_EXPECTED}", in_quotes(text)))
-    }
-}
-
-impl fmt::Display for RecoverTo {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Time(millis) => write!(f, "{millis}ms"),
-            Self::Record(number) => write!(f, "record:{number}"),
-        }
     }
 }
 

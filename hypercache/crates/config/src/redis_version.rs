@@ -1,12 +1,11 @@
 //! `node.redis_version`: the Redis version that the node reports.
 
-use std::fmt;
-
 use crate::read::{Read, Reader};
 use crate::yaml::{Node, Value};
 
 /// A Redis version: major, minor and patch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{_0}.{_1}.{_2}")]
 pub struct RedisVersion(pub u8, pub u8, pub u8);
 
 impl RedisVersion {
@@ -22,12 +21,6 @@ impl RedisVersion {
         let mut parts = text.split('.').map(|part| part.parse().ok());
         let version = Self(parts.next()??, parts.next()??, parts.next()??);
         (version.0 > 0 && version.to_string() == text).then_some(version)
-    }
-}
-
-impl fmt::Display for RedisVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.0, self.1, self.2)
     }
 }
 

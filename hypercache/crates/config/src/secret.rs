@@ -6,14 +6,9 @@ use crate::notice::Findings;
 use crate::text;
 
 /// A string that is redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Secret(…)")]
 pub struct Secret(pub String);
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Secret(…)")
-    }
-}
 
 /// Resolves a secret given inline at `key` or in the file named by `<key>_file`. `what` names the secret in
 /// messages.

@@ -64,11 +64,13 @@ impl fmt::Display for Size {
 }
 
 /// A number of bytes, or a percentage of the data size limit, written `5%`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum SizeOrShare {
     /// Bytes; 0: no limit.
+    #[display("{}", Size(*_0))]
     Size(u64),
     /// Percent, 1 to 100.
+    #[display("{_0}%")]
     Share(u8),
 }
 
@@ -83,15 +85,6 @@ impl FromStr for SizeOrShare {
         percent
             .map(|percent| if percent == 0 { Self::Size(0) } else { Self::Share(percent) })
             .ok_or_else(|| format!("{} is not a valid percentage: expected 0% to 100%", in_quotes(text)))
-    }
-}
-
-impl fmt::Display for SizeOrShare {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Size(bytes) => Size(*bytes).fmt(f),
-            Self::Share(percent) => write!(f, "{percent}%"),
-        }
     }
 }
 

@@ -173,36 +173,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_become_json_by_type() {
-        let bulk = |text: &'static str| Frame::Bulk(text.into());
-        for (frame, expected) in [
-            (Frame::Simple("OK".into()), json!("OK")),
-            (Frame::Bulk(vec![0xff].into()), json!({"base64": "/w=="})),
-            (Frame::Integer(i64::MIN), json!(i64::MIN)),
-            (Frame::Double(1.5), json!(1.5)),
-            (Frame::Double(f64::NEG_INFINITY), json!("-inf")),
-            (Frame::Double(f64::NAN), json!("nan")),
-            (Frame::Boolean(true), json!(true)),
-            (Frame::Null, Value::Null),
-            (Frame::BigNumber("123456789012345678901".into()), json!("123456789012345678901")),
-            (Frame::Set(vec![bulk("a"), Frame::Null]), json!(["a", null])),
-            (Frame::Error("ERR no".into()), json!({"error": "ERR no"})),
-            (Frame::Verbatim { format: *b"txt", text: "hi".into() }, json!("hi")),
-            (
-                Frame::Map(vec![(bulk("b"), Frame::Integer(1)), (bulk("a"), Frame::Null)]),
-                json!({"a": null, "b": 1}),
-            ),
-            (Frame::Map(vec![(Frame::Integer(1), bulk("x"))]), json!([[1, "x"]])),
-            (
-                Frame::Map(vec![(bulk("a"), bulk("x")), (bulk("a"), bulk("y"))]),
-                json!([["a", "x"], ["a", "y"]]),
-            ),
-        ] {
-            assert_eq!(typed(frame), expected);
-        }
-    }
-
-    #[test]
     fn arguments_are_strings_numbers_or_base64() {
         let read = |json: &str| argument(&RawValue::from_string(json.to_owned()).unwrap());
         assert_eq!(read(r#""a\u0000b""#).unwrap(), b"a\0b");

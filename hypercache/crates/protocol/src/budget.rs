@@ -97,7 +97,8 @@ pub trait Process: Send + Sync {
 pub struct Refused;
 
 /// A memory limit and the reservations against it.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Budget(reserved: {reserved:?})")]
 pub struct Budget {
     process: OnceLock<Box<dyn Process>>,
     /// The limit, which applies once `process` is set.
@@ -268,12 +269,6 @@ impl Budget {
         self.expire();
         // Measured after the addition: every earlier reservation is now either in `others` or resident.
         check(others).map(|()| reservation)
-    }
-}
-
-impl std::fmt::Debug for Budget {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Budget").field("reserved", &self.reserved).finish_non_exhaustive()
     }
 }
 

@@ -14,10 +14,10 @@ mod stores;
 pub mod wal_telemetry;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fmt, io};
 
 pub use backup::Backup;
 pub use error::RecoveryError;
@@ -51,6 +51,8 @@ const FUNCTIONS_BYTES_MAX: u64 = 1 << 30;
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The data directory of a running node.
+#[derive(derive_more::Debug)]
+#[debug("Storage(directory: {directory:?})")]
 pub struct Storage {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
@@ -74,12 +76,6 @@ pub struct Storage {
     lifetime: Mutex<places::Lifetime>,
     /// The replication positions; none on a standalone node.
     positions: Option<Arc<Positions>>,
-}
-
-impl fmt::Debug for Storage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Storage").field("directory", &self.directory).finish_non_exhaustive()
-    }
 }
 
 /// A store's settings in the manifest's form.

@@ -1,7 +1,6 @@
 //! Reports the WAL's rare events as log lines and each fsync as an operation. Everything else is counted in the WAL's
 //! tally.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use hypercache_persistence::log::{LogFault, LogObserver, LogOperation, Sequence};
@@ -15,6 +14,8 @@ use parking_lot::Mutex;
 pub const SLOW_SYNC: Duration = Duration::from_secs(1);
 
 /// The WAL's observer.
+#[derive(derive_more::Debug)]
+#[debug("WalTelemetry(failing_since: {failing_since:?})")]
 pub struct WalTelemetry {
     telemetry: Telemetry,
     /// When the current run of failures began.
@@ -29,12 +30,6 @@ impl WalTelemetry {
             all.iter().for_each(|operation| catalogue::LOG_FAILURES.of(&[operation.word()]).increment(0));
         });
         Self { telemetry, failing_since: Mutex::default() }
-    }
-}
-
-impl fmt::Debug for WalTelemetry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WalTelemetry").field("failing_since", &self.failing_since).finish_non_exhaustive()
     }
 }
 

@@ -41,13 +41,13 @@ mod throttle;
 pub mod verify;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
-use std::{fmt, io};
 
 use hypercache_client::pending_commit::PendingCommit;
 use hypercache_cluster::host::RoamingTasks;
@@ -113,6 +113,8 @@ impl Flow {
     }
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Replication")]
 pub struct Replication {
     deps: Dependencies,
     metadata_client: OnceLock<Arc<dyn MetadataClient>>,
@@ -146,12 +148,6 @@ pub struct Replication {
     handle: runtime::Handle,
     sent: Flow,
     received: Flow,
-}
-
-impl fmt::Debug for Replication {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Replication").finish_non_exhaustive()
-    }
 }
 
 impl Replication {

@@ -39,7 +39,8 @@ pub enum Urgency {
     Full,
 }
 
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Reclaim")]
 pub(crate) struct Reclaim(Mutex<State>);
 
 #[derive(Default)]
@@ -50,12 +51,6 @@ struct State {
     unreclaimed: [u64; 2],
     /// When the last pass ended.
     ended: Moment,
-}
-
-impl std::fmt::Debug for Reclaim {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reclaim").finish_non_exhaustive()
-    }
 }
 
 impl Registry {

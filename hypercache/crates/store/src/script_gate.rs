@@ -38,7 +38,8 @@ pub enum Denied {
     GiveWay,
 }
 
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("ScriptGate(overdue: {:?})", self.overdue())]
 pub struct ScriptGate {
     escalating: AtomicBool,
     /// An `Overdue`, or 0 for none.
@@ -50,12 +51,6 @@ pub struct ScriptGate {
     /// Work that waits until a script has ended.
     deferred: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
     observer: OnceLock<Box<dyn Fn() + Send + Sync>>,
-}
-
-impl std::fmt::Debug for ScriptGate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ScriptGate").field("overdue", &self.overdue()).finish_non_exhaustive()
-    }
 }
 
 impl ScriptGate {

@@ -1,6 +1,5 @@
 //! Passes the operation spans from `tracing-opentelemetry` to the same export queue as command spans.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,14 +13,10 @@ use crate::operation::OPERATIONS;
 use crate::own::Reason;
 use crate::spans::{RATIO, REASON};
 
+#[derive(derive_more::Debug)]
+#[debug("QueueProcessor")]
 pub(super) struct QueueProcessor {
     pub(super) queue: Arc<ExportQueue>,
-}
-
-impl fmt::Debug for QueueProcessor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("QueueProcessor")
-    }
 }
 
 impl SpanProcessor for QueueProcessor {

@@ -1,8 +1,8 @@
 //! Accepts TLS and plaintext clients on the same port, distinguishing them by their first byte.
 
 use std::future::Future;
+use std::io;
 use std::time::Duration;
-use std::{fmt, io};
 
 use rustls::ProtocolVersion;
 use tokio::io::AsyncWriteExt as _;
@@ -18,17 +18,12 @@ const HANDSHAKE: u8 = 22;
 const DRAINED_BYTES_MAX: usize = 64 << 10;
 
 /// The TLS acceptor and policy of one listener.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Acceptor(is_required: {is_required:?})")]
 pub struct Acceptor {
     pub(super) acceptor: TlsAcceptor,
     pub(super) is_required: bool,
     pub(super) handshake_timeout: Duration,
-}
-
-impl fmt::Debug for Acceptor {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Acceptor").field("is_required", &self.is_required).finish_non_exhaustive()
-    }
 }
 
 /// The result of accepting a connection.

@@ -24,16 +24,11 @@ use crate::{Identity, Tls, TlsError, explain, provider};
 const ANY_NAME: &str = "node";
 
 /// The TLS acceptor and connector for connections between nodes.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Nodes")]
 pub struct Nodes {
     acceptor: TlsAcceptor,
     connector: TlsConnector,
-}
-
-impl std::fmt::Debug for Nodes {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("Nodes")
-    }
 }
 
 impl Nodes {

@@ -7,14 +7,10 @@ use serde::{Deserialize, Serialize};
 
 /// A node's ID, chosen at random for a new data directory. A node that loses its directory gets a new ID, so it cannot
 /// vote twice or be mistaken for the node that made earlier promises.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display,
+)]
 pub struct NodeId(pub u32);
-
-impl Display for NodeId {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(out)
-    }
-}
 
 /// An advertised address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

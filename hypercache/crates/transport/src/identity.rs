@@ -1,10 +1,10 @@
 //! A node's ID and cluster membership, persisted in its data directory.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use hypercache_persistence::disk::{Disk, if_found};
 use hypercache_persistence::manifest;
@@ -30,14 +30,11 @@ pub const NEWER: &str =
 const BYTES_MAX: u64 = 64 << 10;
 
 /// Distinguishes clusters with the same name. Chosen at random when the cluster forms.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display,
+)]
+#[display("{_0:016x}")]
 pub struct ClusterId(pub u64);
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:016x}", self.0)
-    }
-}
 
 /// A node's promise to join one cluster. It is binding, because other nodes may rely on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,5 @@
 //! Proves knowledge of the cluster secret without revealing it, using HMAC-SHA-256 (RFC 2104).
 
-use std::fmt;
-
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use hypercache_config as config;
@@ -10,17 +8,12 @@ use hypercache_config::Secret;
 pub const PROOF_BYTES: usize = 32;
 
 /// The key derived from a cluster's name and secret. Without a secret, the name alone determines it.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Key(…)")]
 pub struct Key {
     bytes: [u8; PROOF_BYTES],
     /// The key of `cluster.previous_secret`.
     previous: Option<[u8; PROOF_BYTES]>,
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Key(…)")
-    }
 }
 
 impl Key {

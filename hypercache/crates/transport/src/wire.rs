@@ -15,7 +15,6 @@ pub mod tally;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -131,15 +130,10 @@ struct Inner {
 }
 
 /// The client and the server of the node protocol. Clones share all state.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Wire({:?})", inner.local)]
 pub struct Wire {
     inner: Arc<Inner>,
-}
-
-impl fmt::Debug for Wire {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Wire").field("speaker", &self.inner.local).finish_non_exhaustive()
-    }
 }
 
 impl Wire {

@@ -4,8 +4,6 @@ mod forecast;
 mod selection;
 mod upload;
 
-use std::fmt;
-
 use clap::Args;
 use hypercache_backup::retry::Retrying as _;
 use hypercache_persistence::backup::Dataset;
@@ -36,7 +34,10 @@ pub struct Merge {
 }
 
 /// What happens to the keys of the file.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, derive_more::Display)]
+#[display(
+    "{added} added, {kept} kept, {overwritten} overwritten, {not_selected} not selected, {expired} expired"
+)]
 struct Counts {
     added: u64,
     kept: u64,
@@ -52,14 +53,6 @@ impl Counts {
             (true, false) => &mut self.kept,
             (true, true) => &mut self.overwritten,
         } += 1;
-    }
-}
-
-impl fmt::Display for Counts {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { added, kept, overwritten, not_selected, expired } = self;
-        write!(out, "{added} added, {kept} kept, {overwritten} overwritten, {not_selected} not selected, ")?;
-        write!(out, "{expired} expired")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use hypercache_data::keyspace::journal;
 use hypercache_data::keyspace::journal::KeyEvent;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
 use hypercache_report_text::resp::{Fields, Spelling};
 use hypercache_report_text::why::{Author, Event, Flush, Identity, Life, Usage};
 use hypercache_store::names::{CLIENTS, USERS};

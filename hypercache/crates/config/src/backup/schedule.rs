@@ -16,7 +16,8 @@ const INTERVAL_SECONDS_MAX: u64 = 366 * 86_400;
 const PROBE_TIME: u64 = 1_750_000_000;
 
 /// When backups are due.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{text}")]
 pub struct Schedule {
     text: String,
     times: Times,
@@ -76,11 +77,5 @@ impl FromStr for Schedule {
             return Err(invalid(&"it matches no date"));
         }
         Ok(schedule)
-    }
-}
-
-impl fmt::Display for Schedule {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&self.text)
     }
 }

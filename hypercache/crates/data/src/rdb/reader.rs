@@ -1,8 +1,8 @@
 //! Reads lengths, strings and numbers from untrusted input.
 
 use std::borrow::Cow;
+use std::io;
 use std::io::Read;
-use std::{fmt, io};
 
 use crate::rdb::{CUT_OFF, Loss, Malformed, kind, lzf};
 use crate::value::string::BYTES_MAX;
@@ -16,18 +16,14 @@ const TOO_LONG: Malformed = Malformed("a string exceeds the maximum length");
 const PROBE_BYTES: usize = 256 << 10;
 
 /// The bytes that are still to be read: a slice, or a stream.
+#[derive(derive_more::Debug)]
+#[debug("Reader(rest: {rest:?})")]
 pub struct Reader<'a> {
     rest: &'a [u8],
     source: Option<&'a mut dyn Read>,
     error: Option<io::Error>,
     allows_lzf: bool,
     losses: Vec<Loss>,
-}
-
-impl fmt::Debug for Reader<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reader").field("rest", &self.rest).finish_non_exhaustive()
-    }
 }
 
 /// A decoded length field.

@@ -1,6 +1,6 @@
 //! Writes lengths, strings and numbers.
 
-use std::{fmt, io};
+use std::io;
 
 use crate::rdb::{kind, lzf};
 use crate::value::number;
@@ -22,7 +22,8 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 pub type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> io::Result<()>;
 
 /// An RDB encoder.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Writer(bytes: {bytes:?})")]
 pub struct Writer<'s> {
     bytes: Vec<u8>,
     pub(super) is_exact: bool,
@@ -30,12 +31,6 @@ pub struct Writer<'s> {
     is_plain: bool,
     /// The sink and its first error, after which output is discarded.
     sink: Option<(Sink<'s>, io::Result<()>)>,
-}
-
-impl fmt::Debug for Writer<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Writer").field("bytes", &self.bytes).finish_non_exhaustive()
-    }
 }
 
 impl<'s> Writer<'s> {

@@ -39,7 +39,7 @@ pub enum Step {
     Transaction(Vec<Command>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub enum Fault {
     /// The file ends inside a command or a transaction.
     CutOff {
@@ -48,13 +48,8 @@ pub enum Fault {
     },
     /// The file is malformed.
     Damaged(&'static str),
+    #[from]
     Source(io::Error),
-}
-
-impl From<io::Error> for Fault {
-    fn from(error: io::Error) -> Self {
-        Self::Source(error)
-    }
 }
 
 /// Reads commands from a window's current position.

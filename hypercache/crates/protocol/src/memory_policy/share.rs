@@ -1,9 +1,8 @@
 //! A fraction of a number of bytes.
 
-use std::fmt;
-
 /// A fraction between 0 and 1. It is displayed as it was defined, like `1/16`.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, derive_more::Display)]
+#[display("{numerator}/{denominator}")]
 pub struct Share {
     numerator: u64,
     denominator: u64,
@@ -46,11 +45,5 @@ impl Share {
 
     pub const fn ratio(self) -> f64 {
         self.numerator as f64 / self.denominator as f64
-    }
-}
-
-impl fmt::Display for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.numerator, self.denominator)
     }
 }

@@ -8,7 +8,9 @@ use aws_lc_rs::digest::{SHA256, digest};
 const DIGITS: usize = 64;
 
 /// The SHA-256 of a password.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+// Redacts the hash.
+#[debug("(hidden)")]
 pub struct Hash([u8; 32]);
 
 impl Hash {
@@ -49,13 +51,6 @@ impl Hash {
                 self.0.iter().zip(other.0).fold(0, |all, (left, right)| black_box(all | (left ^ right)));
             black_box(found | (difference == 0))
         })
-    }
-}
-
-/// Redacts the hash.
-impl std::fmt::Debug for Hash {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("(hidden)")
     }
 }
 

@@ -1,7 +1,6 @@
 //! The OTLP/HTTP transport. It is also the HTTP client of the `opentelemetry-otlp` exporters.
 
 use std::error::Error;
-use std::fmt;
 use std::io::Write;
 use std::time::{Duration, SystemTime};
 
@@ -24,6 +23,9 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const GZIP_STEP_BYTES: usize = 4096;
 
 /// It carries one export at a time.
+#[derive(derive_more::Debug)]
+// Omits the headers, which may hold credentials.
+#[debug("HttpTransport(url: {url:?})")]
 pub(super) struct HttpTransport {
     client: tokio::sync::Mutex<Client>,
     url: String,
@@ -31,13 +33,6 @@ pub(super) struct HttpTransport {
     gzip: bool,
     /// The result of the latest attempt by an `opentelemetry-otlp` exporter.
     latest: Mutex<Option<Result<PartialSuccess, Failure>>>,
-}
-
-impl fmt::Debug for HttpTransport {
-    /// Omits the headers, which may hold credentials.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpTransport").field("url", &self.url).finish_non_exhaustive()
-    }
 }
 
 impl HttpTransport {

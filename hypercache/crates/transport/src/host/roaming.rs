@@ -8,13 +8,13 @@
 mod tests;
 
 use std::future::{Future, poll_fn};
+use std::mem;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::{AcqRel, Acquire};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use std::{fmt, mem};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -44,6 +44,8 @@ type Task = BoxFuture<'static, ()>;
 
 /// A set of tasks that any thread can poll. Their timers and the tasks that they spawn belong to the base, and they are
 /// cancelled when it stops.
+#[derive(derive_more::Debug)]
+#[debug("RoamingTasks")]
 pub struct RoamingTasks {
     base: Handle,
     base_waker: AtomicWaker,
@@ -74,12 +76,6 @@ struct Visit {
     has_polled: bool,
     /// Since the last check, it has called `run_here`.
     has_called: bool,
-}
-
-impl fmt::Debug for RoamingTasks {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("RoamingTasks").finish_non_exhaustive()
-    }
 }
 
 impl RoamingTasks {

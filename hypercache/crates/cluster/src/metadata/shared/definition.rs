@@ -1,7 +1,6 @@
 //! Bytes in the cluster metadata that the state machine does not interpret.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -12,7 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A user's rules or a library's source. Clones share the bytes.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+// Shows only the length, because rules contain password hashes.
+#[debug("({} bytes)", _0.len())]
 pub struct Definition(Arc<[u8]>);
 
 /// The JSON form: plain text where escaping at most doubles it.
@@ -40,13 +41,6 @@ impl Deref for Definition {
 
     fn deref(&self) -> &[u8] {
         &self.0
-    }
-}
-
-/// Shows only the length, because rules contain password hashes.
-impl fmt::Debug for Definition {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "({} bytes)", self.0.len())
     }
 }
 

@@ -1,7 +1,6 @@
 //! Compresses and decompresses bytes with zstd and a dictionary.
 
 use std::cell::RefCell;
-use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
@@ -32,6 +31,9 @@ thread_local! {
 }
 
 /// What values need to be decompressed. The shards that have such values share it.
+#[derive(derive_more::Debug)]
+// Omits the content, which has fragments of values.
+#[debug("Dictionary({} bytes)", self.bytes())]
 pub struct Dictionary {
     /// `None` if there was too little data to train one.
     tables: Option<DDict<'static>>,
@@ -64,14 +66,9 @@ impl Dictionary {
     }
 }
 
-impl fmt::Debug for Dictionary {
-    /// Omits the content, which has fragments of values.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dictionary").field("bytes", &self.bytes()).finish_non_exhaustive()
-    }
-}
-
 /// A dictionary with the larger tables that compression needs. Only a store's current dictionary has them.
+#[derive(derive_more::Debug)]
+#[debug("Encoder(dictionary: {dictionary:?})")]
 pub struct Encoder {
     pub(in crate::keyspace) dictionary: Arc<Dictionary>,
     /// The keyspace's generation when the samples were taken.
@@ -132,12 +129,6 @@ impl Encoder {
             }
             own.clone()
         })
-    }
-}
-
-impl fmt::Debug for Encoder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Encoder").field("dictionary", &self.dictionary).finish_non_exhaustive()
     }
 }
 

@@ -10,20 +10,16 @@ use crate::stack::Stack;
 const RESULTS_MAX: usize = 7000;
 
 /// Why a value cannot be read.
+#[derive(derive_more::From)]
 enum UnpackError {
     Missing,
     Format,
     Nesting,
+    #[from]
     Lua(mlua::Error),
 }
 
 type Read<T> = std::result::Result<T, UnpackError>;
-
-impl From<mlua::Error> for UnpackError {
-    fn from(error: mlua::Error) -> Self {
-        Self::Lua(error)
-    }
-}
 
 struct Reader<'a, 'lua> {
     stack: &'a mut Stack<'lua>,
