@@ -9,10 +9,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use hypercache::config::{Compression, Fsync, Persistence};
-use hypercache::persistence::Log;
-use hypercache::persistence::disk::RealDisk;
-use hypercache::persistence::log::{AppendOptions, LogOptions};
+use hypercache_config::{Compression, Fsync, Persistence};
+use hypercache_persistence_files::Log;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::log::{AppendOptions, LogOptions};
 
 /// The typical number of commands that an I/O thread runs before it writes and replies.
 const BATCH: u64 = 32;
@@ -64,7 +64,7 @@ async fn synced(
                 append.fetch_add(u64::try_from(one.elapsed().as_nanos()).unwrap_or(u64::MAX), Relaxed);
                 log.until_synced(sequence).await?;
             }
-            Ok::<(), hypercache::persistence::log::LogFailure>(())
+            Ok::<(), hypercache_persistence_files::log::LogFailure>(())
         }));
     }
     for connection in connections {

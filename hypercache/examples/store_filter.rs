@@ -8,14 +8,14 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use hypercache::keyspace::Keyspace;
-use hypercache::keyspace::departure::Departure;
-use hypercache::keyspace::key::HashSeed;
-use hypercache::keyspace::setup::Setup;
-use hypercache::value::string::Str;
+use hypercache_data::keyspace::Keyspace;
+use hypercache_data::keyspace::departure::Departure;
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::keyspace::setup::Setup;
+use hypercache_data::value::string::Str;
 
 #[global_allocator]
-static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
+static ALLOCATOR: hypercache_system::allocator::Jemalloc = hypercache_system::allocator::Jemalloc;
 
 const SHARDS: usize = 64;
 const ROUNDS: usize = 11;

@@ -6,33 +6,35 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use hypercache::cli::backup_restore::args::{Export, Import};
-use hypercache::cli::{Invocation, backup_restore};
-use hypercache::config::redis_conf::DataFiles;
-use hypercache::config::{Config, Loaded, Overrides, environment};
-use hypercache::engine::version::VERSION;
-use hypercache::import_export::{GoneBack, ImportOptions, Saver, Transfer, TransferError};
-use hypercache::node::terminal::Terminal;
-use hypercache::node::{
+use hypercache_cli as cli;
+use hypercache_cli::backup_restore::args::{Export, Import};
+use hypercache_cli::{Invocation, backup_restore};
+use hypercache_command_engine::version::VERSION;
+use hypercache_config::redis_conf::DataFiles;
+use hypercache_config::{Config, Loaded, Overrides, environment};
+use hypercache_node::offline::import_export::{GoneBack, ImportOptions, Saver, Transfer, TransferError};
+use hypercache_node::offline::{first_import, import_export, repair, settings as redis_settings};
+use hypercache_node::terminal::Terminal;
+use hypercache_node::{
     Abandoned, BUILD_NOTE, Node, advice, check_hidden_data, fall_back_to_stdout, start_telemetry,
     start_telemetry_with,
 };
-use hypercache::security::acl;
-use hypercache::telemetry::events::config::ConfigWarned;
-use hypercache::telemetry::{Event, Telemetry, is_for_people};
-use hypercache::{allocator, cli, first_import, import_export, os, redis_settings, repair};
+use hypercache_security::acl;
+use hypercache_system::{allocator, os};
+use hypercache_telemetry::events::config::ConfigWarned;
+use hypercache_telemetry::{Event, Telemetry, is_for_people};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// jemalloc limits fragmentation under churn, and provides memory statistics.
 #[cfg(not(feature = "system-allocator"))]
 #[global_allocator]
-static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
+static ALLOCATOR: hypercache_system::allocator::Jemalloc = hypercache_system::allocator::Jemalloc;
 
 /// jemalloc's options as a C string; `_RJEM_MALLOC_CONF` overrides them.
 #[cfg(not(feature = "system-allocator"))]
 #[expect(unsafe_code, reason = "the allocator looks for its options by this name, before `main`")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static ALLOCATOR_OPTIONS: &u8 = &hypercache::allocator::OPTIONS.to_bytes_with_nul()[0];
+static ALLOCATOR_OPTIONS: &u8 = &hypercache_system::allocator::OPTIONS.to_bytes_with_nul()[0];
 
 /// How long logs and spans may take to flush at exit.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
@@ -44,7 +46,7 @@ const COMMIT: &str = match option_env!("BUILD_COMMIT") {
 };
 
 fn main() -> ExitCode {
-    hypercache::build_info::set_commit(COMMIT);
+    hypercache_system::build_info::set_commit(COMMIT);
     let go_back_request = std::env::var_os(environment::GO_BACK_VARIABLE).unwrap_or_default();
     match cli::parse() {
         Invocation::Archive(task) => cli::archive(&task),
@@ -272,7 +274,7 @@ async fn serve(
     let start = pin!(async move {
         first_import::run(&config, redis_files.as_ref()).await.map_err(|error| error.to_string())?;
         let saver = redis_files.map(Saver::boxed);
-        Node::start_with(config, config_file, telemetry, None, saver).await.map_err(|error| error.to_string())
+        Node::start(config, config_file, telemetry, None, saver).await.map_err(|error| error.to_string())
     });
     let started = tokio::select! {
         started = start => started,

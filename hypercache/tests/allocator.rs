@@ -9,18 +9,18 @@ mod uses;
 
 use std::time::Duration;
 
-use hypercache::allocator;
-use hypercache::allocator::sparse::Sparse;
-use hypercache::config::Config;
-use hypercache::telemetry::{NodeIdentity, Telemetry};
+use hypercache_config::Config;
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_store::Registry;
 use hypercache_store::compression::Relief;
 use hypercache_store::reclaim::Urgency;
+use hypercache_system::allocator;
+use hypercache_system::allocator::sparse::Sparse;
+use hypercache_telemetry::{NodeIdentity, Telemetry};
 use hypercache_test_support::in_own_process;
 
 #[global_allocator]
-static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
+static ALLOCATOR: hypercache_system::allocator::Jemalloc = hypercache_system::allocator::Jemalloc;
 
 /// Bytes in pages that hold at least one allocation.
 fn active() -> u64 {

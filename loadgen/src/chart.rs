@@ -1,6 +1,7 @@
 //! The charts of the HTML report.
 
-use hypercache_protocol::chart::{self, Axis, BOTTOM, Line, TOP, escape};
+use hypercache_base::chart;
+use hypercache_base::chart::{Axis, BOTTOM, Line, TOP, escape};
 
 pub struct Chart {
     pub title: &'static str,

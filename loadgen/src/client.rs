@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use bytes::{Buf, BytesMut};
-use hypercache_protocol::resp::frame::{Frame, FrameError, FrameLimits, Kind, decode, skip};
+use hypercache_resp::frame::{Frame, FrameError, FrameLimits, Kind, decode, skip};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep_until, timeout_at};

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use hypercache_protocol::resp::frame::{Frame, Kind};
-use hypercache_protocol::slot::slot_of;
+use hypercache_resp::frame::{Frame, Kind};
+use hypercache_resp::slot::slot_of;
 use parking_lot::Mutex;
 
 use crate::client::{LinkError, RespConnection};

@@ -5,8 +5,9 @@ use std::fmt::Write;
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
-use hypercache_protocol::table::{self, Align};
-use hypercache_text_file::Kind;
+use hypercache_base::table;
+use hypercache_base::table::Align;
+use hypercache_base::text_file::Kind;
 use serde::Deserialize;
 
 use crate::args::CompareArgs;
@@ -63,10 +64,10 @@ pub fn run(args: &CompareArgs) -> anyhow::Result<Status> {
 
 fn read(path: &Path) -> anyhow::Result<Run> {
     let (name, wanted) = (path.display(), "a report from `loadgen --json FILE`");
-    let text =
-        hypercache_text_file::read(path, REPORT_BYTES_MAX).map_err(|problem| anyhow!("{name} {problem}"))?;
+    let text = hypercache_base::text_file::read(path, REPORT_BYTES_MAX)
+        .map_err(|problem| anyhow!("{name} {problem}"))?;
     serde_json::from_str(&text).map_err(|error| {
-        match hypercache_text_file::mistaken(text.as_bytes(), wanted, &[Kind::Json]) {
+        match hypercache_base::text_file::mistaken(text.as_bytes(), wanted, &[Kind::Json]) {
             Some(problem) => anyhow!("{name} {problem}"),
             None => anyhow!("{name} is not {wanted}: {error}"),
         }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hypercache_protocol::latency::LATENCY_NS as BUCKET_NANOS;
+use hypercache_base::latency::LATENCY_NS as BUCKET_NANOS;
 /// Upper bucket bounds in seconds. They match the server's, so client and server latencies can be compared.
-pub use hypercache_protocol::latency::LATENCY_SECONDS as BUCKETS;
+pub use hypercache_base::latency::LATENCY_SECONDS as BUCKETS;
 
 /// Records latencies from 100 ns to one hour with three significant digits. Longer ones count as one hour.
 #[derive(Debug, Clone)]

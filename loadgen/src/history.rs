@@ -19,7 +19,7 @@ use std::sync::atomic::AtomicI64;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::sync::watch;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use hypercache_protocol::chart::{Axis, STYLE as CHART_STYLE, escape};
+use hypercache_base::chart::{Axis, STYLE as CHART_STYLE, escape};
 use indicatif::HumanCount;
 
 use crate::chart::Chart;

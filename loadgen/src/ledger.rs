@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_protocol::named_enum;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, Kind, decode};
+use hypercache_base::named_enum;
+use hypercache_resp::frame::{Frame, FrameLimits, Kind, decode};
 
 use crate::request::Workload;
 

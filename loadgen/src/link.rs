@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, Kind, decode};
+use hypercache_resp::frame::{Frame, FrameLimits, Kind, decode};
 
 use crate::client::{LinkError, RespConnection};
 use crate::cluster::ClusterClient;

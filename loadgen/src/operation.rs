@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 use rand::{Rng, RngExt};
 
 named_enum! {

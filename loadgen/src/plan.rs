@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 use crate::args::{Length, ProtocolArg, RunArgs};
 use crate::goals::Goals;
-use crate::incident::Planted;
 use crate::incident::services::Service;
-use crate::incident::tour::{self, Act};
+use crate::incident::tour::Act;
+use crate::incident::{Planted, tour};
 use crate::keys::{KeyChoice, KeySpace};
 use crate::ledger::Strictness;
 use crate::operation::{Mix, Operation};

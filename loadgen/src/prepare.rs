@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;

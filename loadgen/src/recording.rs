@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use hypercache_text_file::Kind;
+use hypercache_base::text_file::Kind;
 
 use crate::operation::Operation;
 use crate::request::write_command;
@@ -115,12 +115,13 @@ impl Recording {
     /// Reads a file in either format. Fails if it is malformed, too large, or has no command to replay.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
-        let mut lines = hypercache_text_file::open(path).map_err(|problem| anyhow!("{name} {problem}"))?;
+        let mut lines =
+            hypercache_base::text_file::open(path).map_err(|problem| anyhow!("{name} {problem}"))?;
         let wanted = "MONITOR output or a command log";
         let head = lines
             .fill_buf()
-            .map_err(|error| anyhow!("{name} {}", hypercache_text_file::unreadable(&error)))?;
-        let mistaken = hypercache_text_file::mistaken_data(head, wanted, &[Kind::Monitor, Kind::Json]);
+            .map_err(|error| anyhow!("{name} {}", hypercache_base::text_file::unreadable(&error)))?;
+        let mistaken = hypercache_base::text_file::mistaken_data(head, wanted, &[Kind::Monitor, Kind::Json]);
         Self::read(lines).map_err(|error| match mistaken {
             Some(problem) => anyhow!("{name} {problem}"),
             None => error.context(name.to_string()),

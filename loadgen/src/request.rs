@@ -5,8 +5,8 @@ mod http;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::frame::Kind;
-use hypercache_protocol::resp::reply::write_header;
+use hypercache_resp::frame::Kind;
+use hypercache_resp::reply::write_header;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -399,7 +399,7 @@ fn whole_seconds(ttl: Duration) -> u64 {
 #[cfg(test)]
 pub mod tests {
     use hyper::Method;
-    use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+    use hypercache_resp::frame::{Frame, FrameLimits, decode};
 
     use super::*;
 

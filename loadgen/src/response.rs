@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use hypercache_protocol::resp::frame::Kind;
+use hypercache_resp::frame::Kind;
 
 use crate::operation::Operation;
 

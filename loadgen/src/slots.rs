@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_protocol::slot::SLOTS;
+use hypercache_resp::frame::Frame;
+use hypercache_resp::slot::SLOTS;
 
 /// A node's `host:port`. Cloned for every request.
 pub type Address = Arc<str>;
@@ -65,7 +65,7 @@ pub fn address(host: &str, port: &str, source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::frame::{FrameLimits, decode};
+    use hypercache_resp::frame::{FrameLimits, decode};
 
     use super::*;
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use hypercache_protocol::table::{self, Align};
+use hypercache_base::table;
+use hypercache_base::table::Align;
 use indicatif::{HumanBytes, HumanCount};
 
 use crate::report::{Messages, Quantiles, Report, Section};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use hypercache_protocol::backoff::Backoff;
+use hypercache_base::backoff::Backoff;
 use parking_lot::Mutex;
 use rand::RngExt;
 use tokio::sync::mpsc::UnboundedSender;

@@ -51,7 +51,7 @@ expect "tests need no annotations" 0 '*1 Python*' lint_with new_test.py "$untype
 expect "an exempt file is not checked" 0 '*0 Python*' lint_with scripts/lib/resp_client.py 'import os'
 expect "eslint rejects an undefined name" 1 '*no-undef*failed: eslint' lint_with new.js 'missing();'
 expect "eslint rejects Node.js names in the console" 1 "*'process' is not defined*" \
-  lint_with hypercache/crates/api/src/console/new.js 'document.title = process.title;'
+  lint_with hypercache/crates/admin/src/api/console/new.js 'document.title = process.title;'
 
 # From here on, the records of this test must not replace those of the run that has started it.
 CARGO_TARGET_DIR=$PWD/target

@@ -50,8 +50,8 @@ each_suite() {
   suite=cluster about='Real clusters, and the rolling upgrade from the last release' limit=60m
   needs='release git'
   paths=(
-    "$crates"/{admin,backup,bulk,cluster,durability,engine,node,persistence,recovery,redis-replication,replication,routing}
-    "$crates"/{script,search,security,store,telemetry,transport} hypercache/lru
+    "$crates"/{admin,backup,'cluster*',command-engine,command-script,node,'persistence*',redis-link}
+    "$crates"/{search,security,store,telemetry} hypercache/lru
     "${rust_tests[@]}" "$tests"/{catalogue,cluster,released,upgrade} scripts/test/rolling-upgrade.sh
   )
   commands=(
@@ -65,7 +65,7 @@ each_suite() {
   suite=faults about='Overlapping faults on full nodes, and the cluster simulation' limit=40m
   needs='release root git mkfs.ext4 redis-7.0'
   paths=(
-    "$crates"/{cluster,durability,engine,persistence,recovery,replication,routing,store,transport}
+    "$crates"/{'cluster*',command-engine,'persistence*',store}
     hypercache/test-support scripts/test/{fault-generator,planted-faults}.sh
   )
   commands=(
@@ -81,7 +81,7 @@ each_suite() {
   suite=clients about='Client libraries, applications, the examples and the console' limit=40m
   needs="release $runtimes sidekiq chromium nginx nchan ip redis-7.0 redis-cli curl openssl"
   paths=(
-    "$crates"/{api,client,dispatch,http,protocol,routing,search,security,server,tls} "$tests/clients" deploy/hooks examples
+    "$crates"/{'admin/src/api*',cluster-routing,command-dispatch,resp,search,security,'server-*',session,tls} "$tests/clients" deploy/hooks examples
     "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/copy_from_redis.py scripts/test/{compat,examples}.sh
   )
   commands=(
@@ -93,7 +93,7 @@ each_suite() {
 
   suite=redis about="The fast files of Redis 8.0's test suite, and the command tests with every value compressed" limit=45m
   needs="release $peers python3 tclsh redis-cli apt-get"
-  paths=("$crates"/{command,data,dispatch,engine,script} 'docs/dev/redis-suite*' 'scripts/*/redis[-_]suite*' .ci/fetch-redis-source.sh)
+  paths=("$crates"/{'command*',data} 'docs/dev/redis-suite*' 'scripts/*/redis[-_]suite*' .ci/fetch-redis-source.sh)
   local redis_suite='REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)} scripts/test.sh redis-suite'
   local compressed='HYPERCACHE_DEBUG_FORCE_COMPRESSION=1'
   commands=(
@@ -110,7 +110,7 @@ each_suite() {
   suite=observability about='Dashboards, alert rules, telemetry against what clients measure, and planted incidents' limit=40m
   needs='release python3 venv node npm sidekiq prometheus promtool-3 amtool javac mvn'
   paths=(
-    "$crates"/{diagnosis,report-text,telemetry} elasticsearch grafana loadgen/src prometheus "$tests/clients/applications"
+    "$crates"/{'diagnosis*',telemetry} elasticsearch grafana loadgen/src prometheus "$tests/clients/applications"
     "${python_tests[@]}" scripts/ci/{alert,application,check_,dashboard,grafana,incident,local_prom,otlp,reconcile,search_node}'*'
     scripts/ci/{stalled_disk.py,telemetry} scripts/check_log_queries.py scripts/test/{diagnosis-drill,telemetry-test}.sh
   )
@@ -166,7 +166,7 @@ each_suite() {
   suite=containers about='The compose stack, the image that replaces Redis, and a real Kubernetes' limit=40m
   needs="image compose root git python3 venv $peers redis-cli curl openssl ip micromamba apt-get"
   paths=(
-    Dockerfile .dockerignore docker-compose.yml deploy/{docker,helm,kubernetes} "$crates/offline" scripts/harness
+    Dockerfile .dockerignore docker-compose.yml deploy/{docker,helm,kubernetes} "$crates/node/src/offline*" scripts/harness
     .ci/{kubernetes,prepare-images}.sh scripts/ci/{build-image,drop,kubernetes/,rebuild,smoke}'*' scripts/test/{kubernetes-drill,smoke-compose}.sh
   )
   commands=(
@@ -181,7 +181,8 @@ each_suite() {
   suite=budgets about='Instructions and system calls per command, hit ratios, memory in cgroups, and one shared test build' limit=40m
   needs='release root python3 venv valgrind perf redis-benchmark redis-7.0 valkey-9.1 cargo-hakari'
   paths=(
-    "$crates"/{client,command,data,dispatch,durability,engine,protocol,replication,routing,server,store,system,telemetry}
+    "$crates"/{base,cluster-replication,cluster-routing,command,command-dispatch,command-engine,data,diagnosis-workload}
+    "$crates"/{persistence/src/durability.rs,resp,server-resp,session,store,system,telemetry}
     '*Cargo.toml' Cargo.lock .config "$tests/full_size" 'scripts/bench*' scripts/harness
   )
   commands=(

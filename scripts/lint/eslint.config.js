@@ -4,7 +4,7 @@
 const js = require('@eslint/js');
 const globals = require('globals');
 
-const CONSOLE = 'hypercache/crates/api/src/console/**';
+const CONSOLE = 'hypercache/crates/admin/src/api/console/**';
 
 module.exports = [
   js.configs.recommended,

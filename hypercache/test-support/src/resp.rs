@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 use socket2::Socket;
 
 use crate::wait::TIMEOUT;

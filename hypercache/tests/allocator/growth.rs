@@ -7,20 +7,21 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use hypercache::budget::{BUDGET, Process, Purpose};
-use hypercache::client::session::Frontend;
-use hypercache::client::{Registration, Session};
-use hypercache::command::spec::{Flags, Group};
-use hypercache::command::table::table;
-use hypercache::command::{Call, Command};
-use hypercache::config::{Eviction, LimitSource, ProcessLimit};
-use hypercache::resp::{OwnedArgs, Protocol, ReplyWriter};
-use hypercache_engine::Executor;
+use hypercache_base::budget::{BUDGET, Process, Purpose};
+use hypercache_command::spec::{Flags, Group};
+use hypercache_command::table::table;
+use hypercache_command::{Call, Command};
+use hypercache_command_engine::Executor;
+use hypercache_config::{Eviction, LimitSource, ProcessLimit};
 use hypercache_fixtures::node::Fixture;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::session::Frontend;
+use hypercache_session::{Registration, Session};
 use hypercache_store::pressure::{Level, Reading};
 use hypercache_test_support::in_own_process;
 
-use crate::uses::{self, Use};
+use crate::uses;
+use crate::uses::Use;
 
 /// The number of keys on which each use of a command is repeated.
 const KEYS: usize = 8;
@@ -318,7 +319,7 @@ fn writes_stop_at_the_limit_of_the_process_without_a_reading() {
         let mut node = Node::new(Eviction::None);
         node.payload = vec![b'v'; 2000];
         node.must("SET KEY PAYLOAD", 0);
-        let resident = || hypercache::telemetry::process::footprint_bytes().unwrap();
+        let resident = || hypercache_telemetry::process::footprint_bytes().unwrap();
         let (registry, limit) = (std::sync::Arc::clone(&node.fixture.node.registry), resident() + (64 << 20));
         registry.pressure().set_limit(ProcessLimit { bytes: limit, source: LimitSource::Configured });
         let reading = Reading { resident_bytes: resident(), allocated_bytes: 0 };

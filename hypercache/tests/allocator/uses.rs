@@ -1,9 +1,9 @@
 //! Derives the uses of a command from its syntax, and the data that they apply to from its group.
 
-use hypercache::command::spec::{Flags, Group, Run};
-use hypercache::command::syntax::{Argument, Kind};
-use hypercache::command::table::table;
-use hypercache::command::{Command, syntax};
+use hypercache_command::spec::{Flags, Group, Run};
+use hypercache_command::syntax::{Argument, Kind};
+use hypercache_command::table::table;
+use hypercache_command::{Command, syntax};
 
 /// Commands that no generated use fits, by the start of their names.
 const LEFT_OUT: [&str; 5] = [

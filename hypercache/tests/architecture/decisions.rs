@@ -8,7 +8,7 @@ const READERS_OF_TEXT: &[&str] = &[
     // Reports classify the errors of scripts and those that other nodes relay as text.
     "crates/command/src/error/fallback.rs",
     // Lua reports a failed allocation only by its message.
-    "crates/script/src/heap.rs",
+    "crates/command-script/src/heap.rs",
     // A Redis client receives only the text of an error.
     "crates/cli",
 ];

@@ -18,7 +18,7 @@ mod thresholds;
 use crate::sources::report;
 
 /// These modules get time and randomness from their caller, and do no I/O.
-const PURE: &[&str] = &["protocol", "value", "rdb", "keyspace", "command"];
+const PURE: &[&str] = &["resp", "memory_policy", "budget", "value", "rdb", "keyspace", "command"];
 const IMPURE_WORDS: &[&str] = &[
     "Instant::now",
     "SystemTime::now",
@@ -74,7 +74,7 @@ fn file_names_say_what_the_file_does() {
 #[test]
 fn the_fault_generator_writes_every_data_type() {
     let source = include_str!("../../test-support/src/bin/fault-generator/data_types.rs");
-    for name in hypercache::value::view::TYPE_NAMES {
+    for name in hypercache_data::value::view::TYPE_NAMES {
         assert!(source.contains(&format!("{name:?}")), "add a sample with the key {name:?} to data_types.rs");
     }
 }

@@ -6,15 +6,15 @@ use crate::sources::report;
 /// The files that handle JSON which is not a report.
 const OTHER_JSON: &[&str] = &[
     // The OpenAPI document and its schemas.
-    "crates/openapi/",
-    "crates/api/src/openapi.rs",
-    "crates/api/src/stores/settings.rs",
-    "crates/http/src/item.rs",
-    "crates/http/src/parts.rs",
+    "crates/server-http/src/openapi",
+    "crates/admin/src/api/openapi.rs",
+    "crates/admin/src/api/stores/settings.rs",
+    "crates/server-http/src/item.rs",
+    "crates/server-http/src/parts.rs",
     // The reply to any command.
-    "crates/http/src/command.rs",
+    "crates/server-http/src/command.rs",
     // Log lines.
-    "crates/offline/src/repair.rs",
+    "crates/node/src/offline/repair.rs",
     // The replies of a server of any version, which are RESP.
     "crates/cli/src/migrate/",
 ];

@@ -15,7 +15,9 @@ impl Source {
     pub fn module(&self) -> &str {
         let parts: Vec<&str> = self.path.iter().map(|part| part.to_str().unwrap()).collect();
         match parts[..] {
-            ["crates", "data", "src", module, ..] | ["src", module, ..] => module.trim_end_matches(".rs"),
+            ["crates", "base" | "data", "src", module, ..] | ["src", module, ..] => {
+                module.trim_end_matches(".rs")
+            }
             ["crates", "command", "src", "search" | "search.rs", ..] => "search",
             ["crates", name, ..] => name,
             _ => panic!("{} is in no module", self.path.display()),

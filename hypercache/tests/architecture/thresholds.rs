@@ -1,4 +1,4 @@
-//! Only `protocol::memory_policy` defines shares of a memory limit.
+//! Only `base::memory_policy` defines shares of a memory limit.
 
 use crate::sources;
 use crate::sources::report;

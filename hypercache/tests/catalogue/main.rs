@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use hypercache::telemetry::catalogue::CATALOGUE;
-use hypercache::telemetry::definition::Kind;
-use hypercache::telemetry::events;
-use hypercache::telemetry::operation::OPERATIONS;
+use hypercache_telemetry::catalogue::CATALOGUE;
+use hypercache_telemetry::definition::Kind;
+use hypercache_telemetry::events;
+use hypercache_telemetry::operation::OPERATIONS;
 use hypercache_test_support::emitted_telemetry_dir;
 
 /// Entries that the tests do not trigger reliably, by what they need. Those that were not emitted are reported as

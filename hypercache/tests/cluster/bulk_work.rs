@@ -5,7 +5,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use hypercache::persistence::backup::frame::{Decoder, FrameError, KeyBlock, Kind};
+use hypercache_persistence_files::backup::frame::{Decoder, FrameError, KeyBlock, Kind};
 use hypercache_test_support::{
     Cluster, ClusterBuilder, Disk, STABLE_LEADERS, TestNode, text, wait_until, wire,
 };

@@ -45,7 +45,7 @@ fn founders_with_the_same_keys_serve_each_key_once() {
     assert_eq!(expected, same);
     cluster.start_nodes(&[0, 1]);
     cluster.wait_until_healthy();
-    assert_eq!(cluster[0].status()["feature_level"], hypercache::cluster::features::SUPPORTED);
+    assert_eq!(cluster[0].status()["feature_level"], hypercache_cluster::features::SUPPORTED);
     wait_until("the duplicates are dropped", || cluster[0].client().text("DBSIZE") == "6");
     assert_contents(&cluster, &expected);
 }

@@ -1,6 +1,6 @@
 //! Replicas count towards a node's memory in write admission, placement and accounting.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text, wait_for, wait_until};
 
 const LIMIT: u64 = 4 << 20;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, text, wait_for, wait_until, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -1,6 +1,6 @@
 //! Pipelines on an unsharded store: their order, and the round trips that they take.
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, ClusterBuilder, STABLE_LEADERS, TestNode, text, wire};
 
 use crate::replica_reads::roles;

@@ -1,6 +1,6 @@
 //! The clusters of every release in `tests/released` open with all their data.
 
-use hypercache::cluster::features::SUPPORTED;
+use hypercache_cluster::features::SUPPORTED;
 
 use crate::support::released::{assert_data_loads, assert_replies, nodes_of, stored_clusters};
 

@@ -4,7 +4,7 @@ mod port;
 
 use std::collections::BTreeSet;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text, wait_until};
 use rustix::process::Signal;
 

@@ -4,7 +4,7 @@ mod statistics;
 
 use std::collections::BTreeSet;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, Outcome, TestNode, text, wait_for, wait_until};
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! ACL users, passwords and function libraries as cluster state.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, text, wait_for, wait_until};
 
 use crate::support::cluster::users::{

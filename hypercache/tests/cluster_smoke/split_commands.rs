@@ -1,6 +1,6 @@
 //! Commands with options whose keys belong to several nodes.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, STABLE_LEADERS, wait_until};
 
 use crate::support::databases::expect;

@@ -1,6 +1,6 @@
 //! ACL users, passwords and function libraries as cluster state.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{text, wait_for};
 
 use crate::support::cluster::users::{assert_refused, formed, formed_for_crashes, library, load, login};

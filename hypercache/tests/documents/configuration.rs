@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::process::Command;
 
-use hypercache::admin::config::scope;
-use hypercache::admin::config::scope::Target;
+use hypercache_admin::config::scope;
+use hypercache_admin::config::scope::Target;
 
 use crate::repository;
 

@@ -1,6 +1,6 @@
 //! Checks the figures of the sizing page against the memory policy.
 
-use hypercache::memory_policy::Fill;
+use hypercache_base::memory_policy::Fill;
 
 const PAGE: &str = include_str!("../../../docs/sizing.md");
 const MB: u64 = 1 << 20;
@@ -8,8 +8,7 @@ const MB: u64 = 1 << 20;
 /// The sizes in the table row with this label, in bytes.
 fn row(label: &str) -> Vec<u64> {
     let cells = PAGE.lines().find_map(|line| line.strip_prefix(&format!("| {label} |"))).unwrap();
-    let size =
-        |cell: &str| cell.replace([' ', ','], "").parse::<hypercache::config::units::Size>().unwrap().0;
+    let size = |cell: &str| cell.replace([' ', ','], "").parse::<hypercache_config::units::Size>().unwrap().0;
     cells.split_terminator('|').map(size).collect()
 }
 

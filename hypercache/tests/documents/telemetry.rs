@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypercache::telemetry::catalogue::CATALOGUE;
-use hypercache::telemetry::events;
+use hypercache_telemetry::catalogue::CATALOGUE;
+use hypercache_telemetry::events;
 
 use crate::repository;
 

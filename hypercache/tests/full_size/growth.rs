@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     Client, FREE_PORTS, MemoryCgroup, TestNode, program, temp_dir, text, wait_until, wire,
 };

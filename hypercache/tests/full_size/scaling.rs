@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Instant;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, text, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -1,10 +1,10 @@
 //! Generates commands from fuzz input: any command of the table, with arguments that follow its syntax or nearly do.
 
-use hypercache::command::spec::Run;
-use hypercache::command::syntax::{Argument, Kind};
-use hypercache::command::table::table;
-use hypercache::command::{Command, syntax};
-use hypercache::rdb::payload;
+use hypercache_command::spec::Run;
+use hypercache_command::syntax::{Argument, Kind};
+use hypercache_command::table::table;
+use hypercache_command::{Command, syntax};
+use hypercache_data::rdb::payload;
 
 use crate::source::Source;
 

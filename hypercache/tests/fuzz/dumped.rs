@@ -2,11 +2,12 @@
 
 use std::time::Instant;
 
-use hypercache::command::table::table;
-use hypercache::engine::{Call, Executor};
-use hypercache::rdb::payload;
-use hypercache::resp::frame::{Frame, FrameLimits, decode};
-use hypercache::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_command::Call;
+use hypercache_command::table::table;
+use hypercache_command_engine::Executor;
+use hypercache_data::rdb::payload;
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
 
 use crate::engine;
 

@@ -4,16 +4,17 @@ use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use hypercache::client::session::Frontend;
-use hypercache::command::table::table;
-use hypercache::config::{Config, Store};
-use hypercache::engine::client::Client;
-use hypercache::engine::identity::Identity;
-use hypercache::engine::parked::Answer;
-use hypercache::engine::{Call, Executor, Flow, Session};
-use hypercache::node;
-use hypercache::resp::{OwnedArgs, Protocol, ReplyWriter};
-use hypercache::telemetry::{NodeIdentity, Sent, Telemetry};
+use hypercache_command::table::table;
+use hypercache_command::{Call, Flow};
+use hypercache_command_engine::Executor;
+use hypercache_config::{Config, Store};
+use hypercache_node as node;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::identity::Identity;
+use hypercache_session::parked::Answer;
+use hypercache_session::session::Frontend;
+use hypercache_session::{Client, Session};
+use hypercache_telemetry::{NodeIdentity, Sent, Telemetry};
 
 use crate::commands;
 use crate::source::Source;

@@ -1,10 +1,10 @@
 //! Fuzzes the readers of RDB and append-only files.
 
-use hypercache::persistence::redis_files::commands::{Commands, Fault, Step};
-use hypercache::rdb::Format;
-use hypercache::rdb::file::window::Window;
-use hypercache::rdb::file::{Entry, FileReader, FileWriter, Item, WriteError, is_rdb};
-use hypercache::value::limits::Limits;
+use hypercache_data::rdb::Format;
+use hypercache_data::rdb::file::window::Window;
+use hypercache_data::rdb::file::{Entry, FileReader, FileWriter, Item, WriteError, is_rdb};
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence_files::redis_files::commands::{Commands, Fault, Step};
 
 /// The allowed allocation per input byte, which covers decompression and index entries.
 const ALLOCATED_PER_BYTE: u64 = 2000;

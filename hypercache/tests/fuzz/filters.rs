@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hypercache::engine::{Executor, Session};
-use hypercache::resp::{OwnedArgs, Protocol, ReplyWriter};
-use hypercache::value::{bloom, cuckoo};
+use hypercache_command_engine::Executor;
+use hypercache_data::value::{bloom, cuckoo};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::Session;
 
 use crate::engine;
 use crate::source::Source;

@@ -1,7 +1,7 @@
 //! Fuzzes the RESP frame decoder.
 
-use hypercache::resp::Protocol;
-use hypercache::resp::frame::{Frame, FrameLimits, decode, skip};
+use hypercache_resp::Protocol;
+use hypercache_resp::frame::{Frame, FrameLimits, decode, skip};
 
 const LIMITS: FrameLimits = FrameLimits { depth: 8, elements: 500, bulk_bytes: 4096, line_bytes: 256 };
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, header};
-use hypercache::http::routes;
-use hypercache::node;
+use hypercache_admin::api::routes;
+use hypercache_node as node;
 use serde_json::Value;
 use tower::ServiceExt;
 

@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hypercache::config::Compression;
-use hypercache::persistence::block;
-use hypercache::persistence::disk::RealDisk;
-use hypercache::persistence::log::frame::Records;
-use hypercache::persistence::log::read::Reader;
-use hypercache::persistence::log::{frame, segment};
-use hypercache::persistence::record::Requests;
-use hypercache::persistence::snapshot::{Snapshot, parcel};
-use hypercache::value::limits::Limits;
+use hypercache_config::Compression;
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence_files::block;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::log::frame::Records;
+use hypercache_persistence_files::log::read::Reader;
+use hypercache_persistence_files::log::{frame, segment};
+use hypercache_persistence_files::record::Requests;
+use hypercache_persistence_files::snapshot::{Snapshot, parcel};
 
 const COMPRESSIONS: [Compression; 3] = [Compression::None, Compression::Lz4, Compression::Zstd];
 /// The maximum decompressed size of a block.

@@ -26,7 +26,7 @@ use rand::{RngExt, SeedableRng};
 
 /// The server's allocator, which counts allocations per thread.
 #[global_allocator]
-static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
+static ALLOCATOR: hypercache_system::allocator::Jemalloc = hypercache_system::allocator::Jemalloc;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;

@@ -1,11 +1,11 @@
 //! Fuzzes the decoders of node-to-node messages.
 
 use bytes::{Bytes, BytesMut};
-use hypercache::cluster::wire::frame;
-use hypercache::replication::message;
-use hypercache::replication::message::Message;
-use hypercache::resp::OwnedArgs;
-use hypercache::routing::forward::protocol::{ForwardRequest, Outcome};
+use hypercache_cluster::wire::frame;
+use hypercache_cluster_replication::message;
+use hypercache_cluster_replication::message::Message;
+use hypercache_cluster_routing::forward::protocol::{ForwardRequest, Outcome};
+use hypercache_resp::OwnedArgs;
 
 /// The number of decoders. The first input byte selects one.
 pub const KINDS: u8 = 4;

@@ -1,7 +1,7 @@
 //! Fuzzes the reader of `RESTORE` payloads, behind a valid checksum.
 
-use hypercache::rdb::{payload, version};
-use hypercache::value::limits::Limits;
+use hypercache_data::rdb::{payload, version};
+use hypercache_data::value::limits::Limits;
 
 /// The allowed allocation per input byte, which covers decompression and index entries.
 const ALLOCATED_PER_BYTE: u64 = 2000;

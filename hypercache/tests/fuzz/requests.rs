@@ -1,6 +1,6 @@
 //! Fuzzes the request parser.
 
-use hypercache::resp::request::{Limits, Parser};
+use hypercache_resp::request::{Limits, Parser};
 
 use crate::source::Source;
 

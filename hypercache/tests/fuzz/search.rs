@@ -3,10 +3,9 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use hypercache::resp::frame::{FrameLimits, skip};
-use hypercache::resp::{Protocol, ReplyWriter};
-use hypercache::value::{Value, json};
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_data::value::{Value, json};
+use hypercache_resp::frame::{FrameLimits, skip};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_search::{Aggregation, Definition, Index, Request};
 
 const SCHEMA: &str = "i ON JSON SCHEMA $.t AS t TEXT INDEXEMPTY $..u AS u TEXT NOSTEM $.g[*] AS g TAG \

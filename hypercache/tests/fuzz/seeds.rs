@@ -1,27 +1,27 @@
 //! Valid inputs from which the fuzzed inputs are mutated.
 
 use bytes::BytesMut;
-use hypercache::cluster::wire::frame;
-use hypercache::config::Compression;
-use hypercache::keyspace::Keyspace;
-use hypercache::keyspace::entry::NewValue;
-use hypercache::keyspace::key::HashSeed;
-use hypercache::keyspace::setup::Setup;
-use hypercache::persistence::log::frame::push_record;
-use hypercache::persistence::record::ReplayInputs;
-use hypercache::persistence::snapshot::parcel::{CaptureChunk, ShardCapture};
-use hypercache::persistence::{block, record};
-use hypercache::rdb::payload;
-use hypercache::replication::backlog::{Position, Run};
-use hypercache::replication::message;
-use hypercache::replication::message::{
+use hypercache_cluster::wire::frame;
+use hypercache_cluster_replication::backlog::{Position, Run};
+use hypercache_cluster_replication::message;
+use hypercache_cluster_replication::message::{
     CatchUpRequest, Mark, Message, PartitionEntries, ReplicaState, SyncChunk,
 };
-use hypercache::resp::frame::{Frame, FrameLimits, decode};
-use hypercache::resp::{Protocol, ReplyWriter};
-use hypercache::routing::forward::protocol::Outcome;
-use hypercache::store::streams::Partition;
-use hypercache::value::limits::Limits;
+use hypercache_cluster_routing::forward::protocol::Outcome;
+use hypercache_config::Compression;
+use hypercache_data::keyspace::Keyspace;
+use hypercache_data::keyspace::entry::NewValue;
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::keyspace::setup::Setup;
+use hypercache_data::rdb::payload;
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence_files::log::frame::push_record;
+use hypercache_persistence_files::record::ReplayInputs;
+use hypercache_persistence_files::snapshot::parcel::{CaptureChunk, ShardCapture};
+use hypercache_persistence_files::{block, record};
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::{Protocol, ReplyWriter};
+use hypercache_store::streams::Partition;
 
 use crate::{dumped, engine, filters};
 
@@ -85,7 +85,7 @@ fn entries() -> Vec<Vec<u8>> {
 /// Seeds for `nodes::run`.
 pub fn nodes() -> Seeds {
     let (partition, last) = (
-        Partition { group: hypercache::config::PlacementGroup::sharded(2), number: 3 },
+        Partition { group: hypercache_config::PlacementGroup::sharded(2), number: 3 },
         Position { era: 5, index: 9 },
     );
     let run = Run { after: last, era: 5, entries: vec!["one".into(), "".into(), vec![1; 200].into()] };

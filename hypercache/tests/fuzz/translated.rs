@@ -1,10 +1,10 @@
 //! Fuzzes the replay of append-only files with mutated commands of Redis 8.8 and Valkey 9.1.
 
-use hypercache::config::Config;
-use hypercache::import_export::Replayer;
-use hypercache::keyspace::key::HashSeed;
-use hypercache::resp::OwnedArgs;
-use hypercache::store::Registry;
+use hypercache_config::Config;
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_node::offline::import_export::Replayer;
+use hypercache_resp::OwnedArgs;
+use hypercache_store::Registry;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;

@@ -1,6 +1,6 @@
 //! ACL users and their permissions, over real connections.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 
 const NO_KEY: &str = "NOPERM No permissions to access a key";

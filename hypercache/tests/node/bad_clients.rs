@@ -1,8 +1,8 @@
 //! Misbehaving clients affect only their own connections.
 
-use hypercache::command::spec::{Flags, Run};
-use hypercache::command::table::table;
-use hypercache::resp::frame::Frame;
+use hypercache_command::spec::{Flags, Run};
+use hypercache_command::table::table;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 use rustix::process::{Resource, Rlimit};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::thread;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 
 /// Sends a command on a new connection, and waits until the client is blocked.

@@ -3,13 +3,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hypercache::cluster::map::Partition;
-use hypercache::cluster::peers::{Answer, CallError, Request, RespondShared};
-use hypercache::cluster::{ClusterMap, NodeId, Peers, View};
-use hypercache::config::Config;
-use hypercache::node::{Membership, Node, start_telemetry};
-use hypercache::routing::ForwardHandler;
-use hypercache::telemetry::Telemetry;
+use hypercache_cluster::map::Partition;
+use hypercache_cluster::peers::{Answer, CallError, Request, RespondShared};
+use hypercache_cluster::{ClusterMap, NodeId, Peers, View};
+use hypercache_cluster_routing::ForwardHandler;
+use hypercache_config::Config;
+use hypercache_node::{Membership, Node, start_telemetry};
+use hypercache_telemetry::Telemetry;
 use hypercache_test_support::{in_own_process, wait_for};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
@@ -56,11 +56,11 @@ async fn start(id: NodeId, wire: Arc<Wire>, config: Config, telemetry: Telemetry
     let partition = Partition { leader: Some(NodeId(2)), ..Partition::default() };
     view.show(ClusterMap {
         version: 1,
-        placements: [(hypercache::config::PlacementGroup::sharded(1), vec![partition])].into(),
+        placements: [(hypercache_config::PlacementGroup::sharded(1), vec![partition])].into(),
         ..ClusterMap::default()
     });
     let membership = Membership { view, peers: wire, partitions: 1, port: None, cluster: None };
-    Node::start_with(config, None, telemetry, Some(membership), None).await.expect("a node starts")
+    Node::start(config, None, telemetry, Some(membership), None).await.expect("a node starts")
 }
 
 /// Writes a key through node 1's Unix socket, and returns all spans of the trace.

@@ -130,7 +130,7 @@ fn a_command_on_many_fields_of_a_small_hash_equals_one_command_per_field() {
         fields.push(name(start));
         let mut run = |key: &str, fields: &[String]| {
             let line = format!("{} FIELDS {} {}", command.replace('$', key), fields.len(), fields.join(" "));
-            let hypercache::resp::frame::Frame::Array(replies) = client.run(&line) else { panic!("{line}") };
+            let hypercache_resp::frame::Frame::Array(replies) = client.run(&line) else { panic!("{line}") };
             replies
         };
         let singly: Vec<_> = fields.chunks(1).flat_map(|field| run("single", field)).collect();

@@ -19,7 +19,7 @@ fn resp2_resp3_and_inline_commands_work() {
         assert!(hello.contains(field), "{hello}");
     }
     assert_eq!(text(&client.reply()), "(nil)");
-    assert!(matches!(client.reply(), hypercache::resp::frame::Frame::Map(_)));
+    assert!(matches!(client.reply(), hypercache_resp::frame::Frame::Map(_)));
     assert_eq!(client.text("HELLO 4"), "NOPROTO unsupported protocol version");
     assert_eq!(client.text("RESET"), "RESET");
     assert_eq!(client.text("QUIT"), "OK");
@@ -113,7 +113,7 @@ fn big_values_survive_a_round_trip() {
     let mut client: Client = node.client();
     let value: Vec<u8> = (0..64 << 20).map(|n: u32| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
     assert_eq!(text(&client.command(&[&b"SET"[..], b"big", &value])), "OK");
-    let hypercache::resp::frame::Frame::Bulk(back) = client.run("GET big") else { panic!("no bulk string") };
+    let hypercache_resp::frame::Frame::Bulk(back) = client.run("GET big") else { panic!("no bulk string") };
     assert!(back == value, "64 MiB came back changed");
 }
 

@@ -1,6 +1,6 @@
 //! Pub/Sub over real connections.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 
 /// The elements of a message or confirmation.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use hypercache::telemetry::catalogue::CATALOGUE;
+use hypercache_telemetry::catalogue::CATALOGUE;
 use hypercache_test_support::{Cluster, Outcome, TestNode, hypercache, program, temp_dir};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ mod shutdown;
 use std::sync::Arc;
 use std::thread;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 
 use crate::support::scripts::{call, eval};

@@ -1,8 +1,8 @@
 //! The definitions of search indexes on a standalone node: their commands, persistence, flushes and backups.
 
-use hypercache::persistence::Manifest;
-use hypercache::persistence::disk::RealDisk;
-use hypercache::resp::frame::Frame;
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, TestNode, temp_dir, text, wait_until};
 
 use crate::support::databases::expect;

@@ -250,7 +250,7 @@ fn errors_and_administration_are_always_logged() {
 fn every_command_is_measured_under_its_own_name() {
     let node = TestNode::start();
     let mut client = node.client();
-    let all = hypercache::command::table::table().all().iter().skip(1);
+    let all = hypercache_command::table::table().all().iter().skip(1);
     let mut names: Vec<&str> = all.map(|command| command.name.as_str()).collect();
     names.retain(|name| !["SHUTDOWN", "QUIT", "CLIENT|REPLY", "CLIENT|PAUSE", "RESET"].contains(name));
     for &name in &names {

@@ -1,6 +1,6 @@
 //! Transactions over real connections, including concurrent ones.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 
 /// Runs a transaction and returns its replies, or `None` if a watched key aborted it.

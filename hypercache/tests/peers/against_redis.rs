@@ -9,9 +9,9 @@ mod events;
 mod files;
 mod scripts;
 
-use hypercache::command::spec::Group;
-use hypercache::command::table::table;
-use hypercache::resp::frame::Frame;
+use hypercache_command::spec::Group;
+use hypercache_command::table::table;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{REDIS_7, TestNode};
 
 use crate::support::against_redis::{

@@ -1,6 +1,6 @@
 //! The stream features of Redis 8: replies, persistence, replication and blocking.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, REDIS_7, REDIS_8, Redis, TestNode, text, wait_until};
 
 use crate::support::import::run_all;

@@ -12,7 +12,7 @@ mod way_back;
 
 use std::time::Duration;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, wait_until};
 
 use crate::support::import::load::SHORT_TTL_MS;

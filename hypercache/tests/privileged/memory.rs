@@ -6,8 +6,8 @@ mod transfers;
 
 use std::time::Duration;
 
-use hypercache::memory_policy::Fill;
-use hypercache::resp::frame::Frame;
+use hypercache_base::memory_policy::Fill;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, TestNode, text, wait_until, wire};
 
 use crate::support::memory::{IDLE_BYTES, line};

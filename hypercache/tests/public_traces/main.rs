@@ -3,8 +3,8 @@
 
 use std::collections::HashSet;
 
-use hypercache::keyspace::key::HashSeed;
-use hypercache::keyspace::miss_ratio::{Curve, Sampler, Touches};
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::keyspace::miss_ratio::{Curve, Sampler, Touches};
 use traces::Reference;
 
 #[path = "../../crates/data/src/keyspace/miss_ratio/tests/simulation.rs"]

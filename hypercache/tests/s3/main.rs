@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, UNIX_EPOCH};
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     Client, Cluster, ClusterBuilder, Outcome, Port, Process, StopOnDrop, TIMEOUT, TestNode, poll, text,
     wait_for, wait_until,

@@ -1,6 +1,6 @@
 //! What clients can grow without writing data is accounted, stays within the memory limit, and shrinks again.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_until};
 
 use crate::support::client_tables::{TABLES, grow_and_release, measure, with_long_name, words};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use hypercache::command::Command;
-use hypercache::command::spec::{Flags, Run};
-use hypercache::command::table::table;
+use hypercache_command::Command;
+use hypercache_command::spec::{Flags, Run};
+use hypercache_command::table::table;
 use hypercache_test_support::wait_for;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! Connection and buffer limits, and isolation between clients.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{TestNode, text, wire};
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypercache::telemetry::catalogue;
+use hypercache_telemetry::catalogue;
 use hypercache_test_support::{TestNode, wait_for};
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::trace::v1::Span;

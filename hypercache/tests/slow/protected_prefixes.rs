@@ -1,6 +1,6 @@
 //! `no-evict-prefixes`, as clients and operators see it.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     FREE_PORTS, Outcome, TestNode, hypercache, node_command, temp_dir, text, wait_for, wait_until, wire,
 };

@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, temp_dir, text, wait_for, wait_until, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

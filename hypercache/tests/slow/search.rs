@@ -1,6 +1,6 @@
 //! Searches agree with their store. `cluster::search` runs the same checks through other nodes.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -1,6 +1,6 @@
 //! Creating, altering and dropping stores over real connections.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::TestNode;
 
 /// Four clients create and drop stores while others select them and write. Only the expected errors occur, and the

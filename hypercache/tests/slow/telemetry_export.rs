@@ -3,16 +3,16 @@
 use std::collections::HashSet;
 use std::time::{Duration, UNIX_EPOCH};
 
-use hypercache::config::{CommandLog, KeyRedaction, TracingMode};
-use hypercache::telemetry::events::config::ConfigChanged;
-use hypercache::telemetry::events::connection::ConnectionRefused;
-use hypercache::telemetry::events::lifecycle::NodeReady;
-use hypercache::telemetry::events::security::AuthenticationFailed;
-use hypercache::telemetry::{
+use hypercache_config::{CommandLog, KeyRedaction, TracingMode};
+use hypercache_fixtures::certificates;
+use hypercache_telemetry::events::config::ConfigChanged;
+use hypercache_telemetry::events::connection::ConnectionRefused;
+use hypercache_telemetry::events::lifecycle::NodeReady;
+use hypercache_telemetry::events::security::AuthenticationFailed;
+use hypercache_telemetry::{
     CommandError, Event, Fault, HttpOutcome, HttpTarget, Peer, Proto, Reason, Sent, Telemetry,
     TelemetryError, TraceContext, operation,
 };
-use hypercache_fixtures::certificates;
 use hypercache_test_support::{Port, assert_returns, in_own_process, wait_for, wait_until};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
@@ -396,7 +396,7 @@ fn the_full_command_log_writes_or_counts_every_line() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_full_disk_is_counted_reported_on_the_console_and_survived() {
-    let node = Node::start_with(
+    let node = Node::start(
         |dir| {
             std::fs::create_dir_all(dir).unwrap();
             std::os::unix::fs::symlink("/dev/full", dir.join("node.ndjson")).unwrap();

@@ -10,8 +10,8 @@ pub mod streams;
 
 use std::time::Instant;
 
-use hypercache::command::spec::Group;
-use hypercache::resp::frame::Frame;
+use hypercache_command::spec::Group;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, REDIS_8, Redis, RedisKind, TestNode, VALKEY, temp_dir, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -1,6 +1,6 @@
 //! What clients can grow without writing data is accounted, stays within the memory limit, and shrinks again.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TIMEOUT, TestNode, poll, text, wait_until, wire};
 
 use crate::support::reservations::{MB, assert_within_limit, is_oom, limit};

@@ -7,7 +7,7 @@ pub mod lifetime;
 use std::ops::Range;
 use std::path::Path;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     Client, ClusterBuilder, Outcome, TestNode, hypercache, text, wait_until, wire,
 };

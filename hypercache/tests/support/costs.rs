@@ -1,6 +1,6 @@
 //! `PREFIXES`, `CLIENT COSTS` and `DIAGNOSE`. `cluster::views` runs the same checks in a cluster.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for, wait_until, wire};
 use serde_json::{Value, json};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use hypercache::resp::frame::Frame;
-use hypercache::telemetry::catalogue::CATALOGUE;
-use hypercache::telemetry::definition::{Kind, Source};
+use hypercache_resp::frame::Frame;
+use hypercache_telemetry::catalogue::CATALOGUE;
+use hypercache_telemetry::definition::{Kind, Source};
 use hypercache_test_support::{Client, TestNode, text, wire};
 
 /// Metrics with too many label combinations to create in advance. Each has its totals in another metric, only feeds

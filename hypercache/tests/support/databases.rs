@@ -13,7 +13,7 @@ pub fn expect(client: &mut Client, rows: &[(&str, &str)]) {
 /// One field of `STORE INFO`.
 pub fn setting(node: &TestNode, store: &str, name: &str) -> String {
     let mut client = node.client();
-    let hypercache::resp::frame::Frame::Array(fields) = client.run(&format!("STORE INFO {store}")) else {
+    let hypercache_resp::frame::Frame::Array(fields) = client.run(&format!("STORE INFO {store}")) else {
         panic!("there is no store {store}");
     };
     fields.chunks(2).find(|pair| text(&pair[0]) == name).map(|pair| text(&pair[1])).unwrap()

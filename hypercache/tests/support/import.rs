@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Outcome, TestNode, hypercache, temp_dir, wire};
 use tempfile::TempDir;
 

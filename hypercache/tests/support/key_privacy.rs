@@ -1,9 +1,9 @@
 //! No command or route shows a restricted user the names of other keys, unless Redis does.
 
-use hypercache::command::Command;
-use hypercache::command::spec::Flags;
-use hypercache::command::table::table;
-use hypercache::resp::OwnedArgs;
+use hypercache_command::Command;
+use hypercache_command::spec::Flags;
+use hypercache_command::table::table;
+use hypercache_resp::OwnedArgs;
 use hypercache_test_support::{Cluster, ClusterBuilder, TestNode, text, wait_until, wire};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};

@@ -1,8 +1,8 @@
 //! A request that would exceed `node.memory_limit` is refused, changes nothing, and never takes the process past the
 //! limit.
 
-use hypercache::rdb::payload;
-use hypercache::resp::frame::Frame;
+use hypercache_data::rdb::payload;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text};
 
 pub const MB: usize = 1 << 20;

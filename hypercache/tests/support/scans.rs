@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text};
 
 pub const COMMANDS: [&str; 4] = ["SCAN", "HSCAN hash", "SSCAN set", "ZSCAN zset"];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -1,6 +1,6 @@
 //! `FT.AGGREGATE`, its cursors, `GEO` fields and the counts of `FT.INFO`, on a node and in clusters.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::Client;
 
 use crate::support::search::{CREATE, fill, info};

@@ -1,6 +1,6 @@
 //! The definitions of search indexes on a standalone node: their commands, persistence, flushes and backups.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wire};
 
 pub const EXISTS: &str = "Index already exists";

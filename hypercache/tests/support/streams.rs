@@ -2,7 +2,7 @@
 
 pub mod load;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, text};
 
 pub const SMALL_BLOCKS: &str = "CONFIG SET stream-node-max-entries 4";

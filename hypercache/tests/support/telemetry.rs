@@ -9,10 +9,10 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use hypercache::config;
-use hypercache::config::Config;
-use hypercache::telemetry::events::lifecycle::NodeReady;
-use hypercache::telemetry::{
+use hypercache_config as config;
+use hypercache_config::Config;
+use hypercache_telemetry::events::lifecycle::NodeReady;
+use hypercache_telemetry::{
     CommandRecord, Event, Keep, NodeIdentity, Peer, Proto, ShownKey, Telemetry, TelemetryGuard,
 };
 use hypercache_test_support::{tool, wait_for};

@@ -1,6 +1,6 @@
 //! The `TEXT` option, and the subcommands that print the same lines.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{TestNode, text, wait_until};
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Client-side caching over real connections.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text};
 
 /// Flattens a message into space-separated text.

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use hypercache::config::CommandLog;
-use hypercache::telemetry::{CommandSample, Fault, catalogue, operation};
+use hypercache_config::CommandLog;
+use hypercache_telemetry::{CommandSample, Fault, catalogue, operation};
 
 use crate::support::telemetry::{Node, value_of};
 

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use hypercache::resp::frame::Frame;
 use hypercache_fixtures::certificates::{Authority, Files};
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{TestNode, program, text, tool, wait_for, wait_until};
 use rustix::process::Signal;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text, wait_for, wait_until};
 
 const CREATE_STORE: &str = "STORE CREATE accounts SHARDED NO REPLICAS 3";

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypercache::cluster::features;
+use hypercache_cluster::features;
 use hypercache_test_support::{Cluster, TestNode, program, text};
 use serde_json::Value;
 

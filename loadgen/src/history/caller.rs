@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 
 use crate::client::RespConnection;
 use crate::history::operation::Outcome;

@@ -2,7 +2,7 @@
 //!
 //! The operations of a pipeline overlap in time, so linearizability alone would allow any order.
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::history::caller::Caller;
 use crate::history::operation::{Operation, Outcome};

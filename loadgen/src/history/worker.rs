@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hypercache_protocol::named_enum;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_base::named_enum;
+use hypercache_resp::frame::Frame;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use tokio::sync::watch;

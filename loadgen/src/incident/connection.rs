@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use hypercache_protocol::epoch::since_epoch;
-use hypercache_protocol::resp::frame::Kind;
+use hypercache_base::epoch::since_epoch;
+use hypercache_resp::frame::Kind;
 use rand::RngExt;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 

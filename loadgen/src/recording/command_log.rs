@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use serde::Deserialize;
 
 use super::{Line, Recorded};

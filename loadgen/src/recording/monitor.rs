@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_protocol::quoting;
+use hypercache_base::quoting;
 
 use super::{Line, Recorded};
 

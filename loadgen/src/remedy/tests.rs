@@ -1,7 +1,7 @@
 //! The operator against a mock server.
 
-use hypercache_protocol::resp::Protocol;
-use hypercache_protocol::resp::frame::{FrameLimits, decode};
+use hypercache_resp::Protocol;
+use hypercache_resp::frame::{FrameLimits, decode};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -9,9 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hypercache_protocol::resp::Protocol;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
-use hypercache_protocol::slot::slot_of;
+use hypercache_resp::Protocol;
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::slot::slot_of;
 use parking_lot::Mutex;
 
 /// The faults to inject. Each number is the count of data commands after which the fault occurs.

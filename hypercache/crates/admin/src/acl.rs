@@ -5,16 +5,16 @@ pub mod revocation;
 
 use std::sync::Arc;
 
-use hypercache_client::{Client, Session};
 use hypercache_command::args::integer;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Run, Secrets, Spec, Tip};
 use hypercache_command::{Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::account::RuleError;
 use hypercache_security::acl::selector::has_blanks;
 use hypercache_security::acl::{Denial, Scope, access, categories, file};
 use hypercache_security::authenticator::DEFAULT_USER;
+use hypercache_session::{Client, Session};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::{UserChanged, UserDeleted, UsersFileFailed, UsersLoaded};
 

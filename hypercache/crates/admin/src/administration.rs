@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use hypercache_client::Session;
 use hypercache_cluster::Cluster;
 use hypercache_command::context::Locks;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
-use hypercache_dispatch::{Admin, Dispatch, Services};
-use hypercache_engine::Engine;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_command_dispatch::{Admin, Dispatch, Services};
+use hypercache_command_engine::Engine;
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
 
-use crate::databases::creation::{self, Creations};
+use crate::databases::creation;
+use crate::databases::creation::Creations;
 use crate::shared_state::Editor;
 use crate::{NodeState, Outcome, handler, indexes, role, shared_state, source_sentinel, wrapped};
 

@@ -5,13 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::hold::Hold;
-use hypercache_client::parked::{Answer, Parked, Waiting};
-use hypercache_client::pending_commit::PendingCommit;
-use hypercache_client::{Session, Slot};
 use hypercache_command::context::wait::Unserved;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::hold::Hold;
+use hypercache_session::parked::{Answer, Parked, Waiting};
+use hypercache_session::pending_commit::PendingCommit;
+use hypercache_session::{Session, Slot};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 

@@ -1,13 +1,13 @@
 //! `BULK`: background jobs that delete keys or set their TTL by pattern.
 
-use hypercache_bulk::status::Lookup;
-use hypercache_bulk::{Job, Request, status};
 use hypercache_cluster::survey::{Missing, write_missing};
 use hypercache_command::Flow;
 use hypercache_command::error::LOADING;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
+use crate::bulk_jobs::status::Lookup;
+use crate::bulk_jobs::{Job, Request, status};
 use crate::{Context, Handler, Outcome, survey};
 
 /// Without `WRITE`, so that `+@write` does not grant the commands.

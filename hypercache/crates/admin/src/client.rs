@@ -6,19 +6,18 @@ mod info;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_client::failures::{Class, Occurrence};
-use hypercache_client::pause::Held;
-use hypercache_client::{Client, CloseReason, Session};
 use hypercache_command::spec::{Flags, Group, NodeCommand, SessionCommand, Spec, Tip};
 use hypercache_command::{Flow, ReplyError, error};
+use hypercache_command_dispatch::client as own;
+use hypercache_command_dispatch::client::tracking;
 use hypercache_data::value::number::decimal;
-use hypercache_dispatch::client as own;
-use hypercache_dispatch::client::tracking;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_diagnosis_workload::failures::{Class, Occurrence};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
+use hypercache_session::pause::Held;
+use hypercache_session::{Client, CloseReason, Session};
 pub use info::line;
 
-use crate::background::ParkedReply;
-use crate::background::require_wait;
+use crate::background::{ParkedReply, require_wait};
 use crate::client::filter::{Action, Filter};
 use crate::handler::{admin, ok};
 use crate::{Context, Handler, Outcome, diagnosis, source_sentinel};

@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_backup as backup;
-use hypercache_client::Session;
 use hypercache_cluster::map::{Member, MemberStatus, Partition};
 use hypercache_cluster::{ClusterMap, NodeId};
+use hypercache_cluster_routing::Router;
+use hypercache_cluster_routing::forward::outbox::FAILOVER_WAIT;
 use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, Tip};
 use hypercache_command::{Flow, ReplyError};
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::keyspace::slot::{SLOTS, slot_of};
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_routing::Router;
-use hypercache_routing::forward::outbox::FAILOVER_WAIT;
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::Session;
 
 use crate::handler::ok;
 use crate::{Context, Handler, NodeState, Outcome, background};

@@ -10,9 +10,9 @@ use std::sync::{LazyLock, OnceLock};
 use hypercache_command::spec::{Flags, Keys, Run, Secrets, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, Names, ReplyError, error};
+use hypercache_command_dispatch::modules;
 use hypercache_data::value::glob;
-use hypercache_dispatch::modules;
-use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Cursor, Protocol, ReplyWriter};
 use hypercache_security::acl::categories::CATEGORIES;
 
 use crate::{Context, Handler, Outcome};

@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
-use hypercache_client::profiler::Profiler;
-use hypercache_client::profiler::command_log::{LogEntry, LogKind};
 use hypercache_cluster::survey::{Missing, Query, Survey};
 use hypercache_command::ReplyError;
 use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, Group, Spec, Tip};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_command_engine::profiler::Profiler;
+use hypercache_command_engine::profiler::command_log::{LogEntry, LogKind};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 

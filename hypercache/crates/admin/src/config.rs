@@ -24,8 +24,8 @@ use hypercache_command::spec::{Flags, Group, Positions, Secrets, Spec, StoreAcce
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED, Unsupported};
 use hypercache_data::value::glob;
-use hypercache_parity::{RESTART_PREFIX, UNSAVED_USERS, configured_parameters};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_redis_link::parity::{RESTART_PREFIX, UNSAVED_USERS, configured_parameters};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::authenticator::{DEFAULT_USER, password_rule};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::{ConfigChangeRefused, ConfigChanged};

@@ -5,12 +5,12 @@ pub mod creation;
 
 use std::sync::Arc;
 
-use hypercache_client::{CloseReason, Session};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::{Call, Flow, ReplyError};
-use hypercache_dispatch::read_only;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_command_dispatch::read_only;
+use hypercache_resp::ReplyWriter;
+use hypercache_session::{CloseReason, Session};
 use hypercache_store::Selected;
 
 use crate::administration::Administration;

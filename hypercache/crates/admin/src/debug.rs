@@ -7,7 +7,7 @@ use hypercache_command::families::debug;
 use hypercache_command::families::debug::FLAGS;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_command::{Flow, ReplyError, error};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::lifecycle::DebugLogged;
 
@@ -199,7 +199,7 @@ fn protocol(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 #[cfg(test)]
 mod tests {
     use hypercache_config::DebugCommand;
-    use hypercache_protocol::resp::Protocol;
+    use hypercache_resp::Protocol;
 
     use crate::fixture::Fixture;
 

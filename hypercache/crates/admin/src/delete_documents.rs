@@ -1,10 +1,10 @@
 //! Deletes the documents of a search index, for `FT.DROPINDEX .. DD`. It runs as a bulk job.
 
-use hypercache_bulk::{Documents, Request, Task};
 use hypercache_command::ReplyError;
 use hypercache_search::Definition;
 
 use crate::Context;
+use crate::bulk_jobs::{Documents, Request, Task};
 
 /// Returns the job, which the caller runs with `Task::run_to_end` on a thread that may block.
 ///

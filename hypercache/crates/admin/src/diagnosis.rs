@@ -6,11 +6,11 @@ use hypercache_command::spec::{Flags, Group, Spec, StoreAccess, store_options};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_diagnosis::recording::timeline;
 use hypercache_diagnosis::{Report, clients, comparison, findings, missing_nodes, prefixes, queues};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_report_text::coverage::MissingNode;
-use hypercache_report_text::findings::Diagnosis;
-use hypercache_report_text::queues::Queues;
-use hypercache_report_text::resp::{Fields, Spelling};
+use hypercache_diagnosis_reports::coverage::MissingNode;
+use hypercache_diagnosis_reports::findings::Diagnosis;
+use hypercache_diagnosis_reports::queues::Queues;
+use hypercache_diagnosis_reports::resp::{Fields, Spelling};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::clock::unix_millis;
 use serde::Serialize;
 

@@ -6,36 +6,36 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_bulk::BulkJobs;
-use hypercache_client::io_threads::IoThreads;
-use hypercache_client::pause::Pause;
-use hypercache_client::profiler::Profiler;
-use hypercache_client::pubsub::{Broker, Notifier};
-use hypercache_client::session::Frontend;
-use hypercache_client::settings::Settings;
-use hypercache_client::{Client, Clients, Registration, Session};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Flow, Names};
+use hypercache_command_dispatch::{Dispatch, SentinelPort};
+use hypercache_command_engine::observed::Observed;
+use hypercache_command_engine::profiler::Profiler;
+use hypercache_command_engine::version::VERSION;
+use hypercache_command_engine::{Disposal, Executor};
+use hypercache_command_script::Scripting;
 use hypercache_config as config;
 use hypercache_config::{Config, RedisVersion};
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_diagnosis::Diagnoser;
 use hypercache_diagnosis::accounting::Accounting;
-use hypercache_dispatch::{Dispatch, SentinelPort};
-use hypercache_durability::Durability;
-use hypercache_engine::observed::Observed;
-use hypercache_engine::version::VERSION;
-use hypercache_engine::{Disposal, Executor};
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
-use hypercache_redis_replication as redis_replication;
-use hypercache_redis_replication::RedisReplication;
-use hypercache_script::Scripting;
+use hypercache_persistence::durability::Durability;
+use hypercache_redis_link as redis_replication;
+use hypercache_redis_link::RedisReplication;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_security::{Authenticator, Guarded};
+use hypercache_session::io_threads::IoThreads;
+use hypercache_session::pause::Pause;
+use hypercache_session::pubsub::{Broker, Notifier};
+use hypercache_session::session::Frontend;
+use hypercache_session::settings::Settings;
+use hypercache_session::{Client, Clients, Registration, Session};
 use hypercache_store::Registry;
 use hypercache_telemetry::{NodeIdentity, Sent, Telemetry, TelemetryGuard};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use crate::bulk_jobs::BulkJobs;
 use crate::config::IgnoredValues;
 use crate::config::shared::SharedSettings;
 use crate::{NodeState, Statistics};
@@ -82,11 +82,11 @@ fn replication_dependencies(
 
 /// The fixture cannot run local clients, so its jobs fail.
 pub fn bulk_jobs(registry: &Arc<Registry>, telemetry: &Telemetry) -> Arc<BulkJobs> {
-    BulkJobs::new(hypercache_bulk::Dependencies {
+    BulkJobs::new(crate::bulk_jobs::Dependencies {
         name: "node-1".to_owned(),
         registry: Arc::clone(registry),
         clients: Arc::default(),
-        local: Arc::new(hypercache_routing::local::LocalClients::new(&Arc::default(), telemetry)),
+        local: Arc::new(hypercache_cluster_routing::local::LocalClients::new(&Arc::default(), telemetry)),
         authenticator: Arc::default(),
         pause: Arc::default(),
         durability: Arc::default(),

@@ -5,11 +5,11 @@
 
 use std::any::Any;
 
-use hypercache_client::Session;
 use hypercache_command::spec::{AdminHandler, ErasedHandler, Flags, Spec};
 use hypercache_command::{Call, ReplyError};
-pub use hypercache_dispatch::{Outcome, ok};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+pub use hypercache_command_dispatch::{Outcome, ok};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::Session;
 
 use crate::shared_state::Editor;
 use crate::{NodeState, help, shared_state};
@@ -104,7 +104,7 @@ mod tests {
         for command in table().all() {
             let is_admin = matches!(command.spec.run, Run::Session(_) | Run::Node(_));
             let has_handler = Handler::of(command.spec).is_some()
-                || hypercache_dispatch::Handler::of(command.spec).is_some();
+                || hypercache_command_dispatch::Handler::of(command.spec).is_some();
             assert_eq!(has_handler, is_admin, "{}", command.name);
         }
     }

@@ -2,7 +2,7 @@
 
 use hypercache_command::table::table;
 use hypercache_command::{Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::{Context, Outcome};
 

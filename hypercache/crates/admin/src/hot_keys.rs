@@ -4,12 +4,12 @@ pub mod tracking;
 
 use std::time::Duration;
 
-use hypercache_client::profiler::hot_keys::{Counted, TrackingOptions};
 use hypercache_cluster::survey::{Missing, Survey, write_missing};
 use hypercache_command::families::top_keys;
 use hypercache_command::spec::{Group, Spec, Tip};
 use hypercache_command::{ReplyError, error};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_command_engine::profiler::hot_keys::{Counted, TrackingOptions};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::handler::admin_after_load;
 use crate::hot_keys::tracking::{Control, Read, Results};
@@ -220,7 +220,7 @@ fn write_list(list: &[Counted], reply: &mut ReplyWriter) {
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::Protocol;
+    use hypercache_resp::Protocol;
 
     use crate::fixture::Fixture;
 

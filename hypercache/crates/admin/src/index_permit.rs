@@ -3,10 +3,10 @@
 //! An index can be dropped and created again with other prefixes at any time. An ID is never used again, so if a name has
 //! the same ID before and after a command, the command has used the definition that was checked.
 
-use hypercache_client::Session;
 use hypercache_command::families::search::{index_name, no_such_index};
 use hypercache_command::{Call, ReplyError, error};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
+use hypercache_session::Session;
 use hypercache_store::Store;
 
 use crate::NodeState;

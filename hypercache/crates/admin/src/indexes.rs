@@ -4,15 +4,15 @@
 mod definitions;
 pub mod flush;
 
-use hypercache_bulk::Task;
 use hypercache_command::families::search::no_such_index;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Spec, StoreAccess};
 use hypercache_command::{Flow, ReplyError};
 use hypercache_config::index::{Rejected, is_too_large};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_search::Definition;
 use hypercache_store::indexes::StoredIndex;
 
+use crate::bulk_jobs::Task;
 use crate::indexes::definitions::Definitions;
 use crate::shared_state::Editor;
 use crate::{Context, Handler, Outcome, background, delete_documents};

@@ -14,14 +14,13 @@ use std::fmt::Write;
 use std::time::Instant;
 
 pub use census::CensusResponder;
-use hypercache_client::Session;
 use hypercache_command::Flow;
 use hypercache_command::spec::{Flags, Spec, Tip};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::Session;
 pub use measurements::{Memory, client_bytes};
 
-use crate::background::ParkedReply;
-use crate::background::can_wait;
+use crate::background::{ParkedReply, can_wait};
 use crate::info::census::Census;
 use crate::info::keyspace::{Count, WriteStore};
 use crate::statistics::Counts;

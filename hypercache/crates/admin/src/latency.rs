@@ -5,11 +5,11 @@ mod sparkline;
 
 use std::time::SystemTime;
 
+use hypercache_base::epoch::since_epoch;
 use hypercache_command::spec::{Flags, Group, Spec, Tip};
 use hypercache_command::table::table;
 use hypercache_command::{Command, Flow, ReplyError};
-use hypercache_protocol::epoch::since_epoch;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_telemetry::buckets::LATENCY_NS;
 use hypercache_telemetry::meters::LatencyTotals;
 

@@ -1,13 +1,15 @@
-//! Admin commands: the commands that work on the node instead of on data or on a connection.
+//! What operators call: the commands about the node, the HTTP routes with the console (`api`), and `bulk_jobs`.
 //!
-//! Each file declares its table entries next to their handlers, so a new command changes one file. A new file is also
-//! listed in `COMMANDS`. `handler` defines the handler signature and the entry constructors, and `state` defines
-//! what handlers can reach.
+//! Each file of commands declares its table entries next to their handlers, so a new command changes one file. A new file
+//! is also listed in `COMMANDS`. `handler` defines the handler signature and the entry constructors, and `state`
+//! defines what handlers can reach.
 
 pub mod acl;
 mod administration;
+pub mod api;
 mod background;
 pub mod bulk;
+pub mod bulk_jobs;
 pub mod certificates;
 pub mod client;
 pub mod cluster;
@@ -55,7 +57,7 @@ mod top_keys;
 mod wrapped;
 
 pub use handler::{Context, Handler, Outcome};
-use hypercache_dispatch::{connection, pubsub, transaction};
+use hypercache_command_dispatch::{connection, pubsub, transaction};
 pub use state::NodeState;
 pub use statistics::Statistics;
 

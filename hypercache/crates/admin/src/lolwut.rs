@@ -4,8 +4,8 @@ use std::f64::consts::TAU;
 
 use hypercache_command::Flow;
 use hypercache_command::spec::{Flags, Spec};
-use hypercache_engine::version::VERSION;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_command_engine::version::VERSION;
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::{Context, Handler, Outcome};
 
@@ -65,7 +65,7 @@ const DOTS: [[u8; 2]; 4] = [[0x01, 0x08], [0x02, 0x10], [0x04, 0x20], [0x40, 0x8
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::Protocol;
+    use hypercache_resp::Protocol;
 
     use super::*;
     use crate::fixture::Fixture;

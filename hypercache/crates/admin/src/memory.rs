@@ -6,7 +6,7 @@ use hypercache_command::families::memory_usage;
 use hypercache_command::spec::{Flags, Group, Spec, Tip};
 use hypercache_command::{Flow, ReplyError};
 use hypercache_diagnosis::accounting::Area;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::compression::Stats;
 use hypercache_store::pressure::Level;
 use hypercache_system::allocator;

@@ -7,16 +7,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hypercache_cluster_routing::local::{Failure, LocalClient};
 use hypercache_command::args::integer;
 use hypercache_command::spec::{Access, Flags, Group, Keys, Route, Secrets, Spec, Tip};
 use hypercache_command::{ReplyError, error};
 use hypercache_config::ServerAddress;
 use hypercache_data::rdb::{Format, payload};
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_redis_replication::resp_client::{Connection, Server};
-use hypercache_routing::local::{Failure, LocalClient};
+use hypercache_redis_link::resp_client::{Connection, Server};
+use hypercache_resp::frame::Frame;
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::{Context, Handler, Outcome, background};
 

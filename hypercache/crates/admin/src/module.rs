@@ -3,8 +3,8 @@
 
 use hypercache_command::spec::{Flags, Group, Secrets, Spec, StoreAccess, Tip};
 use hypercache_command::{Flow, ReplyError};
-use hypercache_dispatch::modules::{BUILT_IN, write_list};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_command_dispatch::modules::{BUILT_IN, write_list};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::handler::admin_after_load;
 use crate::{Context, Handler, Outcome};

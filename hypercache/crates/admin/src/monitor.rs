@@ -1,9 +1,9 @@
 //! `MONITOR`.
 
-use hypercache_client::monitors::Monitoring;
 use hypercache_command::Flow;
 use hypercache_command::spec::{Flags, Group, SessionCommand, Spec};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::monitors::Monitoring;
 
 use crate::{Context, Handler, Outcome};
 

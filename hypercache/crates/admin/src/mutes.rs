@@ -5,7 +5,7 @@ use std::time::Duration;
 use hypercache_command::{Outcome, ReplyError};
 use hypercache_config::units::HumanDuration;
 use hypercache_diagnosis::mutes::{Edit, MuteError, RESTRICTED};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::NodeState;
 use crate::shared_state::Editor;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use hypercache_command::spec::{Flags, Spec, Tip};
 use hypercache_command::{Flow, ReplyError, error};
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_recovery::{Reason, Storage};
+use hypercache_persistence::{Reason, Storage};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::handler::{admin_after_load, ok};
 use crate::{Context, Handler, NodeState, Outcome, background};
@@ -143,8 +143,8 @@ fn is_background_save(args: Args<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use hypercache_client::parked::Answer;
     use hypercache_config::PersistenceMode;
+    use hypercache_session::parked::Answer;
 
     use super::*;
     use crate::fixture::Fixture;

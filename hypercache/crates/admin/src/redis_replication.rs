@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use hypercache_client::session::ReplyMode;
 use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, NodeCommand, Spec};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config::ServerAddress;
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_redis_replication::primary::{Options, Registration, Request};
+use hypercache_redis_link::primary::{Options, Registration, Request};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::session::ReplyMode;
 use hypercache_store::feed::Position;
 
 use crate::handler::{admin, admin_after_load, ok};

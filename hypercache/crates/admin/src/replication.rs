@@ -4,20 +4,19 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::parked::{Parked, Waiting};
-use hypercache_client::{Session, Slot};
+use hypercache_cluster_routing::replica_fsyncs::ReplicaFsyncs;
 use hypercache_command::context::wait::{Unserved, milliseconds};
 use hypercache_command::spec::{Flags, Group, Merge, NodeCommand, Route, Spec, Tip};
 use hypercache_command::{Call, Flow, ReplyError, error};
 use hypercache_config::PlacementGroup;
-use hypercache_persistence::Log;
-use hypercache_persistence::log::{LogFailure, Sequence};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_routing::replica_fsyncs::ReplicaFsyncs;
+use hypercache_persistence_files::Log;
+use hypercache_persistence_files::log::{LogFailure, Sequence};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
+use hypercache_session::parked::{Parked, Waiting};
+use hypercache_session::{Session, Slot};
 use hypercache_store::Store;
 
-use crate::background::ParkedReply;
-use crate::background::can_wait;
+use crate::background::{ParkedReply, can_wait};
 use crate::handler::admin_after_load;
 use crate::{Context, Handler, Outcome};
 
@@ -266,12 +265,12 @@ fn read_failover(args: Args<'_>) -> Result<(), ReplyError> {
 mod tests {
     use std::sync::Arc;
 
-    use hypercache_client::parked::Answer;
     use hypercache_command::Flow;
     use hypercache_config::{Compression, Fsync, PersistenceMode};
-    use hypercache_persistence::Log;
-    use hypercache_persistence::disk::RealDisk;
-    use hypercache_persistence::log::{AppendOptions, LogOptions};
+    use hypercache_persistence_files::Log;
+    use hypercache_persistence_files::disk::RealDisk;
+    use hypercache_persistence_files::log::{AppendOptions, LogOptions};
+    use hypercache_session::parked::Answer;
 
     use crate::fixture::Fixture;
 

@@ -5,10 +5,10 @@ mod reported;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_client::Session;
 use hypercache_cluster::map::{Endpoint, Partition};
-use hypercache_protocol::resp::ReplyWriter;
-use hypercache_redis_replication::follower::{Phase, Report};
+use hypercache_redis_link::follower::{Phase, Report};
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
 
 use crate::NodeState;
 

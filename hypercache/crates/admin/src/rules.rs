@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use hypercache_client::rules::{Action, Conditions, Rule};
 use hypercache_cluster::survey::Scope;
 use hypercache_command::ReplyError;
 use hypercache_command::args::float;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_report_text::client_rules::Rules;
+use hypercache_diagnosis_reports::client_rules::Rules;
+use hypercache_resp::{Args, Cursor, ReplyWriter};
+use hypercache_session::rules::{Action, Conditions, Rule};
 use hypercache_store::clock::unix_millis;
 
 use crate::shared_state::Editor;

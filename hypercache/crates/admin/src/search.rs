@@ -4,11 +4,11 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
-use hypercache_client::Session;
 use hypercache_command::context::Locks;
 use hypercache_command::families::search::error_of;
 use hypercache_command::search::Query;
 use hypercache_command::{Call, Execution, ReplyError, error};
+use hypercache_session::Session;
 use tokio::runtime::Runtime;
 
 use crate::index_permit::Permit;

@@ -8,12 +8,12 @@ pub mod topology;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::hold::Hold;
 use hypercache_cluster::View;
+use hypercache_cluster_routing::forward::outbox::FAILOVER_WAIT;
 use hypercache_command::spec::{Flags, Group, Secrets, Spec};
 use hypercache_command::{Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_routing::forward::outbox::FAILOVER_WAIT;
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::hold::Hold;
 
 use crate::sentinel::topology::{Master, Topology};
 use crate::{Context, Handler, Outcome, cluster};

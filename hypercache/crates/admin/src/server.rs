@@ -2,8 +2,8 @@
 
 use hypercache_command::spec::{Flags, Spec, Tip};
 use hypercache_command::{Flow, ReplyError, error};
-use hypercache_durability::ShutdownSnapshots;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_persistence::durability::ShutdownSnapshots;
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::clock::unix_time;
 
 use crate::{Context, Handler, Outcome, role, sentinel};

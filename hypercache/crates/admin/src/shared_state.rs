@@ -9,7 +9,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::Session;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Refused;
 use hypercache_cluster::metadata::shared::{Edit, Kind, Table};
@@ -17,10 +16,11 @@ use hypercache_cluster::raft::ProposeError;
 use hypercache_command::error::LOADING;
 use hypercache_command::spec::{Run, ScriptCommand};
 use hypercache_command::{Call, Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_script::{Preview, Sources};
+use hypercache_command_script::{Preview, Sources};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_security::catch_up::Progress;
+use hypercache_session::Session;
 use tokio::sync::watch;
 
 use crate::handler::ClusterEdit;

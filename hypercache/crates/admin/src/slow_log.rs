@@ -1,9 +1,9 @@
 //! `SLOWLOG`: Redis's name for the command log of slow commands.
 
-use hypercache_client::profiler::command_log::LogKind;
 use hypercache_command::ReplyError;
 use hypercache_command::spec::{Flags, Group, Spec, Tip};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_command_engine::profiler::command_log::LogKind;
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::command_log::{Action, count, run};
 use crate::{Context, Handler, Outcome, survey};

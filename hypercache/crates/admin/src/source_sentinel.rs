@@ -5,11 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_client::session::sentinel::{Expectation, SentinelState};
-use hypercache_client::{CloseReason, Session};
 use hypercache_command::ReplyError;
 use hypercache_config::ServerAddress;
-use hypercache_redis_replication::follower::{Order, Phase, Report, Status};
+use hypercache_redis_link::follower::{Order, Phase, Report, Status};
+use hypercache_session::session::sentinel::{Expectation, SentinelState};
+use hypercache_session::{CloseReason, Session};
 
 use crate::{Context, NodeState};
 

@@ -15,8 +15,8 @@ use hypercache_config::{NO_EVICT_PREFIXES_KEY, StoreChange, VALUE_COMPRESSION_KE
 use hypercache_data::value::number;
 use hypercache_diagnosis::Viewer;
 use hypercache_diagnosis::compression::Figures;
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_report_text::resp::{Fields, Spelling};
+use hypercache_diagnosis_reports::resp::{Fields, Spelling};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::Store;
 use hypercache_store::lifecycle::{Altered, Refusal};
 use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};

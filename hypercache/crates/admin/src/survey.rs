@@ -8,7 +8,7 @@ use hypercache_cluster::survey::{Missing, Query, Scope, Survey, describe};
 use hypercache_command::error::Cause;
 use hypercache_command::families::top_keys::NO_NODE_FILTER;
 use hypercache_command::{Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use tokio::runtime::Handle;
 
 use crate::background::{ParkedReply, can_park, require_wait};

@@ -1,14 +1,14 @@
 //! `HOTKEYS TOP` in a cluster, or for a restricted user. Its table entry is a data command, because in a transaction
 //! it must use the locks of `EXEC`.
 
-use hypercache_client::Session;
 use hypercache_cluster::survey::Survey;
 use hypercache_command as command;
 use hypercache_command::context::Locks;
 use hypercache_command::families::top_keys::{NO_NODE_FILTER, TopKeys};
 use hypercache_command::{Call, Execution, ReplyError, error};
 use hypercache_diagnosis::top_keys;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
 
 use crate::background::can_wait;
 use crate::{Context, NodeState, survey};

@@ -1,11 +1,11 @@
 //! Runs the data commands that need more than their handler gets: the user's permissions, another thread or other nodes.
 
-use hypercache_client::Session;
 use hypercache_command::context::Locks;
 use hypercache_command::spec::Group;
 use hypercache_command::{Call, Execution, ReplyError, error};
-use hypercache_engine::{Engine, Executor};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_command_engine::{Engine, Executor};
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
 
 use crate::background::can_wait;
 use crate::index_permit::Permit;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use hypercache_cluster::survey::Query as _;
 use hypercache_cluster::{Cluster, survey};
-use hypercache_engine::version::VERSION;
-use hypercache_persistence::backup::catalog::Functions;
-use hypercache_persistence::backup::inventory::Capacity;
-use hypercache_persistence::backup::{Catalog, StoreInfo};
+use hypercache_command_engine::version::VERSION;
+use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::inventory::Capacity;
+use hypercache_persistence_files::backup::{Catalog, StoreInfo};
 use hypercache_store::Registry;
 use hypercache_store::clock::unix_millis;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_client::pending_commit::PendingCommit;
 use hypercache_command::context::{Locks, Place, Places};
 use hypercache_data::keyspace::capture::DAMAGED;
-use hypercache_persistence::backup::frame::{Encoder, KeyBlock, Kind};
-use hypercache_persistence::snapshot::parcel::{CaptureChunk, ShardCapture};
+use hypercache_persistence_files::backup::frame::{Encoder, KeyBlock, Kind};
+use hypercache_persistence_files::snapshot::parcel::{CaptureChunk, ShardCapture};
+use hypercache_session::pending_commit::PendingCommit;
 use hypercache_store::captures::{Claim, Scope, Work};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::pressure::Level;

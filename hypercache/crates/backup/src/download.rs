@@ -6,10 +6,10 @@ use std::io::Read;
 
 use hypercache_cluster::map::PartitionId;
 use hypercache_config::PlacementGroup;
-use hypercache_persistence::backup::catalog::{NodeMemory, StoreMemory};
-use hypercache_persistence::backup::frame::{Decoder, Frame, FrameError, KeyBlock, Kind};
-use hypercache_persistence::backup::inventory::NodeReport;
-use hypercache_persistence::backup::{ArchiveWriter, Catalog, Output};
+use hypercache_persistence_files::backup::catalog::{NodeMemory, StoreMemory};
+use hypercache_persistence_files::backup::frame::{Decoder, Frame, FrameError, KeyBlock, Kind};
+use hypercache_persistence_files::backup::inventory::NodeReport;
+use hypercache_persistence_files::backup::{ArchiveWriter, Catalog, Output};
 
 use crate::retry::{Failure, Retrying};
 

@@ -3,8 +3,8 @@
 use hypercache_data::keyspace::capture::{Captured, LargeEntry};
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::value::limits::Limits;
-use hypercache_persistence::snapshot::large;
-use hypercache_persistence::snapshot::parcel::{CaptureChunk, unpack};
+use hypercache_persistence_files::snapshot::large;
+use hypercache_persistence_files::snapshot::parcel::{CaptureChunk, unpack};
 use hypercache_store::captures::Claim;
 use hypercache_store::streams::Partition;
 

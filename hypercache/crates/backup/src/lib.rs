@@ -5,6 +5,7 @@
 
 mod capacity;
 mod capture;
+pub mod destination;
 pub mod download;
 mod key_reader;
 pub mod listing;
@@ -23,7 +24,7 @@ pub use capacity::{capacity, catalog};
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::{Cluster, View};
 use hypercache_config::PlacementGroup;
-use hypercache_durability::Durability;
+use hypercache_persistence::durability::Durability;
 use hypercache_store::Registry;
 pub use key_reader::{Batch, KeyReader};
 use serde::{Deserialize, Serialize};
@@ -55,7 +56,7 @@ pub enum OpenError {
     NoLeader,
 }
 
-/// The frames of an image (`persistence::backup::frame`), cut into pages. An empty page follows the last one. Dropping
+/// The frames of an image (`persistence_files::backup::frame`), cut into pages. An empty page follows the last one. Dropping
 /// the receiver ends the capture.
 pub type Pages = mpsc::Receiver<Result<Bytes, ImageError>>;
 

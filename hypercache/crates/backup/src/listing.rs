@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use hypercache_destination::Destination;
 use serde::{Deserialize, Serialize};
+
+use crate::destination::Destination;
 
 const ARCHIVE_SUFFIX: &str = ".hcb";
 const RECEIPT_SUFFIX: &str = ".json";

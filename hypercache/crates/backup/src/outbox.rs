@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_persistence::scratch::{Extent, SpoolFile, SpoolSpace};
+use hypercache_persistence_files::scratch::{Extent, SpoolFile, SpoolSpace};
 use hypercache_store::captures::Captures;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;

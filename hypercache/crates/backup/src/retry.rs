@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_persistence::backup::frame::FrameError;
-use hypercache_protocol::backoff::Backoff;
+use hypercache_base::backoff::Backoff;
+use hypercache_persistence_files::backup::frame::FrameError;
 
 /// How long to wait for a snapshot, which can take minutes on a busy node.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(3600);

@@ -17,11 +17,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, panic};
 
+use hypercache_base::backoff::Backoff;
 use hypercache_cluster::Cluster;
+use hypercache_command_script::Scripting;
 use hypercache_config::Config;
 use hypercache_config::backup::{Backup, Location, Schedule};
-use hypercache_protocol::backoff::Backoff;
-use hypercache_script::Scripting;
 use hypercache_store::clock::unix_millis;
 use hypercache_system::background;
 use hypercache_telemetry::events::backup::ScheduledBackupFailed;

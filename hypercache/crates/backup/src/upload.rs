@@ -2,8 +2,9 @@
 
 use std::io;
 
-use hypercache_destination::Upload;
-use hypercache_persistence::backup::Output;
+use hypercache_persistence_files::backup::Output;
+
+use crate::destination::Upload;
 
 pub struct UploadOutput(pub Upload);
 

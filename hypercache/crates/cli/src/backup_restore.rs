@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use clap::Args;
 use hypercache_backup::download::{Origin as _, download};
-use hypercache_persistence::backup::{ArchiveFile, Dataset, OutputFile, RdbFile};
-use hypercache_persistence::redis_files::Progress;
+use hypercache_persistence_files::backup::{ArchiveFile, Dataset, OutputFile, RdbFile};
+use hypercache_persistence_files::redis_files::Progress;
 pub use location::Archive;
 pub use merge::Merge;
 

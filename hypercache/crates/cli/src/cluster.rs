@@ -10,9 +10,10 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use hypercache_api::cluster::{ClusterReport, ClusterStatus, Migration, Node};
-use hypercache_api::members::MemberState;
-use hypercache_protocol::table::{self, Align};
+use hypercache_admin::api::cluster::{ClusterReport, ClusterStatus, Migration, Node};
+use hypercache_admin::api::members::MemberState;
+use hypercache_base::table;
+use hypercache_base::table::Align;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::{AuthFlags, Client, Endpoint};

@@ -7,15 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use hypercache_report_text::comparison::{self, Comparison};
-use hypercache_report_text::coverage::Coverage;
-use hypercache_report_text::findings::{self, Diagnosis};
-use hypercache_report_text::timeline::Timeline;
+use hypercache_diagnosis_reports::comparison::Comparison;
+use hypercache_diagnosis_reports::coverage::Coverage;
+use hypercache_diagnosis_reports::findings::Diagnosis;
+use hypercache_diagnosis_reports::timeline::Timeline;
+use hypercache_diagnosis_reports::{comparison, findings};
 
 use crate::cluster::Connection;
 use crate::json::{Reply, printable};
-use crate::process::{self, now};
-use crate::reports::{self, with_query};
+use crate::process::now;
+use crate::reports::with_query;
+use crate::{process, reports};
 
 /// The end of the command's help.
 pub const HELP: &str = "Examples:

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use hypercache_http::problem::Document;
+use hypercache_server_http::problem::Document;
 use serde::Deserialize;
 use serde_json::Value;
 

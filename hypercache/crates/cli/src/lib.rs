@@ -15,7 +15,7 @@ mod process;
 mod progress;
 mod redis_server;
 pub mod reports;
-#[path = "../../report-text/src/tests/sample.rs"]
+#[path = "../../diagnosis-reports/src/tests/sample.rs"]
 #[cfg(test)]
 mod sample;
 pub mod top;

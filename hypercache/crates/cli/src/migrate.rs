@@ -26,11 +26,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use hypercache_base::backoff::Backoff;
 use hypercache_config::ServerAddress;
-use hypercache_parity::{Comparison, Group};
-use hypercache_protocol::backoff::Backoff;
-use hypercache_redis_replication::follower::is_loss;
-use hypercache_redis_replication::resp_client::Server;
+use hypercache_redis_link::follower::is_loss;
+use hypercache_redis_link::parity::{Comparison, Group};
+use hypercache_redis_link::resp_client::Server;
 
 use crate::migrate::error::{Error, Result, refuse};
 use crate::migrate::peer::{Peer, Timeouts};

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
+use hypercache_base::epoch::since_epoch;
 use hypercache_config::{Config, Overrides, environment};
-use hypercache_protocol::epoch::since_epoch;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The configuration in the environment and in the `HYPERCACHE_CONFIG` file.

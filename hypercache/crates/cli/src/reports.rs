@@ -6,17 +6,18 @@ use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use hypercache_report_text::clients::Clients;
-use hypercache_report_text::coverage::{Coverage, MissingNode};
-use hypercache_report_text::prefixes::Prefixes;
-use hypercache_report_text::queues::Queues;
-use hypercache_report_text::why::Life;
+use hypercache_diagnosis_reports::clients::Clients;
+use hypercache_diagnosis_reports::coverage::{Coverage, MissingNode};
+use hypercache_diagnosis_reports::prefixes::Prefixes;
+use hypercache_diagnosis_reports::queues::Queues;
+use hypercache_diagnosis_reports::why::Life;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use crate::cluster::Connection;
 use crate::json::Reply;
-use crate::process::{self, now};
+use crate::process;
+use crate::process::now;
 
 /// The exit status if a report lacks a node, as for `hypercache diagnose`.
 const INCOMPLETE: u8 = 3;

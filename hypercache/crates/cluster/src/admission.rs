@@ -12,15 +12,15 @@ mod tests;
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use Verdict::{Admit, Refuse, Wait};
 pub use evidence::{Candidate, Data, Evidence, Founders, Invitation, Namesake, Own};
-use hypercache_transport::lineage::Lineage;
+use hypercache_cluster_transport::lineage::Lineage;
 pub use reason::Reason;
 
 use crate::claim::{Admission, Claim};
 use crate::label::Label;
 use crate::map::Endpoint;
 use crate::wire::Occupant;
-use Verdict::{Admit, Refuse, Wait};
 
 /// How long a member that may still have the only copy of some keys in its memory must be down before it is replaced.
 const VOLATILE_WAIT: Duration = Duration::from_secs(10);

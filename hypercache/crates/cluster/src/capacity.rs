@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hypercache_base::memory_policy;
+use hypercache_base::memory_policy::Fill;
 pub use hypercache_config::{PartitionSample as Sample, PartitionSize as Size};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-
-use hypercache_protocol::memory_policy::{self, Fill};
 
 use crate::life_cycle::{Condition, Phase};
 use crate::map::PartitionId;

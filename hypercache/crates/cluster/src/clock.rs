@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::{ClockRecovered, ClockSkewed};
 use parking_lot::Mutex;

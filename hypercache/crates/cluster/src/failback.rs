@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::backoff::Backoff;
+use hypercache_base::backoff::Backoff;
 
 use crate::NodeId;
 

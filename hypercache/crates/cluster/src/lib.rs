@@ -50,12 +50,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+pub use hypercache_cluster_transport::{claim, host, identity, network, peers, refusal, secret, wire};
 use hypercache_config as config;
 use hypercache_config::PlacementGroup;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence_files::disk::Disk;
 use hypercache_telemetry::operation;
 use hypercache_tls::Tls;
-pub use hypercache_transport::{claim, host, identity, network, peers, refusal, secret, wire};
 pub use map::{ClusterMap, NodeId};
 use parking_lot::Mutex;
 pub use peers::Peers;

@@ -8,7 +8,7 @@
 //!                     Syncing         and its end leads back to CatchingUp.
 //! ```
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 use serde::{Deserialize, Serialize};
 
 use crate::map::PartitionId;

@@ -7,11 +7,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypercache_base::named_enum;
+pub use hypercache_cluster_transport::{Endpoint, NodeId};
 pub use hypercache_config::PartitionId;
 use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::slot::SLOTS;
-use hypercache_protocol::named_enum;
-pub use hypercache_transport::{Endpoint, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::resharding::Resharded;

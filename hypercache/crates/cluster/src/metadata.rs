@@ -23,9 +23,9 @@ pub mod stops;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub use change::{Change, Outcome, Proposal, Refused};
+use hypercache_cluster_transport::lineage::Lineage;
 use hypercache_config::index::StoredIndex;
 use hypercache_config::{PlacementGroup, STORES_MAX, index};
-use hypercache_transport::lineage::Lineage;
 #[cfg(test)]
 pub use old_entries::USES_OLD_RULES;
 use serde::{Deserialize, Serialize};

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 pub(crate) use advisor::Advisor;
 pub use advisor::{LocalState, Observer};
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;

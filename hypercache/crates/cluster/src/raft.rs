@@ -26,7 +26,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use hypercache_config as config;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence_files::disk::Disk;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::ConsensusFailed;
 use openraft::async_runtime::WatchReceiver;

@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 use serde::{Deserialize, Serialize};
 
 use crate::map::Partition;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use hypercache_config as config;
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence_files::disk::Disk;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::GossipFailed;
 use tokio::sync::watch;

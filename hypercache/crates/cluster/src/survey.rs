@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 pub use responder::Responder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hypercache_config::Secret;
-use hypercache_persistence::disk::faulty::{FaultyDisk, Tear};
+use hypercache_fixtures::faulty_disk::{FaultyDisk, Tear};
 
 use super::*;
 use crate::map::MemberStatus;

@@ -3,7 +3,7 @@
 use std::ops::RangeBounds;
 
 use hypercache_data::value::number;
-use hypercache_protocol::resp::cursor::BadArgument;
+use hypercache_resp::cursor::BadArgument;
 
 use crate::{ReplyError, error};
 

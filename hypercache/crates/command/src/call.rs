@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::Command;
 use crate::context::Effects;

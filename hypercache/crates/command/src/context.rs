@@ -46,7 +46,7 @@ use hypercache_data::keyspace::table::Spot;
 use hypercache_data::value::string::{Str, StrRef};
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::{Value, split_mix};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_store::events::Interest;
 use hypercache_store::{Registry, Selected, Store};
 pub use lead::{Lead, Pinned};

@@ -7,8 +7,8 @@ mod not_run;
 use std::borrow::Cow;
 
 pub use cause::Cause;
-use hypercache_protocol::budget::Refused;
-use hypercache_protocol::resp::reply::Cut;
+use hypercache_base::budget::Refused;
+use hypercache_resp::reply::Cut;
 use hypercache_store::script_gate::Overdue;
 pub use not_run::NotRun;
 
@@ -147,7 +147,7 @@ impl ReplyError {
 
     /// The command is unknown. As in Redis, the name is truncated to 128 bytes, and so are the arguments in
     /// total.
-    pub fn unknown_command(args: hypercache_protocol::resp::Args<'_>) -> Self {
+    pub fn unknown_command(args: hypercache_resp::Args<'_>) -> Self {
         let mut beginning = String::new();
         for argument in args.from(1).iter() {
             if beginning.len() >= UNKNOWN_SHOWN_MAX {
@@ -170,7 +170,7 @@ impl ReplyError {
     }
 
     /// A subcommand has invalid arguments.
-    pub fn misused_subcommand(args: hypercache_protocol::resp::Args<'_>) -> Self {
+    pub fn misused_subcommand(args: hypercache_resp::Args<'_>) -> Self {
         let text = |index: usize| shown(args.get(index).unwrap_or_default(), UNKNOWN_SHOWN_MAX);
         Self::text(format!(
             "unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
@@ -305,7 +305,7 @@ pub const WRONG_PASS: ReplyError =
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::{Args, keyword};
-use hypercache_store::prefixes::{Access, Figure, Sample, Writer};
+use hypercache_diagnosis_workload::prefixes::{Access, Figure, Sample, Writer};
+use hypercache_resp::{Args, keyword};
 use smallvec::SmallVec;
 
 use crate::args::integer;
@@ -187,7 +187,7 @@ impl Expiry {
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
 
     use super::*;
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use hypercache_protocol::resp::{Args, OwnedArgs};
+use hypercache_resp::{Args, OwnedArgs};
 
 use crate::Command;
 use crate::spec::Flags;

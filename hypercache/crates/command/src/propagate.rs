@@ -12,7 +12,7 @@ use hypercache_data::rdb::{Format, part, payload};
 use hypercache_data::value::hash::Hash;
 use hypercache_data::value::number;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_store::feed::{Batch, Need};
 use hypercache_store::{Registry, Store};
 pub use stream::group_position;

@@ -1,7 +1,7 @@
 //! Selects random elements of a collection by index, with the same result on every replica.
 
 use hashbrown::HashMap;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::integer;
 use crate::context::memory::Reserved;

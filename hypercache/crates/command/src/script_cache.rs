@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use hashbrown::HashMap;
-use hypercache_protocol::budget::Refused;
-use hypercache_protocol::budget::tables::{Held, Table};
-use hypercache_protocol::size_class::size_class;
+use hypercache_base::budget::Refused;
+use hypercache_base::budget::tables::{Held, Table};
+use hypercache_base::size_class::size_class;
 
 /// The most scripts that are not pinned, as in Redis.
 const EVICTABLE_MAX: usize = 500;

@@ -13,9 +13,9 @@ mod query;
 mod shards;
 
 pub use catalog::are_built;
-use hypercache_protocol::budget::Refused;
-use hypercache_protocol::resp::Args;
-use hypercache_protocol::resp::reply::Cut;
+use hypercache_base::budget::Refused;
+use hypercache_resp::Args;
+use hypercache_resp::reply::Cut;
 pub use indexer::Indexer;
 pub use metrics::export_metrics;
 pub use query::{Query, merge};

@@ -17,7 +17,7 @@ pub use access::{Access, has_option};
 pub use admin::{AdminHandler, ErasedHandler, NodeCommand, SessionCommand};
 pub use flags::Flags;
 pub use group::Group;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::{Registry, Store};
 pub use keys::Keys;
 pub use read_kind::ReadKind;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use hashbrown::HashMap;
 use hypercache_data::value::equality::same_bytes;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::spec::{Flags, Keys, ReadKind, Run, Spec};
 use crate::{Names, families};

@@ -20,7 +20,7 @@ use hypercache_data::value::limits::Limits;
 use hypercache_data::value::set::Set;
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
+use hypercache_resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::Registry;
 use hypercache_store::events::{Notices, Selection};
 use hypercache_store::indexes::StoredIndex;

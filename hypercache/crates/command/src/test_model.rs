@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::TestCaseError;

@@ -18,7 +18,7 @@ pub use dialect::Dialect;
 pub use expiry::Clock;
 use hypercache_data::rdb::{Loss, payload};
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::{Args, Cursor, OwnedArgs, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Cursor, OwnedArgs, Protocol, ReplyWriter};
 pub use search::IndexChange;
 pub use unsupported::filter_type;
 

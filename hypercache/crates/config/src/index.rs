@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

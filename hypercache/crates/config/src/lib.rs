@@ -14,7 +14,6 @@ mod cluster;
 pub mod database;
 pub mod environment;
 mod file;
-pub mod human;
 mod image_password;
 pub mod index;
 mod load;
@@ -51,8 +50,7 @@ mod yaml;
 pub use address::{Addresses, Listen, ListenAddress};
 pub use cluster::{ALONE, PARTITIONS_MAX};
 #[doc(hidden)]
-pub use hypercache_protocol::named_enum;
-pub use hypercache_text_file as text;
+pub use hypercache_base::{named_enum, text_file as text};
 pub use load::{Loaded, OtherDataDirs, Overrides};
 pub use memory_limit::{LimitSource, MemoryLimit, ProcessLimit};
 pub use no_evict::NoEvictPrefixes;

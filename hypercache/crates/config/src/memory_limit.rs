@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::sync::LazyLock;
 use std::{fmt, fs};
 
-use hypercache_protocol::memory_policy::{Fill, LIMIT_BYTES_MIN};
+use hypercache_base::memory_policy::{Fill, LIMIT_BYTES_MIN};
 use hypercache_system::os;
 
 use super::units::Size;

@@ -1,11 +1,10 @@
 //! `telemetry.otlp`: which signals are exported over OTLP, where to, and with which protocol.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 use super::notice::{Findings, Place, in_quotes};
 pub use super::words::Protocol;
 use super::{Telemetry, TracingMode};
-
 pub use crate::sections::telemetry::Otlp;
 
 #[cfg(test)]

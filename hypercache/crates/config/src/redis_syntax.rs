@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use hypercache_protocol::quoting;
+use hypercache_base::quoting;
 
 /// The lines that are neither blank nor comments, with their numbers.
 pub fn statements(text: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {

@@ -3,12 +3,12 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use hypercache_client::Clients;
-use hypercache_client::pubsub::{Broker, Notifier};
-use hypercache_durability::Durability;
-use hypercache_protocol::budget::BUDGET;
-use hypercache_protocol::budget::tables::Table;
-use hypercache_protocol::named_enum;
+use hypercache_base::budget::BUDGET;
+use hypercache_base::budget::tables::Table;
+use hypercache_base::named_enum;
+use hypercache_persistence::durability::Durability;
+use hypercache_session::Clients;
+use hypercache_session::pubsub::{Broker, Notifier};
 use hypercache_store::Registry;
 use hypercache_system::allocator;
 use hypercache_telemetry::{Telemetry, process};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use hypercache_client::usage::Owner;
-use hypercache_report_text::findings;
+use hypercache_diagnosis_reports::findings;
+use hypercache_diagnosis_workload::usage::Owner;
 use hypercache_security::authenticator::DEFAULT_USER;
 use serde::{Deserialize, Serialize};
 

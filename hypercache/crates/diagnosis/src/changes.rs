@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hypercache_config::human::count;
+use hypercache_base::epoch::since_epoch;
+use hypercache_base::human::count;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::epoch::since_epoch;
-use hypercache_report_text::findings;
+use hypercache_diagnosis_reports::findings;
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_telemetry::{ChangeEvent, ChangeKind};
 use serde::{Deserialize, Serialize};

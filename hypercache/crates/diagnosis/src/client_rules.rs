@@ -1,4 +1,4 @@
-//! Stores the temporary client rules, and puts them in force. `client::rules` applies them to commands.
+//! Stores the temporary client rules, and puts them in force. `session::rules` applies them to commands.
 //!
 //! A cluster has the rules in its metadata. A standalone node has them in a file, also if it does not persist its keys.
 
@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::rules::{ActiveRule, Counts, InvalidRule, Rule};
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::manifest;
+use hypercache_session::rules::{ActiveRule, Counts, InvalidRule, Rule};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::events::rules::{RuleApplied, RuleDeleted, RuleExpired, RuleSet, RulesUnreadable};
 use hypercache_telemetry::{Event, nanoseconds};
@@ -23,8 +23,8 @@ use parking_lot::Mutex;
 pub use report::Request;
 pub(super) use report::{definition, merge, row, write_metrics};
 
-use crate::Diagnoser;
-use crate::temporary::{self, ENTRIES_MAX, EditError, Entry, List};
+use crate::temporary::{ENTRIES_MAX, EditError, Entry, List};
+use crate::{Diagnoser, temporary};
 
 /// The file of a standalone node, in its data directory. It exists only while there are rules.
 const FILE: &str = "client-rules.json";

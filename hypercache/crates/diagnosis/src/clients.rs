@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::{Query, Survey};
-use hypercache_report_text::clients::{Client, Clients, Rates};
+use hypercache_diagnosis_reports::clients::{Client, Clients, Rates};
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Measure, Owner};
 use serde::{Deserialize, Serialize};
 
 use crate::rounding::decimal;

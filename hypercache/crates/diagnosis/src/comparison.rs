@@ -10,11 +10,12 @@ pub(crate) mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_client::activity::Measure;
+use hypercache_base::human::duration;
 use hypercache_cluster::survey::{Query, Survey, describe};
-use hypercache_config::human::duration;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::comparison::{self as report, Comparison, Status};
+use hypercache_diagnosis_reports::comparison as report;
+use hypercache_diagnosis_reports::comparison::{Comparison, Status};
+use hypercache_diagnosis_workload::activity::Measure;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::ChangeKind;
 use serde::{Deserialize, Serialize};

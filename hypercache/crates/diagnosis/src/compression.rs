@@ -1,7 +1,7 @@
 //! What a node reports about the value compression of a store.
 
 use hypercache_config::ValueCompression;
-use hypercache_report_text::prefixes::Savings;
+use hypercache_diagnosis_reports::prefixes::Savings;
 use hypercache_store::Store;
 use hypercache_store::compression::Stats;
 use serde::{Deserialize, Serialize};

@@ -2,19 +2,19 @@
 
 use std::net::SocketAddr;
 
-use hypercache_client::profiler::command_log::LogKind;
-use hypercache_client::usage::{Account, Owner};
 use hypercache_cluster::map::MemberStatus;
 use hypercache_cluster::next_step::{NextStep, if_understood};
+use hypercache_command_engine::profiler::command_log::LogKind;
 use hypercache_config::Eviction;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_durability::longest_wait;
-use hypercache_persistence::log::LogState;
-use hypercache_report_text::findings::Mute;
+use hypercache_diagnosis_reports::findings::Mute;
+use hypercache_diagnosis_workload::prediction::{Basis, Prediction};
+use hypercache_diagnosis_workload::prefixes::Snapshot;
+use hypercache_diagnosis_workload::usage::{Account, Owner};
+use hypercache_persistence::durability::longest_wait;
+use hypercache_persistence_files::log::LogState;
 use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prediction::{Basis, Prediction};
-use hypercache_store::prefixes::Snapshot;
 use hypercache_store::pressure::Level;
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,7 @@ pub struct Evidence {
     pub(super) traces: Vec<Trace>,
     pub(super) changes: Vec<Change>,
     pub(super) mutes: Vec<Mute>,
-    pub(super) rules: Vec<hypercache_client::rules::Report>,
+    pub(super) rules: Vec<hypercache_session::rules::Report>,
     #[serde(deserialize_with = "if_understood")]
     pub(super) recent: Option<Recent>,
 }

@@ -1,8 +1,9 @@
 //! `DIAGNOSE`: what is wrong now, the worst first.
 
 use hypercache_cluster::survey::{Query, Survey};
-use hypercache_report_text::findings::{
-    self as report, Diagnosis, Mute, Notice, Problem, RecentShift, Severity, Status, Symptom,
+use hypercache_diagnosis_reports::findings as report;
+use hypercache_diagnosis_reports::findings::{
+    Diagnosis, Mute, Notice, Problem, RecentShift, Severity, Status, Symptom,
 };
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Patterns and queues as `telemetry.log.keys` allows them in metric labels and log lines.
 
-use hypercache_store::prefixes::{OTHER, without_identifiers};
-use hypercache_store::queues::{Hint, Name};
+use hypercache_diagnosis_workload::prefixes::{OTHER, without_identifiers};
+use hypercache_diagnosis_workload::queues::{Hint, Name};
 use hypercache_telemetry::Redaction;
 
 /// A pattern that is one key is a queue's name if `is_queue`, or if the name says so.

@@ -37,13 +37,13 @@ pub mod vitals;
 
 use std::sync::{Arc, OnceLock};
 
-use hypercache_client::Clients;
-use hypercache_client::profiler::Profiler;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::survey::{Missing, Query, Responder, Survey};
-use hypercache_durability::Durability;
-use hypercache_report_text::coverage::MissingNode;
-use hypercache_report_text::findings::Mute;
+use hypercache_command_engine::profiler::Profiler;
+use hypercache_diagnosis_reports::coverage::MissingNode;
+use hypercache_diagnosis_reports::findings::Mute;
+use hypercache_persistence::durability::Durability;
+use hypercache_session::Clients;
 use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Telemetry;
 use parking_lot::Mutex;

@@ -11,7 +11,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::journal::Author;
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::shard::Shard;
-use hypercache_store::queues::{Activity, Hint};
+use hypercache_diagnosis_workload::queues::{Activity, Hint};
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::{Account, Owner};
+use hypercache_diagnosis_workload::prefixes::Figure;
+use hypercache_diagnosis_workload::usage::{Account, Measure, Owner};
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Figure;
 use hypercache_telemetry::Page;
 use hypercache_telemetry::catalogue::costs;
 use hypercache_telemetry::definition::MetricInfo;

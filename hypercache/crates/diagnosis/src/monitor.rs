@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::NodeId;
-use hypercache_persistence::log::Tally;
-use hypercache_replication::status::ReplicaStatus;
+use hypercache_cluster_replication::status::ReplicaStatus;
+use hypercache_diagnosis_workload::traffic::{Measure, Top};
+use hypercache_persistence_files::log::Tally;
 use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::traffic::{Measure, Top};
 use serde::{Deserialize, Serialize};
 
 use crate::Diagnoser;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::Mute;
+use hypercache_diagnosis_reports::findings::Mute;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::MuteChanged;

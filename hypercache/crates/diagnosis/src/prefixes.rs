@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::prefixes::{self as report, Prefix, Prefixes};
-use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::{
+use hypercache_diagnosis_reports::prefixes as report;
+use hypercache_diagnosis_reports::prefixes::{Prefix, Prefixes};
+use hypercache_diagnosis_workload::prefixes;
+use hypercache_diagnosis_workload::prefixes::{
     Estimate, Figure, Figures, OTHER, Rates, Settings, Snapshot, Trend, Trends,
 };
-use hypercache_store::{Store, prefixes};
+use hypercache_store::Store;
+use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 
 use crate::compression::Compression;

@@ -2,8 +2,8 @@
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::view::TYPE_NAMES;
-use hypercache_store::names::CLIENTS;
-use hypercache_store::prefixes::{Episode, Onsets, Row, Shift, Wave, WriteCounts};
+use hypercache_diagnosis_workload::names::CLIENTS;
+use hypercache_diagnosis_workload::prefixes::{Episode, Onsets, Row, Shift, Wave, WriteCounts};
 use serde::{Deserialize, Serialize};
 
 /// Mirrors `prefixes::Behavior`, which documents the fields.

@@ -19,7 +19,7 @@ use std::time::Instant;
 
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::queues::{Queue, Queues};
+use hypercache_diagnosis_reports::queues::{Queue, Queues};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Selected, Store};
 pub(super) use metrics::write_metrics;

@@ -23,12 +23,11 @@ use hypercache_cluster::survey::Responder;
 use hypercache_config as config;
 use hypercache_config::KeyRedaction;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::Severity;
+use hypercache_diagnosis_reports::findings::Severity;
 use hypercache_store::clock::unix_millis;
 use parking_lot::Mutex;
 pub(super) use signals::export;
 
-use crate::comparison;
 use crate::comparison::watch::Recent;
 use crate::evidence::Evidence;
 use crate::history::entry::{Class, Entry, Subject};
@@ -42,7 +41,7 @@ use crate::recording::sampler::Sampler;
 use crate::recording::signals::Active;
 use crate::recording::trends::Outlook;
 use crate::rules::{Culprit, Finding};
-use crate::{Diagnoser, Viewer, changes};
+use crate::{Diagnoser, Viewer, changes, comparison};
 
 pub(super) const DISABLED: &str = "the history is disabled; set telemetry.history above 0";
 

@@ -9,12 +9,13 @@ mod scope;
 #[cfg(test)]
 mod tests;
 
-use hypercache_client::activity::Measure;
-use hypercache_client::rules::{Action, Conditions, Report, Rule};
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::{self, OfferedRule};
+use hypercache_diagnosis_reports::findings;
+use hypercache_diagnosis_reports::findings::OfferedRule;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_session::rules::{Action, Conditions, Report, Rule};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::actor::Actor;

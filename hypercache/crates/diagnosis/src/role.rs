@@ -4,7 +4,7 @@
 //! would destroy other data, so that role needs positive evidence, and any sign of another role overrules it.
 
 pub use hypercache_config::Role;
-use hypercache_store::prefixes::{Figure, OTHER};
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER};
 
 use crate::prefixes::Pattern;
 

@@ -26,10 +26,10 @@ mod tests;
 #[cfg(test)]
 mod vitals_tests;
 
-use hypercache_client::activity::Measure;
 use hypercache_cluster::survey::Survey;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::Severity;
+use hypercache_diagnosis_reports::findings::Severity;
+use hypercache_diagnosis_workload::activity::Measure;
 use hypercache_telemetry::ChangeKind;
 
 use crate::actor::Actor;

@@ -99,8 +99,9 @@ fn apply<T: Entry>(
 
 #[cfg(test)]
 mod tests {
+    use hypercache_diagnosis_reports::findings::Mute;
+
     use super::*;
-    use hypercache_report_text::findings::Mute;
 
     fn edit(mutes: &mut Vec<Mute>, culprit: &str, until: Option<u64>, now: u64) -> Result<bool, EditError> {
         let new = until.map(|until| Mute { kind: "hot-key".to_owned(), culprit: culprit.to_owned(), until });

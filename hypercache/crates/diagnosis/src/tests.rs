@@ -4,17 +4,17 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use hypercache_client::Session;
-use hypercache_client::pubsub::Notifier;
-use hypercache_client::session::Frontend;
 use hypercache_cluster::survey::Survey;
 use hypercache_command::Call;
 use hypercache_command::context::Effects;
 use hypercache_command::table::table;
+use hypercache_command_engine::{Disposal, Engine, Executor};
 use hypercache_config::{Config, KeyRedaction};
 use hypercache_data::keyspace::key::HashSeed;
-use hypercache_engine::{Disposal, Engine, Executor};
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::Session;
+use hypercache_session::pubsub::Notifier;
+use hypercache_session::session::Frontend;
 use hypercache_telemetry::{NodeIdentity, TelemetryGuard};
 
 use super::*;

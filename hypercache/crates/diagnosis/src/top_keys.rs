@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hypercache_cluster::survey::{Query, Survey, TIMEOUT, write_missing};
 use hypercache_command::families::top_keys::{By, KEYS_MAX, RankedKey, Ranking, TopKeys};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 use hypercache_store::Registry;
 use hypercache_store::clock::unix_millis;
 

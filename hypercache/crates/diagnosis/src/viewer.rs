@@ -6,13 +6,13 @@ mod telemetry;
 
 use std::sync::Arc;
 
-use hypercache_client::identity::Identity;
+use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_security::Authenticator;
 use hypercache_security::acl::access::channel_is_among;
 use hypercache_security::acl::selector::Selector;
 use hypercache_security::acl::users::User;
+use hypercache_session::identity::Identity;
 use hypercache_store::Registry;
-use hypercache_store::prefixes::OTHER;
 use hypercache_telemetry::ChangeKind;
 
 use crate::history::entry::Change;

@@ -8,9 +8,9 @@ use hypercache_cluster::ClusterError;
 use hypercache_cluster::identity::IdentityError;
 use hypercache_cluster::raft::RaftGroupError;
 use hypercache_cluster::raft::file::LogError;
-use hypercache_persistence::log::read::ReadError;
-use hypercache_persistence::manifest::ManifestError;
-use hypercache_recovery::RecoveryError;
+use hypercache_persistence::RecoveryError;
+use hypercache_persistence_files::log::read::ReadError;
+use hypercache_persistence_files::manifest::ManifestError;
 use hypercache_telemetry::TelemetryError;
 use hypercache_tls::TlsError;
 

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use hypercache_admin::NodeState;
-use hypercache_config::human::bytes;
+use hypercache_base::human::bytes;
+use hypercache_command_engine::version::VERSION;
 use hypercache_config::{Addresses, AuthClients, Listen, PersistenceMode, RequireTls};
-use hypercache_engine::version::VERSION;
 
 /// What a user must know about a debug build.
 pub const BUILD_NOTE: Option<&str> = if cfg!(debug_assertions) {

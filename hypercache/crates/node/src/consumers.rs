@@ -6,9 +6,9 @@
 use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
-use hypercache_client::parked::WITHDRAWN;
-use hypercache_client::pause::is_consumer;
 use hypercache_command::table::table;
+use hypercache_session::parked::WITHDRAWN;
+use hypercache_session::pause::is_consumer;
 use hypercache_store::pause_points::Point;
 
 /// How long a worker has to record its last job.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_admin::NodeState;
+use hypercache_base::memory_policy;
 use hypercache_data::keyspace::relocation::Extent;
 use hypercache_data::keyspace::shard::relocating::Relocated;
-use hypercache_protocol::memory_policy;
 use hypercache_store::defragmentation::{Pass, Step};
 use hypercache_store::pressure::Level;
 use hypercache_store::slices::Slices;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::{fs, io};
 
 use hypercache_config::{Config, Notice, PersistenceMode};
-use hypercache_persistence::DataDir;
-use hypercache_persistence::data_dir::DataDirError;
+use hypercache_persistence_files::DataDir;
+use hypercache_persistence_files::data_dir::DataDirError;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 use rustix::fs::Access;

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use hypercache_cluster::ClusterError;
-use hypercache_persistence::data_dir::DataDirError;
-use hypercache_recovery::RecoveryError;
+use hypercache_persistence::RecoveryError;
+use hypercache_persistence_files::data_dir::DataDirError;
 use hypercache_tls::TlsError;
 use thiserror::Error;
 

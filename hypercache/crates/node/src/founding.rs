@@ -14,9 +14,9 @@ use hypercache_config::Config;
 use hypercache_data::keyspace::digest;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
-use hypercache_durability::Durability;
-use hypercache_persistence::Manifest;
-use hypercache_persistence::disk::RealDisk;
+use hypercache_persistence::durability::Durability;
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::RealDisk;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 

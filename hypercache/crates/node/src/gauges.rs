@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_admin::NodeState;
-use hypercache_client::topics::Topic;
 use hypercache_config::LimitSource;
 use hypercache_data::keyspace::filter::stats::FilterStats;
-use hypercache_http::HttpState;
-use hypercache_store::prediction::{Prediction, SIZES};
+use hypercache_diagnosis_workload::prediction::{Prediction, SIZES};
+use hypercache_diagnosis_workload::traffic;
+use hypercache_server_http::HttpState;
+use hypercache_session::topics::Topic;
 use hypercache_store::pressure::Level;
 use hypercache_store::registry::LimitKind;
-use hypercache_store::traffic;
 use hypercache_telemetry::catalogue;
 use hypercache_telemetry::definition::ABSENT;
 use hypercache_tls::acceptor;

@@ -1,11 +1,12 @@
 //! Refuses a start that would leave the node's data behind, because a changed flag selects another data directory.
 
-use std::fs::{self, File, TryLockError};
+use std::fs;
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use hypercache_config::{Loaded, Notice};
-use hypercache_persistence::data_dir::LOCK_FILE;
-use hypercache_persistence::layout;
+use hypercache_persistence_files::data_dir::LOCK_FILE;
+use hypercache_persistence_files::layout;
 
 use crate::persistence;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_admin::NodeState;
-use hypercache_client::timing::Calibration;
-use hypercache_client::{Client, CloseReason};
+use hypercache_session::timing::Calibration;
+use hypercache_session::{Client, CloseReason};
 
 /// Runs until the task is aborted.
 pub async fn run_housekeeping(state: Arc<NodeState>) {

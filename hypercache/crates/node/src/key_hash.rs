@@ -7,10 +7,10 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hypercache_base::backoff::Backoff;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::peers::Kind;
 use hypercache_cluster::survey::{Query, Responder, Scope};
-use hypercache_protocol::backoff::Backoff;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
 use parking_lot::Mutex;

@@ -1,4 +1,6 @@
 //! The composition root: builds the parts bottom-up, starts them, and stops them in reverse order.
+//!
+//! `offline` works on the data directory of a node that is not running.
 
 pub mod advice;
 mod backups;
@@ -28,6 +30,7 @@ mod membership;
 pub mod memory_budget;
 mod memory_watch;
 mod monitor;
+pub mod offline;
 mod parts;
 pub mod persistence;
 mod probe;
@@ -48,23 +51,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use hypercache_admin::api::routes;
 use hypercache_admin::rdb_file::{RdbFile, RdbWriter};
 use hypercache_admin::{NodeState, certificates};
-use hypercache_api::routes;
 use hypercache_backup::scheduler::SchedulerThread;
-use hypercache_client::session::Port;
+use hypercache_cluster_replication::Replication;
+use hypercache_cluster_routing::ForwardHandler;
 use hypercache_command::table::table;
+use hypercache_command_engine::Executor;
+use hypercache_command_engine::version::VERSION;
 use hypercache_config::Config;
 use hypercache_data::keyspace::key::HashSeed;
-use hypercache_engine::Executor;
-use hypercache_engine::version::VERSION;
-use hypercache_http::HttpServer;
-use hypercache_persistence::{DataDir, Manifest};
-use hypercache_redis_replication::follower::Supervisor;
-use hypercache_replication::Replication;
-use hypercache_routing::ForwardHandler;
-use hypercache_server::Listener;
-use hypercache_server::worker::Worker;
+use hypercache_persistence_files::{DataDir, Manifest};
+use hypercache_redis_link::follower::Supervisor;
+use hypercache_server_http::HttpServer;
+use hypercache_server_resp::Listener;
+use hypercache_server_resp::worker::Worker;
+use hypercache_session::session::Port;
 use hypercache_store::clock::unix_millis;
 use hypercache_system::os;
 use hypercache_telemetry::events::lifecycle::{NodeReady, NodeStartFailed, NodeStarted};
@@ -151,7 +154,7 @@ impl Node {
     ///
     /// A given `membership` is used instead of joining the configured cluster. With `rdb_writer`, the save commands
     /// also write Redis's RDB file.
-    pub async fn start_with(
+    pub async fn start(
         config: Config,
         config_file: Option<PathBuf>,
         telemetry: Telemetry,

@@ -4,8 +4,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use hypercache_config::{Addresses, Listen, Network};
-use hypercache_server::listener;
-use hypercache_server::unix_socket::UnixSocket;
+use hypercache_server_resp::listener;
+use hypercache_server_resp::unix_socket::UnixSocket;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::lifecycle::ListenerBound;

@@ -10,11 +10,11 @@ use hypercache_admin::NodeState;
 use hypercache_admin::info::CensusResponder;
 use hypercache_cluster::peers::Kind;
 use hypercache_cluster::{Cluster, Peers, View};
-use hypercache_dispatch::Dispatch;
-use hypercache_routing::forward::handler::Dependencies;
-use hypercache_routing::{ForwardHandler, Router};
+use hypercache_cluster_routing::forward::handler::Dependencies;
+use hypercache_cluster_routing::{ForwardHandler, Router};
+use hypercache_command_dispatch::Dispatch;
 use hypercache_security::forwarded;
-use hypercache_server::executors;
+use hypercache_server_resp::executors;
 use hypercache_store::Registry;
 use tokio::net::TcpListener;
 

@@ -3,8 +3,8 @@
 use std::sync::Weak;
 
 use hypercache_admin::NodeState;
-use hypercache_protocol::budget::{BUDGET, Process, Purpose};
-use hypercache_protocol::memory_policy;
+use hypercache_base::budget::{BUDGET, Process, Purpose};
+use hypercache_base::memory_policy;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::eviction::{Evictor, Freed};
 use hypercache_system::allocator;

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
 use hypercache_admin::config::derived;
-use hypercache_client::CloseReason;
+use hypercache_base::budget::BUDGET;
+use hypercache_base::memory_policy;
 use hypercache_config::memory_limit::ContainerLimit;
-use hypercache_protocol::budget::BUDGET;
-use hypercache_protocol::memory_policy;
-use hypercache_recovery::Reason;
+use hypercache_persistence::Reason;
+use hypercache_session::CloseReason;
 use hypercache_store::compression::Relief;
 use hypercache_store::pressure::{Change, Ladder, Level, Reading, ResidentTarget};
 use hypercache_store::reclaim::Urgency;

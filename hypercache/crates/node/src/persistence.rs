@@ -6,12 +6,12 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use hypercache_admin::NodeState;
+use hypercache_cluster_replication::positions::Place;
 use hypercache_config::{Config, PersistenceMode};
-use hypercache_durability::ShutdownSnapshots;
-use hypercache_persistence::Manifest;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_recovery::{OpenParams, Reason, RecoveryError, Storage};
-use hypercache_replication::positions::Place;
+use hypercache_persistence::durability::ShutdownSnapshots;
+use hypercache_persistence::{OpenParams, Reason, RecoveryError, Storage};
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::RealDisk;
 use hypercache_store::captures::Captures;
 use hypercache_store::clock::unix_millis;
 

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Weak};
 
 use hypercache_admin::NodeState;
-use hypercache_client::usage::Ledger;
 use hypercache_cluster::next_step::LocalState;
 use hypercache_diagnosis::vitals::{BrokenLink, Probe, Reading};
-use hypercache_redis_replication::follower::Phase;
+use hypercache_diagnosis_workload::usage::Ledger;
+use hypercache_redis_link::follower::Phase;
 use hypercache_telemetry::catalogue::CLIENTS_PAUSED;
 
 /// Weak, because the node owns the diagnosis.

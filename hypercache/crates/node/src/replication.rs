@@ -14,12 +14,12 @@ use hypercache_cluster::peers::Kind;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_cluster::stores::Rules;
 use hypercache_cluster::{Cluster, NodeId};
+use hypercache_cluster_replication::isr::{MetadataClient, ProposalOutcome};
+use hypercache_cluster_replication::memory::MemoryHandler;
+use hypercache_cluster_replication::read_lease::ReadLeaseHandler;
+use hypercache_cluster_replication::{Dependencies, Replication};
 use hypercache_config::{PersistenceMode, PlacementGroup};
-use hypercache_durability::Durability;
-use hypercache_replication::isr::{MetadataClient, ProposalOutcome};
-use hypercache_replication::memory::MemoryHandler;
-use hypercache_replication::read_lease::ReadLeaseHandler;
-use hypercache_replication::{Dependencies, Replication};
+use hypercache_persistence::durability::Durability;
 
 use crate::starts::Start;
 use crate::{Membership, backups};

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
 use hypercache_admin::sentinel::topology::{Master, Topology};
-use hypercache_client::CloseReason;
 use hypercache_cluster::View;
-use hypercache_routing::forward::outbox::FAILOVER_WAIT;
+use hypercache_cluster_routing::forward::outbox::FAILOVER_WAIT;
+use hypercache_session::CloseReason;
 
 /// The longest time between two checks. A new map triggers one immediately; a change to the lease or the stores does not.
 const INTERVAL: Duration = Duration::from_millis(500);

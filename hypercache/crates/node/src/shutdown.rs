@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_admin::NodeState;
-use hypercache_durability::ShutdownSnapshots;
-use hypercache_script::Running;
-use hypercache_server::worker::Worker;
+use hypercache_command_script::Running;
+use hypercache_persistence::durability::ShutdownSnapshots;
+use hypercache_server_resp::worker::Worker;
 use hypercache_telemetry::events::lifecycle::{NodeStopped, NodeStopping};
 use hypercache_telemetry::events::script::{ScriptAbandoned, ScriptAwaited};
 use hypercache_telemetry::{Event, nanoseconds, operation};

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use hypercache_cluster::Cluster;
 use hypercache_cluster::progress::{Loaded, Progress};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_durability::Durability;
-use hypercache_recovery::Storage;
-use hypercache_replication::Replication;
+use hypercache_cluster_replication::Replication;
+use hypercache_persistence::Storage;
+use hypercache_persistence::durability::Durability;
 
 /// The minimum time between two updates of the voters. A rollback by a shorter time may not be detected.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(50);

@@ -9,8 +9,8 @@ use hypercache_backup::{rpc, scheduler};
 use hypercache_cluster::peers::Kind;
 use hypercache_cluster::survey::Responder;
 use hypercache_diagnosis::top_keys::Candidates;
-use hypercache_http::HttpState;
-use hypercache_redis_replication::follower::StatusQuery;
+use hypercache_redis_link::follower::StatusQuery;
+use hypercache_server_http::HttpState;
 
 use crate::key_hash;
 
@@ -27,6 +27,6 @@ pub fn start(state: &NodeState, http: &Arc<HttpState>) {
         .with::<tracking::Read>(&state.profiler);
     let responder = state.diagnosis.register(responder);
     let responder = state.bulk_jobs.register(responder);
-    cluster.answer(Kind::Survey, Arc::new(hypercache_api::register_surveys(responder, http)));
+    cluster.answer(Kind::Survey, Arc::new(hypercache_admin::api::register_surveys(responder, http)));
     key_hash::start(&state.config.node.id, cluster, &state.telemetry);
 }

@@ -14,7 +14,7 @@ mod value;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
+use hypercache_resp::{Args, Cursor, OwnedArgs};
 
 use crate::aggregate::plan::Planner;
 use crate::aggregate::steps::Step;

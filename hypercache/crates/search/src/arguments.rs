@@ -1,7 +1,6 @@
 //! Reads the options of a command, with the errors of Redis's search.
 
-use hypercache_protocol::number;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor, number};
 
 use crate::error::{Error, excerpt, invalid};
 

@@ -2,8 +2,8 @@
 
 pub mod field;
 
-use hypercache_protocol::named_enum;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_base::named_enum;
+use hypercache_resp::{Args, Cursor};
 
 use crate::arguments;
 use crate::arguments::{OptionValues, keyword};

@@ -4,7 +4,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::json::{Json, Node};
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::number;
+use hypercache_resp::number;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::Xxh3Default;
 

@@ -2,7 +2,7 @@
 
 use hypercache_data::value::geo::shape::{Extent, Shape};
 use hypercache_data::value::geo::{Place, unit_metres};
-use hypercache_protocol::number;
+use hypercache_resp::number;
 
 use crate::error::{Error, invalid};
 

@@ -15,8 +15,8 @@ mod slab;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hypercache_base::size_class::size_class;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::size_class::size_class;
 
 use crate::definition::Definition;
 use crate::document::Document;

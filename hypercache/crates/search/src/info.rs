@@ -2,7 +2,7 @@
 
 pub mod stats;
 
-use hypercache_protocol::resp::{Protocol, ReplyWriter};
+use hypercache_resp::{Protocol, ReplyWriter};
 
 use crate::definition::field::{Field, Kind};
 use crate::definition::{Definition, KeyType};

@@ -5,7 +5,7 @@ use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::json;
 use hypercache_data::value::json::Node;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::{Protocol, ReplyWriter};
+use hypercache_resp::{Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::document::is_live;

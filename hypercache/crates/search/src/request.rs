@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hypercache_protocol::number;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor, number};
 
 use crate::aggregate::source::Column;
 use crate::arguments::{OptionValues, keyword};

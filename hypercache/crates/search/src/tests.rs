@@ -14,8 +14,8 @@ use std::sync::Arc;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::{Value, json};
-use hypercache_protocol::resp::frame::{Frame, FrameLimits};
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter, frame};
+use hypercache_resp::frame::{Frame, FrameLimits};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter, frame};
 
 use crate::{Definition, Error, Index, Matches, Request};
 

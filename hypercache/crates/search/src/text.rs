@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use frostem::{Algorithm, Stemmer};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::error::{Error, excerpt};
 

@@ -10,11 +10,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::time::Duration;
 
-use hypercache_client::hold::Hold;
-use hypercache_client::{CloseReason, Session};
 use hypercache_command::error::{LOADING, NotRun};
 use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::{Call, Command, ReplyError};
+use hypercache_session::hold::Hold;
+use hypercache_session::{CloseReason, Session};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};

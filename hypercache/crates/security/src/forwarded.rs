@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
-use hypercache_client::Session;
-use hypercache_client::identity::{Identity, UserStatus};
 use hypercache_command::spec::Run;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
-use hypercache_engine::Executor;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_command_engine::Executor;
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
+use hypercache_session::identity::{Identity, UserStatus};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::CommandDenied;
 
@@ -99,10 +99,10 @@ mod tests {
     use std::net::SocketAddr;
     use std::time::Instant;
 
-    use hypercache_client::Client;
-    use hypercache_client::session::Frontend;
     use hypercache_command::table::table;
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
+    use hypercache_session::Client;
+    use hypercache_session::session::Frontend;
 
     use super::*;
 

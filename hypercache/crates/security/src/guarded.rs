@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::hold::Hold;
-use hypercache_client::rules::{ClientRules, Verdict};
-use hypercache_client::{Client, CloseReason, Session};
 use hypercache_command::error::NotRun;
 use hypercache_command::spec::{Flags, NodeCommand, Run, SessionCommand};
 use hypercache_command::{Call, Execution, Flow, ReplyError, error};
-use hypercache_engine::{Executor, gate};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_command_engine::{Executor, gate};
+use hypercache_resp::ReplyWriter;
+use hypercache_session::hold::Hold;
+use hypercache_session::rules::{ClientRules, Verdict};
+use hypercache_session::{Client, CloseReason, Session};
 
 use crate::Authenticator;
 use crate::acl::log::DenialContext;

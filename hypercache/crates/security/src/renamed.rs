@@ -1,12 +1,12 @@
 //! `security.renamed_commands`: checks the entries, and restores the names of renamed commands.
 
-use hypercache_client::Session;
 use hypercache_command::names::{RenameError, with_own_name};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, Names, ReplyError};
+use hypercache_command_engine::{Completion, Executor};
 use hypercache_config::{Config, Rename, Secret};
-use hypercache_engine::{Completion, Executor};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
+use hypercache_session::Session;
 
 use crate::acl::absent;
 

@@ -7,11 +7,9 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use hypercache_base::memory_policy::{RESCUE_EXCESS, RESTORED_EXCESS, TOLERATED_EXCESS, recovery_ceiling};
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::compression::{Goal, Method};
-use hypercache_protocol::memory_policy::{
-    RESCUE_EXCESS, RESTORED_EXCESS, TOLERATED_EXCESS, recovery_ceiling,
-};
 use hypercache_telemetry::process;
 
 use crate::compression::{Demand, Relief, Step, or_unlimited};

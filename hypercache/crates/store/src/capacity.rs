@@ -13,13 +13,12 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-pub use hypercache_config::{PartitionSample as Sample, PartitionSize as Size};
-use smallvec::SmallVec;
-
-use hypercache_protocol::memory_policy::{
+use hypercache_base::memory_policy::{
     CAPACITY_CHECK, CAPACITY_EXCESS, CAPACITY_REPORT, FREE_PER_REPORT, LARGE_WRITE_EXCESS, NEGLIGIBLE,
     bookkeeping_ceiling,
 };
+pub use hypercache_config::{PartitionSample as Sample, PartitionSize as Size};
+use smallvec::SmallVec;
 
 use crate::clock::{Moment, unix_millis};
 use crate::streams::Partition;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
+use hypercache_base::epoch::since_epoch;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::epoch::since_epoch;
 
 /// The cluster time at which `stopwatch` read 0, in Unix microseconds.
 static CLUSTER_ORIGIN: AtomicI64 = AtomicI64::new(UNKNOWN);

@@ -15,11 +15,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub use background::Compressor;
+use hypercache_base::memory_policy::Fill;
 use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::{Batch, Goal, Pass};
 pub use hypercache_data::keyspace::compression::{Sample, Trial};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::memory_policy::Fill;
 use hypercache_telemetry::nanoseconds;
 use parking_lot::Mutex;
 pub use reporter::report;

@@ -4,10 +4,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy;
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::relocation::Extent;
 use hypercache_data::keyspace::shard::relocating::{Relocated, ShardCursor};
-use hypercache_protocol::memory_policy;
 use hypercache_system::allocator;
 use hypercache_system::allocator::sparse::Sparse;
 use hypercache_telemetry::events::memory::MemoryDefragmented;

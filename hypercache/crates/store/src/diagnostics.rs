@@ -5,9 +5,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use hypercache_base::memory_policy;
 use hypercache_config as config;
 use hypercache_data::keyspace::setup::Setup;
-use hypercache_protocol::memory_policy;
 
 use crate::Registry;
 

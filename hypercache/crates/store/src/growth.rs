@@ -6,8 +6,8 @@
 
 use std::cell::Cell;
 
-use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
-use hypercache_protocol::memory_policy::{BOOKKEEPING, DRAINING_EXCESS, FULL_RECLAIM, bookkeeping_ceiling};
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
+use hypercache_base::memory_policy::{BOOKKEEPING, DRAINING_EXCESS, FULL_RECLAIM, bookkeeping_ceiling};
 
 use crate::admission::Arrival;
 use crate::pressure::Level;

@@ -10,8 +10,8 @@ mod transfers;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64};
 
+use hypercache_base::memory_policy::{CLIENTS_AT_CRITICAL, CLIENTS_AT_HIGH};
 use hypercache_config::{LimitSource, ProcessLimit};
-use hypercache_protocol::memory_policy::{CLIENTS_AT_CRITICAL, CLIENTS_AT_HIGH};
 pub use ladder::{Change, Ladder, Level};
 pub use resident::ResidentTarget;
 pub use transfers::Reserved;

@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::{EARLY_RECLAIM, FULL_RECLAIM};
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::relocation::Extent;
-use hypercache_protocol::memory_policy::{EARLY_RECLAIM, FULL_RECLAIM};
 use hypercache_system::allocator;
 use hypercache_system::allocator::sparse::Sparse;
 use hypercache_telemetry::events::memory::MemoryPurged;

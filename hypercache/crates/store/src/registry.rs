@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use hypercache_base::named_enum;
 use hypercache_config as config;
 use hypercache_config::STORES_MAX;
 use hypercache_config::setting::Live;
@@ -15,7 +16,7 @@ use hypercache_data::keyspace::setup::Setup;
 use hypercache_data::keyspace::{ByteSum, Keyspace, LockedShard};
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::number;
-use hypercache_protocol::named_enum;
+use hypercache_diagnosis_workload::prefixes;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::store::StoreWriteRefused;
 use parking_lot::Mutex;
@@ -28,7 +29,7 @@ use crate::following::Following;
 use crate::reclaim::Reclaim;
 use crate::recorder::Recorder;
 use crate::streams::Streams;
-use crate::{Pressure, ScriptGate, Selected, Store, defragmentation, eviction, prefixes};
+use crate::{Pressure, ScriptGate, Selected, Store, defragmentation, eviction};
 
 // The slot bitmaps are `u64`.
 const _: () = assert!(STORES_MAX <= u64::BITS as usize);

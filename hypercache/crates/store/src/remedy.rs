@@ -1,7 +1,7 @@
 //! Names the memory limit that binds a store, and the step that raises it.
 
-use hypercache_config::human;
-use hypercache_protocol::memory_policy::{Fill, RESIDENT_GOAL, WRITES};
+use hypercache_base::human;
+use hypercache_base::memory_policy::{Fill, RESIDENT_GOAL, WRITES};
 
 use crate::registry::LimitKind;
 use crate::{Registry, Store};

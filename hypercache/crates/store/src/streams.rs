@@ -7,11 +7,11 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::time::Instant;
 
+use hypercache_base::named_enum;
 pub use hypercache_config::PartitionId as Partition;
 use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::Census;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::named_enum;
 use smallvec::SmallVec;
 
 use crate::recorder::{Recorder, Sequence, WalPolicy};
@@ -41,7 +41,7 @@ pub struct Awaited {
 #[derive(Debug)]
 pub struct Entry {
     pub partition: Partition,
-    /// The requests that repeat the changes (`persistence::record`), with cluster-wide store numbers.
+    /// The requests that repeat the changes (`persistence_files::record`), with cluster-wide store numbers.
     pub record: Vec<u8>,
     /// The changed shards of the partition.
     pub shards: SmallVec<u32, 4>,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use hypercache_data::keyspace::compression::Trial;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::{Census, Keyspace};
+use hypercache_diagnosis_workload::prediction::{Basis, HORIZON, Prediction};
+use hypercache_diagnosis_workload::prefixes::Measurable;
 
-use crate::prediction::{Basis, HORIZON, Prediction};
-use crate::prefixes::Measurable;
 use crate::{Registry, Store};
 
 struct Measured<'a> {
@@ -87,9 +87,9 @@ mod tests {
     use hypercache_config::Config;
     use hypercache_data::keyspace::key::HashSeed;
     use hypercache_data::value::string::Str;
+    use hypercache_diagnosis_workload::prediction::SIZES;
 
     use super::*;
-    use crate::prediction::SIZES;
 
     fn fill(registry: &Registry, store: usize, keys: u64) {
         let keyspace = registry.get(store).unwrap().keyspace();

@@ -1,6 +1,6 @@
 //! Histogram bucket bounds, and fast bucket lookup.
 
-pub use hypercache_protocol::latency::{LATENCY_NS, LATENCY_SECONDS};
+pub use hypercache_base::latency::{LATENCY_NS, LATENCY_SECONDS};
 
 /// One bucket per bound, and one for larger values.
 pub const LATENCY_BUCKETS: usize = LATENCY_NS.len() + 1;

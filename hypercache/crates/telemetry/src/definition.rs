@@ -1,6 +1,6 @@
 //! The types that describe a metric. `catalogue` declares the metrics themselves.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 use metrics::{Key, Label, Level, Metadata};
 
 named_enum! {

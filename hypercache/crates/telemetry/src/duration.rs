@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_config::human;
+use hypercache_base::human;
 
 /// Whole nanoseconds, saturating at about 584 years.
 #[inline]

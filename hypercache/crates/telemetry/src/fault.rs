@@ -1,6 +1,6 @@
 //! Which side caused a command to fail.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 /// Error codes that always mean a server-side failure.
 pub const SERVER_CODES: [&str; 9] =

@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use hypercache_protocol::epoch::since_epoch;
-use hypercache_protocol::named_enum;
+use hypercache_base::epoch::since_epoch;
+use hypercache_base::named_enum;
 
 use crate::{duration, message};
 

@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 use crate::commands::{CommandError, CommandRecord, Peer};
-use crate::duration::{self, nanoseconds};
+use crate::duration::nanoseconds;
 use crate::http::HttpRecord;
 use crate::line::{Clock, LineContext, LineWriter, Stream, fields};
 use crate::message::{MESSAGE_BYTES_MAX, SHOWN_NAME_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, one_line};
 use crate::meters::Meters;
 use crate::own::{OwnMeters, Reason};
-use crate::redaction;
 use crate::redaction::ShownKey;
 use crate::spans::Ids;
+use crate::{duration, redaction};
 
 /// A buffer is flushed at this size. Smaller writes are less efficient.
 const CHUNK_BYTES: usize = 120 << 10;

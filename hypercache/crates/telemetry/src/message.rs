@@ -8,10 +8,11 @@
 //!   `true` reads as nothing. Outside brackets, `None` reads `none`.
 
 use std::cell::{Cell, RefCell};
-use std::fmt::{self, Write as _};
+use std::fmt;
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 
-use hypercache_config::human;
+use hypercache_base::human;
 
 use crate::duration;
 use crate::event::Event;

@@ -16,8 +16,8 @@ use std::sync::{Arc, Weak};
 
 pub use cells::Proto;
 use cells::Shard;
+use hypercache_base::named_enum;
 use hypercache_config::STORES_MAX;
-use hypercache_protocol::named_enum;
 use names::Names;
 use parking_lot::Mutex;
 pub use sums::Sums;

@@ -1,8 +1,8 @@
 //! Telemetry's metrics about itself. The handles are created in advance, because its threads run outside any recorder
 //! scope.
 
+use hypercache_base::named_enum;
 use hypercache_config::otlp::Signal;
-use hypercache_protocol::named_enum;
 use metrics::{Counter, Gauge, Histogram};
 
 use crate::catalogue;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hypercache::keyspace::slot::slot_of;
-use hypercache::resp::frame::Frame;
+use hypercache_data::keyspace::slot::slot_of;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, text, wait_until, wire};
 
 use crate::support::databases::expect;

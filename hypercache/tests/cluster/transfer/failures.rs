@@ -160,7 +160,7 @@ fn a_restore_that_cannot_work_changes_nothing() {
 fn an_image_keeps_its_moment_while_the_reader_waits() {
     use std::io::{Read as _, Write as _};
 
-    use hypercache::persistence::backup::frame::{Decoder, FrameError, KeyBlock, Kind};
+    use hypercache_persistence_files::backup::frame::{Decoder, FrameError, KeyBlock, Kind};
 
     // These keys take more space than the backup's pages and the socket buffers hold.
     const KEYS: usize = 24_000;
@@ -185,7 +185,7 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
     let (mut decoder, mut counts) = (Decoder::default(), [0, 0]);
     while let (Kind::Keys, payload) = decoder.read(&mut socket).unwrap() {
         let block = KeyBlock::parse(payload).unwrap();
-        let count = |key: hypercache::persistence::backup::Key<'_>| {
+        let count = |key: hypercache_persistence_files::backup::Key<'_>| {
             assert_eq!(key.name.starts_with(b"bulk:"), block.store == 0);
             counts[block.store as usize] += 1;
             Ok::<_, FrameError>(())

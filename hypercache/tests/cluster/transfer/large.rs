@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, TestNode, temp_dir, text, wait_for, wait_until};
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64;

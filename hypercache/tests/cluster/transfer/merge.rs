@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     Cluster, Process, STABLE_LEADERS, TestNode, hypercache, temp_dir, text, wait_until,
 };

@@ -1,6 +1,6 @@
 //! The writes of Redis 8, JSON documents and sketches in the WAL, in snapshots, on replicas and in exports.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, TestNode, temp_dir, text, wait_for};
 
 use crate::support::cluster::transfer::{fails, succeeds, url};

@@ -4,7 +4,7 @@ mod busy;
 mod monitor;
 mod tracking;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, text, wait_until, wire};
 
 const CROSS_GROUP: &str = "ERR these stores are in different placement groups, so one command, transaction or script cannot use both";

@@ -104,7 +104,7 @@ fn module_commands_leave_their_keys_out() {
 #[test]
 fn replayed_keys_have_the_idle_time_of_the_import() {
     let (directory, began) = (temp_dir(), std::time::Instant::now());
-    let payload = hypercache::rdb::payload::sealed(b"\0\x01v".to_vec(), 11);
+    let payload = hypercache_data::rdb::payload::sealed(b"\0\x01v".to_vec(), 11);
     let file = directory.path().join("appendonly.aof");
     std::fs::write(&file, wire(&[&b"RESTORE"[..], b"k", b"0", &payload[..], b"IDLETIME", b"1000"])).unwrap();
     let idle: u64 = imported(&file).client().text("OBJECT IDLETIME k").parse().unwrap();

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use hypercache::rdb::module::type_id;
+use hypercache_data::rdb::module::type_id;
 use hypercache_test_support::{TestNode, temp_dir, wait_until};
 
 use crate::support::import::{aof, assert_exit, import, run_all};

@@ -1,7 +1,7 @@
 //! Checks that `DUMP` payloads of a node and of Redis can be restored in the other.
 
-use hypercache::rdb::payload;
-use hypercache::resp::frame::Frame;
+use hypercache_data::rdb::payload;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::edge_values::{FORMS, boundary_integers, near_integers};
 use hypercache_test_support::{REDIS_7, TestNode};
 

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hypercache::persistence::disk::RealDisk;
-use hypercache::persistence::redis_files::commands::Command;
-use hypercache::persistence::redis_files::{Record, RedisFiles};
-use hypercache::rdb::Format;
-use hypercache::rdb::file::{FileWriter, Item};
-use hypercache::value::limits::Limits;
+use hypercache_data::rdb::Format;
+use hypercache_data::rdb::file::{FileWriter, Item};
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::redis_files::commands::Command;
+use hypercache_persistence_files::redis_files::{Record, RedisFiles};
 use hypercache_test_support::{Client, REDIS_7, Redis, TestNode, hypercache, temp_dir, wait_until};
 use tempfile::TempDir;
 
@@ -66,7 +66,7 @@ fn fill(client: &mut Client) {
     }
     for line in OTHERS {
         let reply = client.command(&words(line));
-        assert!(!matches!(reply, hypercache::resp::frame::Frame::Error(_)), "{line}: {reply:?}");
+        assert!(!matches!(reply, hypercache_resp::frame::Frame::Error(_)), "{line}: {reply:?}");
     }
 }
 
@@ -229,7 +229,7 @@ fn the_append_only_file_of_a_running_redis_is_imported_completely() {
     client.run("SELECT 0");
     for line in REWRITTEN {
         let reply = client.command(&words(line));
-        assert!(!matches!(reply, hypercache::resp::frame::Frame::Error(_)), "{line}: {reply:?}");
+        assert!(!matches!(reply, hypercache_resp::frame::Frame::Error(_)), "{line}: {reply:?}");
     }
     let workdir = temp_dir();
     let files = redis.directory().join("appendonlydir");

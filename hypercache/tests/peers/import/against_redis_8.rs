@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Outcome, REDIS_8, Redis, program, temp_dir, text, wait_until};
 
 use crate::support::import::{assert_exit, expect, import, import_into, run_all, start};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::edge_values::{FORMS, boundary_integers, near_integers, scores};
 use hypercache_test_support::{REDIS_7, RedisKind, TestNode, wait_until};
 use rand::rngs::StdRng;

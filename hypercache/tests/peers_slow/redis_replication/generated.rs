@@ -2,11 +2,11 @@
 //! transactions and from scripts. A follower must end like that server's own replica, and an import like the server
 //! after a restart. `TEST_BURSTS` makes a run longer.
 
-use hypercache::command::spec::{Flags, Group, Run};
-use hypercache::command::syntax::{Argument, Kind};
-use hypercache::command::table::table;
-use hypercache::command::{Command, syntax};
-use hypercache::resp::frame::Frame;
+use hypercache_command::spec::{Flags, Group, Run};
+use hypercache_command::syntax::{Argument, Kind};
+use hypercache_command::table::table;
+use hypercache_command::{Command, syntax};
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Redis, RedisKind, TestNode, temp_dir, text, wait_until};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{
     Client, Process, REDIS_8, Redis, RedisKind, Sentinel, TestNode, VALKEY, wait_until, wire,
 };

@@ -1,8 +1,8 @@
 //! A replica gets what it can load. Otherwise it is refused with one error, and its retries cost no full sync.
 
-use hypercache::command::propagate::is_verbatim;
-use hypercache::command::spec::{Flags, Run};
-use hypercache::command::table::table;
+use hypercache_command::propagate::is_verbatim;
+use hypercache_command::spec::{Flags, Run};
+use hypercache_command::table::table;
 use hypercache_test_support::{REDIS_7, REDIS_8, Redis, TestNode, VALKEY, temp_dir, tool, wait_until};
 
 use crate::support::import::run_all;

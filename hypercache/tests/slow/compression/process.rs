@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, Outcome, TestNode, text, wait_until, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

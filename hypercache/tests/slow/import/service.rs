@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use hypercache::rdb::payload;
+use hypercache_data::rdb::payload;
 use hypercache_test_support::{Outcome, TestNode, hypercache, program};
 use rand::{RngExt as _, SeedableRng as _};
 use tempfile::TempDir;

@@ -1,7 +1,7 @@
 //! Streams and files of sources that the tests cannot run: RedisJSON, Redis 6.2 and Redis 8.10. They are written from
 //! those servers' source code and formats.
 
-use hypercache::rdb::payload::sealed;
+use hypercache_data::rdb::payload::sealed;
 use hypercache_test_support::{TestNode, temp_dir, text, wire};
 
 use crate::support::import::{aof, assert_exit, import, imported};

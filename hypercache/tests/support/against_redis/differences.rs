@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use hypercache::resp::frame::Frame;
-use hypercache::value::glob;
+use hypercache_data::value::glob;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{RedisKind, VALKEY};
 
 /// One pattern of `differences.txt`, which describes the fields.

@@ -1,7 +1,7 @@
 //! Checks that a node and a peer emit the same keyspace events, in the same order, for the same commands.
 
-use hypercache::command::spec::Group;
-use hypercache::resp::frame::Frame;
+use hypercache_command::spec::Group;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, REDIS_8, Redis, RedisKind, TestNode, text};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

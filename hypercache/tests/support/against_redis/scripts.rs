@@ -1,6 +1,6 @@
 //! Compares the results of Lua scripts on a node and a peer, in RESP2 and RESP3.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, RedisKind, TestNode};
 
 use super::{ordered, start_peer};

@@ -1,6 +1,6 @@
 //! Streams compared with Redis, and the parts of their replies that may differ.
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 /// Zeroes the parts of a reply that may differ. Idle times differ because the two servers get a command at different
 /// moments. Consumer counts differ because Redis 7.0 creates a consumer on its first delivery, and 7.2 on its first

@@ -4,7 +4,7 @@ pub mod port;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text, wait_for};
 
 pub type Entry = BTreeMap<String, String>;

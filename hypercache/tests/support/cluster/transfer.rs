@@ -34,7 +34,7 @@ pub fn url(node: &TestNode) -> String {
 /// The value of one field of `STORE INFO`.
 pub fn setting(node: &TestNode, store: &str, field: &str) -> String {
     let info = node.client().run(&format!("STORE INFO {store}"));
-    let hypercache::resp::frame::Frame::Array(info) = info else { panic!("{store}: {info:?}") };
+    let hypercache_resp::frame::Frame::Array(info) = info else { panic!("{store}: {info:?}") };
     let pair = info.chunks(2).find(|pair| text(&pair[0]) == field).unwrap();
     text(&pair[1])
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hypercache::resp::frame::Frame;
 use hypercache_data::value::hyperloglog::Registers;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, text};
 
 pub const DATABASES: [usize; 4] = [0, 2, 5, 15];

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Redis, RedisKind, text, wire};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

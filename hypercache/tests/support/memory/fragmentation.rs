@@ -10,7 +10,7 @@ pub const BATCH: usize = 200;
 pub type Commands = Vec<Vec<String>>;
 
 pub fn mixed(number: usize) -> usize {
-    hypercache::value::split_mix::next(&mut (number as u64)) as usize
+    hypercache_data::value::split_mix::next(&mut (number as u64)) as usize
 }
 
 /// A text of 300 to 900 bytes that no other number has.

@@ -3,10 +3,10 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 
-use hypercache::rdb::Format;
-use hypercache::rdb::file::{EntryRef, FileWriter};
-use hypercache::value::string::StrRef;
-use hypercache::value::view::ValueRef;
+use hypercache_data::rdb::Format;
+use hypercache_data::rdb::file::{EntryRef, FileWriter};
+use hypercache_data::value::string::StrRef;
+use hypercache_data::value::view::ValueRef;
 use hypercache_test_support::{Client, wait_for, wire};
 
 use super::replica_of;

@@ -2,7 +2,7 @@
 
 use hypercache_command::args::integer;
 use hypercache_command::{Flow, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::Selector;
 
 use crate::handler::ok;

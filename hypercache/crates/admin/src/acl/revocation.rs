@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use hypercache_client::pubsub::Broker;
-use hypercache_client::topics::{TOPICS, Topic};
-use hypercache_client::{Client, Clients};
 use hypercache_security::acl::access::channel_is_among;
 use hypercache_security::acl::{Account, Denial, Scope, User, access};
 use hypercache_security::authenticator::Denied;
+use hypercache_session::pubsub::Broker;
+use hypercache_session::topics::{TOPICS, Topic};
+use hypercache_session::{Client, Clients};
 use hypercache_store::Registry;
 
 /// The user's clients that are subscribed to a channel or pattern that the new rules forbid.

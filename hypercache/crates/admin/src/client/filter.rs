@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hypercache_client::Client;
 use hypercache_command::{ReplyError, error};
 use hypercache_data::value::number::decimal;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
+use hypercache_session::Client;
 
 use crate::client::info;
 use crate::{Context, NodeState};

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use hypercache_client::Client;
-use hypercache_client::memory::ClientMemory;
-use hypercache_client::topics::Topic;
 use hypercache_command::table::table;
-use hypercache_dispatch::client::tracking;
+use hypercache_command_dispatch::client::tracking;
+use hypercache_session::Client;
+use hypercache_session::memory::ClientMemory;
+use hypercache_session::topics::Topic;
 
 /// Formats one client for `CLIENT LIST` and `CLIENT INFO`, without a line break.
 ///

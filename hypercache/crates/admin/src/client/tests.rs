@@ -1,5 +1,5 @@
 use hypercache_config::Secret;
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use super::*;
 use crate::fixture::Fixture;

@@ -6,14 +6,14 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_client::profiler::slots::{Metrics, SlotUsage, Usage};
 use hypercache_command::args::integer;
 use hypercache_command::error::SYNTAX;
 use hypercache_command::{Flow, ReplyError};
+use hypercache_command_engine::profiler::slots::{Metrics, SlotUsage, Usage};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::keyspace::slot::SLOTS;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::Store;
 use hypercache_system::background::Yielder;
 
@@ -184,7 +184,7 @@ fn measure(
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::{OwnedArgs, Protocol};
+    use hypercache_resp::{OwnedArgs, Protocol};
 
     use super::*;
 

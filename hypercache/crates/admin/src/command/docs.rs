@@ -4,7 +4,7 @@ use hypercache_command::spec::Keys;
 use hypercache_command::syntax::{Argument, Kind};
 use hypercache_command::table::table;
 use hypercache_command::{Command, syntax};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 /// Writes a map from command names to their documentation.
 pub fn write(commands: &[&Command], reply: &mut ReplyWriter) {

@@ -2,7 +2,7 @@
 
 use hypercache_command::Command;
 use hypercache_command::spec::{Keys, NodeCommand, Run, SessionCommand};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 use crate::command::words;
 

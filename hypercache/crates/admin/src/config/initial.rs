@@ -1,7 +1,7 @@
 //! Applies the configured values of the settings that `CONFIG SET` can change, when the node starts.
 
-use hypercache_client::limits::ClientClass;
 use hypercache_config::SizeOrShare;
+use hypercache_session::limits::ClientClass;
 use hypercache_store::events::Selection;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use hypercache_client::identity::Identity;
 use hypercache_config as config;
 use hypercache_config::NoEvictPrefixes;
 use hypercache_diagnosis::Viewer;
+use hypercache_session::identity::Identity;
 use hypercache_store::Store;
 
 use crate::NodeState;

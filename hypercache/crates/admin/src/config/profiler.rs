@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use hypercache_client::limits::{CLASSES, ClientClass, OutputLimit};
-use hypercache_client::profiler::command_log::LogKind;
-use hypercache_client::profiler::command_log::LogKind::{LargeReply, LargeRequest, Slow};
-use hypercache_client::profiler::slots::Metrics;
+use hypercache_command_engine::profiler::command_log::LogKind;
+use hypercache_command_engine::profiler::command_log::LogKind::{LargeReply, LargeRequest, Slow};
+use hypercache_command_engine::profiler::slots::Metrics;
 use hypercache_config::redis_conf::values::MEMORY;
 use hypercache_data::value::number;
+use hypercache_session::limits::{CLASSES, ClientClass, OutputLimit};
 
 use crate::NodeState;
 use crate::config::parameter::{Parameter, applied, held, settable, setter};

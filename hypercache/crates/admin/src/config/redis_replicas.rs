@@ -1,7 +1,7 @@
 //! The parameters that state what the node assumes about Redis replicas, because it cannot query a replica. A change
 //! applies to a replica's next connection.
 
-use hypercache_redis_replication::primary::{Assumptions, Primary};
+use hypercache_redis_link::primary::{Assumptions, Primary};
 
 use crate::NodeState;
 use crate::config::parameter::{Parameter, held, settable};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use hypercache_config::Secret;
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use super::*;
 use crate::fixture::Fixture;

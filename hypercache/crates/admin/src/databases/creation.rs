@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::hold::Hold;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::Change;
 use hypercache_command::ReplyError;
 use hypercache_command::error::LOADING;
+use hypercache_session::hold::Hold;
 use parking_lot::Mutex;
 
 use crate::shared_state::Editor;

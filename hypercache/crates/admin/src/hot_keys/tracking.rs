@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hypercache_client::profiler::Profiler;
-use hypercache_client::profiler::hot_keys::{Counted, CpuTime, Report, TrackingOptions};
 use hypercache_cluster::survey::Query;
+use hypercache_command_engine::profiler::Profiler;
+use hypercache_command_engine::profiler::hot_keys::{Counted, CpuTime, Report, TrackingOptions};
 use hypercache_diagnosis::Viewer;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::process;

@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use hypercache_client::Session;
-use hypercache_client::hold::Hold;
 use hypercache_command::families::database::is_valid_flush;
 use hypercache_command::spec::StoreAccess;
 use hypercache_command::{Call, Flow, ReplyError};
+use hypercache_session::Session;
+use hypercache_session::hold::Hold;
 
 use crate::background::block_in_place;
 use crate::indexes::definitions;

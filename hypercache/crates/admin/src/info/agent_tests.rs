@@ -1,7 +1,7 @@
 //! The fields that redis_exporter, Datadog, Telegraf, Metricbeat and the OpenTelemetry Collector read from a primary.
 
 use hypercache_config::PersistenceMode;
-use hypercache_recovery::Reason;
+use hypercache_persistence::Reason;
 
 use crate::fixture::Fixture;
 use crate::info::tests::info;

@@ -1,9 +1,9 @@
 //! The counts of waiting clients in `INFO clients`.
 
-use hypercache_client::parked::Parked;
 use hypercache_command::args::float;
 use hypercache_command::spec::{NodeCommand, Run, Timeout};
-use hypercache_engine::observed::blocks_on_request;
+use hypercache_command_engine::observed::blocks_on_request;
+use hypercache_session::parked::Parked;
 
 use crate::NodeState;
 

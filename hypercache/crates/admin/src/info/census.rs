@@ -8,11 +8,11 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_client::Session;
 use hypercache_cluster::peers::{Answer, Kind, Request, Respond};
 use hypercache_cluster::survey::Query;
 use hypercache_cluster::{Cluster, ClusterMap, NodeId, survey};
 use hypercache_config::PlacementGroup;
+use hypercache_session::Session;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};

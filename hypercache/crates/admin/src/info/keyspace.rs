@@ -1,9 +1,9 @@
 //! The `Keyspace` and `Keysizes` sections of `INFO`.
 
-use hypercache_client::Session;
 use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::key_stats::{KeySizes, TYPES};
+use hypercache_session::Session;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeState;

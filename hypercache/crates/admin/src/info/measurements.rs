@@ -3,14 +3,14 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hypercache_client::CloseReason;
-use hypercache_client::topics::Topic;
 use hypercache_config::memory_limit;
 use hypercache_data::value::number::fixed;
 use hypercache_diagnosis::accounting::{Area, Areas};
 use hypercache_diagnosis::compression::Figures;
-use hypercache_report_text::resp::{Field, Fields};
+use hypercache_diagnosis_reports::resp::{Field, Fields};
 use hypercache_security::acl::log::Reason;
+use hypercache_session::CloseReason;
+use hypercache_session::topics::Topic;
 use hypercache_system::allocator;
 use hypercache_telemetry::meters::MISS_REASONS;
 use hypercache_telemetry::process;

@@ -4,10 +4,10 @@
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
+use hypercache_base::epoch::since_epoch;
+use hypercache_command_dispatch::modules::BUILT_IN;
+use hypercache_command_engine::version::VERSION;
 use hypercache_data::keyspace::filter::stats::FilterStats;
-use hypercache_dispatch::modules::BUILT_IN;
-use hypercache_engine::version::VERSION;
-use hypercache_protocol::epoch::since_epoch;
 use hypercache_store::Store;
 use hypercache_system::{build_info, os};
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use hypercache_persistence::log::{LogState, Tally};
-use hypercache_recovery::Reason;
+use hypercache_persistence::Reason;
+use hypercache_persistence_files::log::{LogState, Tally};
 use hypercache_store::Store;
 use hypercache_store::captures::Work;
 use hypercache_store::clock::unix_millis;

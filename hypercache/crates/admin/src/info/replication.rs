@@ -1,8 +1,8 @@
 //! `INFO replication`.
 
 use hypercache_diagnosis::Viewer;
-use hypercache_redis_replication::follower::{Phase, Report};
-use hypercache_redis_replication::primary::Refused;
+use hypercache_redis_link::follower::{Phase, Report};
+use hypercache_redis_link::primary::Refused;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::feed::BACKLOG_BYTES;
 

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use super::*;
 use crate::fixture::Fixture;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use hypercache_client::profiler::command_log::LogKind;
-use hypercache_client::profiler::latency::LatencySeries;
+use hypercache_command_engine::profiler::command_log::LogKind;
+use hypercache_command_engine::profiler::latency::LatencySeries;
 
 use crate::NodeState;
 

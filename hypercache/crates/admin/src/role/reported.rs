@@ -1,10 +1,10 @@
 //! The roles of `cluster.report_roles`: a store has the master that `SENTINEL` names, and every other node is its
 //! replica.
 
-use hypercache_client::Session;
-use hypercache_client::session::Port;
 use hypercache_config::setting::Slot;
-use hypercache_redis_replication::follower::Phase;
+use hypercache_redis_link::follower::Phase;
+use hypercache_session::Session;
+use hypercache_session::session::Port;
 
 use crate::NodeState;
 use crate::role::{Link, Role, ShownReplica};

@@ -3,7 +3,7 @@
 //! Fields about Sentinel's own polling, such as `last-ping-sent`, are always 0.
 
 use hypercache_cluster::map::Endpoint;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 use crate::sentinel::topology::{Instance, Master, Replica, Topology, address_of};
 

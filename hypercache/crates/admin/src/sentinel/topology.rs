@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::Session;
 use hypercache_cluster::map::{Endpoint, MemberStatus};
 use hypercache_cluster::{ClusterMap, NodeId};
 use hypercache_data::value::split_mix;
+use hypercache_session::Session;
 use hypercache_store::Store;
 
 use crate::{NodeState, cluster};

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hypercache_client::{Client, CloseReason};
 use hypercache_cluster::metadata::shared::{Definition, Definitions, Digests, Edit, Kind, Table};
 use hypercache_command::{Outcome, ReplyError};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_security::acl::Account;
 use hypercache_security::acl::users::{Everyone, Update};
 use hypercache_security::authenticator::DEFAULT_USER;
+use hypercache_session::{Client, CloseReason};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::{SharedStateFailed, UserChanged, UserDeleted, UsersLoaded};
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::Session;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::{Change, Refused};
 use hypercache_cluster::raft::ProposeError;
@@ -12,7 +11,8 @@ use hypercache_command::{Call, Flow, ReplyError, error};
 use hypercache_config as config;
 use hypercache_config::{Eviction, StoreChange};
 use hypercache_data::keyspace::Census;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_session::Session;
 use hypercache_store::Registry;
 
 use crate::handler::ok;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use hypercache_cluster::metadata::{Change, Refused};
 use hypercache_cluster::raft::ProposeError;
 use hypercache_cluster::{Cluster, placement};
+use hypercache_cluster_routing::resharding::capacity;
 use hypercache_command::{ReplyError, error};
 use hypercache_config::{PlacementGroup, StoreChange};
-use hypercache_routing::resharding::capacity;
 use hypercache_store::Registry;
 
 use crate::background::block_on;

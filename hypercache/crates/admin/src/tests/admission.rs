@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_config::{Compression, Fsync, PersistenceMode};
-use hypercache_persistence::Log;
-use hypercache_persistence::disk::faulty::{Fault, FaultyDisk};
-use hypercache_persistence::log::{AppendOptions, LogOptions};
+use hypercache_fixtures::faulty_disk::{Fault, FaultyDisk};
+use hypercache_persistence_files::Log;
+use hypercache_persistence_files::log::{AppendOptions, LogOptions};
 
 use crate::fixture::Fixture;
 

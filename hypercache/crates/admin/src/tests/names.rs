@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use hypercache_command::names::*;
 use hypercache_command::table::table;
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 

@@ -1,6 +1,6 @@
 use hypercache_command::spec::Secrets;
 use hypercache_command::table::table;
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 
 fn shown(line: &str) -> String {
     let args = OwnedArgs::new(line.split(' '));

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::profiler::command_log::LogKind;
-use hypercache_client::session::Frontend;
-use hypercache_client::{Client, Session};
 use hypercache_command::context::Effects;
 use hypercache_command::error::OUT_OF_MEMORY;
 use hypercache_command::table::table;
 use hypercache_command::{Call, Execution, ReplyError};
-use hypercache_engine::Executor;
-use hypercache_engine::observed::*;
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_command_engine::Executor;
+use hypercache_command_engine::observed::*;
+use hypercache_command_engine::profiler::command_log::LogKind;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::session::Frontend;
+use hypercache_session::{Client, Session};
 
 use crate::fixture::Fixture;
 

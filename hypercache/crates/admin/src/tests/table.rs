@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use hypercache_command::spec::{Flags, Keys};
 use hypercache_command::syntax;
 use hypercache_command::table::{Recent, table};
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 
 fn resolved(parts: &[&str]) -> &'static str {
     &table().resolve(OwnedArgs::new(parts).view()).name

@@ -6,8 +6,7 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_destination::{Destination, Interrupt};
-use hypercache_persistence::backup::verify_checksums;
+use hypercache_persistence_files::backup::verify_checksums;
 use hypercache_store::Registry;
 use hypercache_system::background::Yielder;
 use hypercache_telemetry::events::backup::{
@@ -16,6 +15,7 @@ use hypercache_telemetry::events::backup::{
 use hypercache_telemetry::operation::BACKUP_SCHEDULED;
 use hypercache_telemetry::{Event, nanoseconds};
 
+use crate::destination::{Destination, Interrupt};
 use crate::download::{Origin as _, download};
 use crate::listing::{Listing, Receipt};
 use crate::scheduler::local::LocalOrigin;

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::survey::Query as _;
 use hypercache_config::PlacementGroup;
-use hypercache_destination::{Interrupt, interruptible};
-use hypercache_persistence::backup::catalog::Functions;
+use hypercache_persistence_files::backup::catalog::Functions;
 use hypercache_system::background::Yielder;
 
+use crate::destination::{Interrupt, interruptible};
 use crate::download::{Layout, Origin};
 use crate::retry::{Failure, Retrying};
 use crate::scheduler::{PATIENCE, Scheduler};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_config::backup::Location;
-use hypercache_destination::Destination;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::backup::ScheduledBackupMissing;
 
+use crate::destination::Destination;
 use crate::listing::Listing;
 use crate::scheduler::Scheduler;
 

@@ -6,12 +6,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use hypercache_destination::Destination;
-use hypercache_persistence::backup::{Output, OutputFile};
-use hypercache_protocol::budget::{BUDGET, Purpose};
+use hypercache_base::budget::{BUDGET, Purpose};
+use hypercache_persistence_files::backup::{Output, OutputFile};
 use hypercache_store::Registry;
 use hypercache_system::os;
 
+use crate::destination::Destination;
 use crate::listing::marker_name;
 use crate::scheduler::Dependencies;
 use crate::upload::UploadOutput;

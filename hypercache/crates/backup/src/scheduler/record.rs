@@ -7,9 +7,9 @@ use std::path::PathBuf;
 
 use hypercache_config::Config;
 use hypercache_config::backup::Location;
-use hypercache_persistence::data_dir::{Origin, origin};
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::data_dir::{Origin, origin};
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::manifest;
 use hypercache_system::os;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;

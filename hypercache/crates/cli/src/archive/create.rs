@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use hypercache_api::admin::BackupReport;
-use hypercache_api::admin::status::PersistenceStatistics;
-use hypercache_api::cluster::{ClusterReport, ClusterStatus};
-use hypercache_persistence::layout;
+use hypercache_admin::api::admin::BackupReport;
+use hypercache_admin::api::admin::status::PersistenceStatistics;
+use hypercache_admin::api::cluster::{ClusterReport, ClusterStatus};
+use hypercache_persistence_files::layout;
 
 use crate::archive::data_dir::sync;
 use crate::archive::scratch::Scratch;

@@ -7,11 +7,11 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use hypercache_persistence::data_dir::LOCK_FILE;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::layout;
-use hypercache_persistence::layout::{DATA, MANIFEST};
-use hypercache_persistence::manifest::replace;
+use hypercache_persistence_files::data_dir::LOCK_FILE;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::layout;
+use hypercache_persistence_files::layout::{DATA, MANIFEST};
+use hypercache_persistence_files::manifest::replace;
 
 use crate::archive::scratch::Scratch;
 use crate::archive::{Result, format, timestamp};

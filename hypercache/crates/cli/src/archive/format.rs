@@ -10,8 +10,8 @@ use std::{fs, io};
 use aws_lc_rs::digest;
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
-use hypercache_persistence::backup::{GZIP_MAGIC, ZSTD_MAGIC};
-use hypercache_persistence::layout;
+use hypercache_persistence_files::backup::{GZIP_MAGIC, ZSTD_MAGIC};
+use hypercache_persistence_files::layout;
 use tar::EntryType;
 
 use crate::archive::Result;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use clap::Args;
 use hypercache_cluster::identity::Identity;
 use hypercache_cluster::raft::stored;
-use hypercache_persistence::backup::ArchiveFile;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::layout;
-use hypercache_persistence::layout::CLUSTER;
+use hypercache_persistence_files::backup::ArchiveFile;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::layout;
+use hypercache_persistence_files::layout::CLUSTER;
 
 use crate::archive::data_dir::{OPTIONAL, Target};
 use crate::archive::scratch::Scratch;

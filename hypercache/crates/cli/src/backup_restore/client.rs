@@ -8,7 +8,7 @@ use hypercache_backup::download::{Layout, Origin};
 pub use hypercache_backup::retry::Failure;
 use hypercache_backup::retry::Retrying;
 use hypercache_cluster::map::PartitionId;
-use hypercache_persistence::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::inventory::Inventory;
 
 use crate::backup_restore::Node;
 use crate::backup_restore::location::check_signals;

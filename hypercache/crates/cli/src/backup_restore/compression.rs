@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use hypercache_data::keyspace::compression::{LEVEL, dictionary_size, saves_enough};
 use hypercache_data::rdb::payload;
-use hypercache_persistence::backup::Key;
+use hypercache_persistence_files::backup::Key;
 use zstd::bulk::Compressor;
 
 use crate::backup_restore::estimate::Bound;

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use hypercache_config::index::StoredIndex;
 use hypercache_config::{Eviction, Store};
-use hypercache_persistence::backup::catalog::StoreMemory;
-use hypercache_persistence::backup::inventory::Inventory;
-use hypercache_persistence::backup::{Dataset, StoreInfo};
+use hypercache_persistence_files::backup::catalog::StoreMemory;
+use hypercache_persistence_files::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::{Dataset, StoreInfo};
 
 use crate::backup_restore::estimate::sampled::Sampled;
 use crate::backup_restore::plan::Plan;

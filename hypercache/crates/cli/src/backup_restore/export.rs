@@ -5,8 +5,8 @@ use std::path::Path;
 
 use hypercache_data::rdb::Format;
 use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key};
-use hypercache_persistence::backup::catalog::index_not_exported;
-use hypercache_persistence::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
+use hypercache_persistence_files::backup::catalog::index_not_exported;
+use hypercache_persistence_files::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
 
 use crate::backup_restore::about;
 use crate::process;

@@ -1,7 +1,7 @@
 //! Decides which search indexes of an archive a restore creates.
 
 use hypercache_config::index::StoredIndex;
-use hypercache_persistence::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::inventory::Inventory;
 use hypercache_search::Definition;
 
 use crate::backup_restore::Options;

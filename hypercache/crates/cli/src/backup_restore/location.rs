@@ -6,14 +6,15 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use clap::Args;
+use hypercache_backup::destination::{Bucket, Destination};
 use hypercache_backup::download::{Origin as _, Totals, download};
 use hypercache_backup::listing::{Condition, Listing, format_time};
 use hypercache_backup::retention;
 use hypercache_backup::upload::UploadOutput;
+use hypercache_base::table;
+use hypercache_base::table::Align;
 use hypercache_config::backup::{Location, S3};
-use hypercache_destination::{Bucket, Destination};
-use hypercache_persistence::backup::{ArchiveFile, OutputFile};
-use hypercache_protocol::table::{self, Align};
+use hypercache_persistence_files::backup::{ArchiveFile, OutputFile};
 
 use crate::archive::{Scratch, open_backup};
 use crate::backup_restore::about;

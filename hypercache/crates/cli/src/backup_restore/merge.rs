@@ -6,8 +6,8 @@ mod upload;
 
 use clap::Args;
 use hypercache_backup::retry::Retrying as _;
-use hypercache_persistence::backup::Dataset;
-use hypercache_persistence::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::Dataset;
+use hypercache_persistence_files::backup::inventory::Inventory;
 
 use crate::backup_restore::client::{Client, Failure};
 use crate::backup_restore::estimate::{Estimate, Selection};

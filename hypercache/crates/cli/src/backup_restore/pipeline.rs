@@ -4,9 +4,9 @@ use std::io::Read as _;
 
 use bytes::Bytes;
 use hypercache_backup::retry::Retrying as _;
-use hypercache_persistence::backup::Key;
-use hypercache_protocol::resp::ReplyWriter;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_persistence_files::backup::Key;
+use hypercache_resp::ReplyWriter;
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 
 use crate::backup_restore::client::{Client, Failure};
 use crate::http::UNEXPECTED;

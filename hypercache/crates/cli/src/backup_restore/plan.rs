@@ -7,8 +7,8 @@ use hypercache_config::{
     Eviction, NO_EVICT_PREFIXES_KEY, PARTITIONS_MAX, PersistenceMode, PlacementGroup, STORES_MAX, Store,
     VALUE_COMPRESSION_KEY, database,
 };
-use hypercache_persistence::backup::StoreInfo;
-use hypercache_persistence::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::StoreInfo;
+use hypercache_persistence_files::backup::inventory::Inventory;
 
 use crate::backup_restore::survey::{Survey, Usage};
 

@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use hypercache_backup::retry::Retrying as _;
+use hypercache_base::memory_policy::TOLERATED_EXCESS;
+use hypercache_base::memory_policy::fit::{Fit, Loading};
 use hypercache_config::units::Size;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::hash::SharingEstimate;
-use hypercache_persistence::backup::catalog::Functions;
-use hypercache_persistence::backup::inventory::{Inventory, Preparation};
-use hypercache_persistence::backup::{Dataset, Key, StoreInfo};
-use hypercache_protocol::memory_policy::TOLERATED_EXCESS;
-use hypercache_protocol::memory_policy::fit::{Fit, Loading};
+use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::inventory::{Inventory, Preparation};
+use hypercache_persistence_files::backup::{Dataset, Key, StoreInfo};
 
 use crate::ProgressDisplay;
 use crate::backup_restore::client::{Client, Failure};

@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_base::memory_policy::fit;
+use hypercache_base::memory_policy::fit::{Demand, Fit, Load, Loading, Measured, SMALL_BATCH_BYTES};
 use hypercache_config::units::Size;
 use hypercache_config::{Eviction, Store, ValueCompression};
-use hypercache_persistence::backup::inventory::{Inventory, NodeReport};
-use hypercache_protocol::memory_policy::fit::{
-    self, Demand, Fit, Load, Loading, Measured, SMALL_BATCH_BYTES,
-};
+use hypercache_persistence_files::backup::inventory::{Inventory, NodeReport};
 
 use crate::backup_restore::estimate::{Bound, Estimate, Sizes};
 

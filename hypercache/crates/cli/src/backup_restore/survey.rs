@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypercache_base::memory_policy::fit;
+use hypercache_base::memory_policy::fit::{Demand, Load, SMALL_BATCH_BYTES};
 use hypercache_config::PARTITIONS_MAX;
 use hypercache_config::units::Size;
 use hypercache_data::rdb::part::{Splitter, WHOLE_BYTES_MAX};
 use hypercache_data::rdb::{footprint, payload};
 use hypercache_data::value::hash::SharingEstimate;
-use hypercache_persistence::backup::inventory::Inventory;
-use hypercache_persistence::backup::{Contents, Dataset, Key};
-use hypercache_protocol::memory_policy::fit::{self, Demand, Load, SMALL_BATCH_BYTES};
+use hypercache_persistence_files::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::{Contents, Dataset, Key};
 
 use crate::backup_restore::compression::Candidates;
 use crate::backup_restore::summary;

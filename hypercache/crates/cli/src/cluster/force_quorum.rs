@@ -7,9 +7,9 @@ use std::sync::Arc;
 use clap::Args;
 use hypercache_cluster::identity;
 use hypercache_cluster::raft::force::{ForceError, Survivor};
-use hypercache_persistence::DataDir;
-use hypercache_persistence::data_dir::DataDirError;
-use hypercache_persistence::disk::RealDisk;
+use hypercache_persistence_files::DataDir;
+use hypercache_persistence_files::data_dir::DataDirError;
+use hypercache_persistence_files::disk::RealDisk;
 
 pub const HELP: &str = "Run it on one stopped survivor only: the one that `hypercache cluster status` names. If no \
 survivor runs, compare them with --dry-run and use the one whose last Raft entry has the highest term, then the highest \

@@ -1,6 +1,6 @@
 //! What `cluster leave` checks besides the partitions: the node's vote, and how many nodes remain.
 
-use hypercache_api::cluster::{ClusterStatus, Node};
+use hypercache_admin::api::cluster::{ClusterStatus, Node};
 use hypercache_cluster::controller::keeps_draining_voter;
 
 fn stays(node: &&Node) -> bool {

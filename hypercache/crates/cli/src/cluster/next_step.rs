@@ -1,6 +1,6 @@
 //! The lines with which `cluster status` ends: what is wrong, the next step and its risk.
 
-use hypercache_api::cluster::ClusterStatus;
+use hypercache_admin::api::cluster::ClusterStatus;
 use hypercache_cluster::next_step::quoted;
 
 const URL_FLAG: &str = " --url ";

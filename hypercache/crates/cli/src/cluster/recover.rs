@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use hypercache_api::cluster::{ClusterStatus, PartitionStatus};
-use hypercache_api::recover::Recovered;
+use hypercache_admin::api::cluster::{ClusterStatus, PartitionStatus};
+use hypercache_admin::api::recover::Recovered;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::cluster::{Connection, PATH, print};

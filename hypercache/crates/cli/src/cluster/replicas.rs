@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_api::cluster::{ClusterStatus, Node};
-use hypercache_config::human;
+use hypercache_admin::api::cluster::{ClusterStatus, Node};
+use hypercache_base::human;
 
 /// One line for each node that has such replicas or an unhealthy disk.
 pub(super) fn not_in_sync(status: &ClusterStatus) -> Vec<String> {

@@ -1,9 +1,10 @@
 //! Draws time series, with findings and changes marked.
 
-use hypercache_config::human::{self, utc};
-use hypercache_protocol::chart::{self, Axis, BOTTOM, LINES_MAX, Line, TOP};
-use hypercache_report_text::history::{History, Series, Unit};
-use hypercache_report_text::timeline::Timeline;
+use hypercache_base::chart::{Axis, BOTTOM, LINES_MAX, Line, TOP};
+use hypercache_base::human::utc;
+use hypercache_base::{chart, human};
+use hypercache_diagnosis_reports::history::{History, Series, Unit};
+use hypercache_diagnosis_reports::timeline::Timeline;
 
 use crate::json::printable;
 

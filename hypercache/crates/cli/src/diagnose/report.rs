@@ -1,12 +1,12 @@
 //! The post-mortem report: one HTML page without scripts or links to anything else.
 
-use hypercache_config::human::utc;
-use hypercache_protocol::chart::STYLE as CHART_STYLE;
-use hypercache_report_text::comparison::{Comparison, Flow, Shift};
-use hypercache_report_text::coverage::Coverage;
-use hypercache_report_text::findings::{Change, Forecast};
-use hypercache_report_text::history::History;
-use hypercache_report_text::timeline::{PastFinding, Timeline};
+use hypercache_base::chart::STYLE as CHART_STYLE;
+use hypercache_base::human::utc;
+use hypercache_diagnosis_reports::comparison::{Comparison, Flow, Shift};
+use hypercache_diagnosis_reports::coverage::Coverage;
+use hypercache_diagnosis_reports::findings::{Change, Forecast};
+use hypercache_diagnosis_reports::history::History;
+use hypercache_diagnosis_reports::timeline::{PastFinding, Timeline};
 
 use crate::diagnose::chart::{Charts, escape};
 

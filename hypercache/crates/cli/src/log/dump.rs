@@ -6,17 +6,17 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use hypercache_api::hot_keys::Bytes;
+use hypercache_admin::api::hot_keys::Bytes;
+use hypercache_base::quoting::quote;
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
-use hypercache_persistence::Manifest;
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::layout::wal_directory;
-use hypercache_persistence::log::read::{Item, Reader};
-use hypercache_persistence::log::{Sequence, segment};
-use hypercache_persistence::record::{Request, Requests};
-use hypercache_persistence::survey::find_manifest;
-use hypercache_protocol::quoting::quote;
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::layout::wal_directory;
+use hypercache_persistence_files::log::read::{Item, Reader};
+use hypercache_persistence_files::log::{Sequence, segment};
+use hypercache_persistence_files::record::{Request, Requests};
+use hypercache_persistence_files::survey::find_manifest;
 use serde::Serialize;
 
 use crate::log::{Selection, time};
@@ -164,9 +164,9 @@ mod tests {
 
     use clap::Parser;
     use hypercache_config::{Compression, Fsync};
-    use hypercache_persistence::log::{AppendOptions, LogOptions};
-    use hypercache_persistence::record::ReplayInputs;
-    use hypercache_persistence::{Log, record};
+    use hypercache_persistence_files::log::{AppendOptions, LogOptions};
+    use hypercache_persistence_files::record::ReplayInputs;
+    use hypercache_persistence_files::{Log, record};
     use serde_json::{Value, json};
 
     use super::*;

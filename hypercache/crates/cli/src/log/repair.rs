@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hypercache_persistence::DataDir;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::survey::find_manifest;
+use hypercache_persistence_files::DataDir;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::survey::find_manifest;
 
 use crate::log::verify::{inspect, report, verify};
 

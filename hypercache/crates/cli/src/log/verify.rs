@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::survey::{FoundLog, FoundStore, Survey};
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::survey::{FoundLog, FoundStore, Survey};
 
 use crate::log::time;
 

@@ -14,8 +14,8 @@ use hypercache_data::rdb::module::is_importable;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::hash::SharingEstimate;
 use hypercache_data::value::limits::Limits;
-use hypercache_persistence::backup::{Key, StoreInfo};
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_persistence_files::backup::{Key, StoreInfo};
+use hypercache_resp::OwnedArgs;
 
 use crate::ProgressDisplay;
 use crate::backup_restore::compression::Candidates;

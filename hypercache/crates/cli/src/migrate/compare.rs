@@ -1,8 +1,8 @@
 //! One pass over all keys of both sides.
 
 use bytes::Bytes;
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 
 use crate::ProgressDisplay;
 use crate::migrate::error::{Error, Result};

@@ -6,9 +6,9 @@ use hypercache_data::rdb::file::describe_key;
 use hypercache_data::rdb::part::{Splitter, WHOLE_BYTES_MAX};
 use hypercache_data::rdb::payload;
 use hypercache_data::value::limits::Limits;
-use hypercache_persistence::backup::catalog::Functions;
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::compare::Difference;
 use crate::migrate::error::{Result, refuse};

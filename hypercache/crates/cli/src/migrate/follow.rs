@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::follower::is_loss;
-use hypercache_redis_replication::resp_client::Info;
+use hypercache_redis_link::follower::is_loss;
+use hypercache_redis_link::resp_client::Info;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 
 use crate::ProgressDisplay;
 use crate::migrate::error::{Error, Result, refuse};

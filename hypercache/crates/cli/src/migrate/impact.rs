@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::resp_client::Info;
+use hypercache_redis_link::resp_client::Info;
+use hypercache_resp::frame::Frame;
 use indicatif::HumanBytes;
 
 use crate::migrate::capacity::Census;

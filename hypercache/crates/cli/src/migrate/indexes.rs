@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use hypercache_data::rdb::Loss;
 use hypercache_data::rdb::file::describe_index;
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::error::Result;
 use crate::migrate::peer::Peer;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypercache_persistence::backup::catalog::Functions;
+use hypercache_persistence_files::backup::catalog::Functions;
 
 use crate::migrate::error::{Error, Result};
 use crate::migrate::peer;

@@ -5,9 +5,9 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::resp_client::{Connection, Info, Server};
+use hypercache_redis_link::resp_client::{Connection, Info, Server};
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 use hypercache_tls::with_advice;
 
 use crate::migrate::RETRY_BACKOFF;

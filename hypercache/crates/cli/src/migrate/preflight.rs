@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use hypercache_base::memory_policy::fit::Loading;
 use hypercache_config::Eviction;
 use hypercache_data::rdb::module::is_importable;
-use hypercache_protocol::memory_policy::fit::Loading;
-use hypercache_redis_replication::resp_client::Info;
+use hypercache_redis_link::resp_client::Info;
 use indicatif::HumanBytes;
 
 use crate::backup_restore::estimate::Estimate;

@@ -10,8 +10,8 @@ use hypercache_data::value::list::{End, List};
 use hypercache_data::value::set::Set;
 use hypercache_data::value::string::Str;
 use hypercache_data::value::zset::ZSet;
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::error::{Result, unexpected};
 use crate::migrate::peer;

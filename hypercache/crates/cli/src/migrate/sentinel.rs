@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use hypercache_config::ServerAddress;
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::resp_client::Server;
+use hypercache_redis_link::resp_client::Server;
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::error::{Error, Result, refuse, unexpected};
 use crate::migrate::peer;

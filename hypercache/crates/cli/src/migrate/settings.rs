@@ -2,12 +2,12 @@
 
 use std::io::{IsTerminal as _, stderr, stdin};
 
-use hypercache_parity::{
+use hypercache_redis_link::parity::{
     Area, Comparison, Difference, Fields, Group, Replies, Settings, compare, is_administrator, shell_line,
 };
-use hypercache_protocol::resp::OwnedArgs;
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::resp_client::Server;
+use hypercache_redis_link::resp_client::Server;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::Frame;
 use hypercache_security::acl::Account;
 use hypercache_security::authenticator::DEFAULT_USER;
 

@@ -8,8 +8,8 @@ use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_config::ServerAddress;
 use hypercache_data::keyspace::slot::{SLOTS, slot_of};
-use hypercache_protocol::resp::frame::Frame;
-use hypercache_redis_replication::resp_client::{Info, Server};
+use hypercache_redis_link::resp_client::{Info, Server};
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::POLL_BACKOFF;
 use crate::migrate::error::{Error, Result, refuse, unexpected};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use hypercache_config::STORES_MAX;
-use hypercache_persistence::backup::catalog::Functions;
-use hypercache_persistence::backup::inventory::{Capacity, Inventory, NodeReport};
-use hypercache_persistence::backup::{Catalog, StoreInfo};
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::inventory::{Capacity, Inventory, NodeReport};
+use hypercache_persistence_files::backup::{Catalog, StoreInfo};
+use hypercache_resp::frame::Frame;
 
 use crate::migrate::error::{Result, unexpected};
 use crate::migrate::peer;

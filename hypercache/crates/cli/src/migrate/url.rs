@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hypercache_config::ServerAddress;
-use hypercache_redis_replication::resp_client::Server;
+use hypercache_redis_link::resp_client::Server;
 use percent_encoding::percent_decode_str;
 
 use crate::TlsFlags;

@@ -1,8 +1,8 @@
 //! Draws the tables of key patterns and of clients.
 
-use hypercache_config::human::{NOTHING, bytes, count, percent};
-use hypercache_report_text::clients::Client;
-use hypercache_report_text::prefixes::Prefix;
+use hypercache_base::human::{NOTHING, bytes, count, percent};
+use hypercache_diagnosis_reports::clients::Client;
+use hypercache_diagnosis_reports::prefixes::Prefix;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 

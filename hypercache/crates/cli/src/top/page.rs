@@ -1,6 +1,6 @@
 //! Renders the page, on a terminal or as text.
 
-use hypercache_config::human::{NOTHING, bytes, count, duration, percent};
+use hypercache_base::human::{NOTHING, bytes, count, duration, percent};
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Style, Stylize as _};

@@ -3,15 +3,15 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use hypercache_api::cluster::ClusterStatus;
-use hypercache_api::health::Health;
-use hypercache_api::hot_keys::HotKeys;
-use hypercache_api::slow_log::SlowCommands;
-use hypercache_api::stats::report::Stats;
-use hypercache_report_text::clients::Clients;
-use hypercache_report_text::coverage::Coverage;
-use hypercache_report_text::findings::Diagnosis;
-use hypercache_report_text::prefixes::Prefixes;
+use hypercache_admin::api::cluster::ClusterStatus;
+use hypercache_admin::api::health::Health;
+use hypercache_admin::api::hot_keys::HotKeys;
+use hypercache_admin::api::slow_log::SlowCommands;
+use hypercache_admin::api::stats::report::Stats;
+use hypercache_diagnosis_reports::clients::Clients;
+use hypercache_diagnosis_reports::coverage::Coverage;
+use hypercache_diagnosis_reports::findings::Diagnosis;
+use hypercache_diagnosis_reports::prefixes::Prefixes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 

@@ -1,6 +1,6 @@
 //! Computes rates from successive readings of `/stats`, whose counters are cumulative.
 
-use hypercache_api::stats::report::{Command, NodeSummary, Stats};
+use hypercache_admin::api::stats::report::{Command, NodeSummary, Stats};
 
 /// Rates are averaged over this window, so that one outlier does not make them jump.
 const WINDOW_SECONDS: f64 = 10.0;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_api::cluster::Node;
-use hypercache_api::health::Health;
-use hypercache_api::hot_keys::{Amount, Bytes, HotKey};
-use hypercache_api::slow_log::SlowCommand;
-use hypercache_protocol::named_enum;
-use hypercache_report_text::clients::Client;
-use hypercache_report_text::coverage::{Coverage, MissingNode};
-use hypercache_report_text::prefixes::Prefix;
+use hypercache_admin::api::cluster::Node;
+use hypercache_admin::api::health::Health;
+use hypercache_admin::api::hot_keys::{Amount, Bytes, HotKey};
+use hypercache_admin::api::slow_log::SlowCommand;
+use hypercache_base::named_enum;
+use hypercache_diagnosis_reports::clients::Client;
+use hypercache_diagnosis_reports::coverage::{Coverage, MissingNode};
+use hypercache_diagnosis_reports::prefixes::Prefix;
 
 use super::costs::Rows;
 use super::poller::Update;
@@ -297,7 +297,7 @@ pub mod tests {
         let mut reading = |second: f64, counts: [(&str, u64, u64); 3]| {
             let mut stats = stats(second, 0);
             for (name, calls, failed) in counts {
-                let command = hypercache_api::stats::report::Command {
+                let command = hypercache_admin::api::stats::report::Command {
                     calls,
                     failed,
                     slow: 0,

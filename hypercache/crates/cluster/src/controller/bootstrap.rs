@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use hypercache_telemetry::events::cluster::{ClusterFormed, ClusterNotFormed, ClusterWaiting, SeedsAwaited};
 use hypercache_telemetry::{Event, operation};
 use thiserror::Error;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use hypercache_persistence::disk::Disk;
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::Disk;
+use hypercache_persistence_files::manifest;
 use serde::{Deserialize, Serialize};
 use tokio::net::lookup_host;
 use tokio::sync::watch;

@@ -153,7 +153,7 @@ fn add_capacity(known: &Knowledge, effect: &str, lacks_nodes: bool) -> Option<Ne
     let map = known.map();
     let missing_bytes = placement::missing_bytes(map, &known.reports);
     if missing_bytes > 0 {
-        let missing = hypercache_config::human::bytes(missing_bytes as f64);
+        let missing = hypercache_base::human::bytes(missing_bytes as f64);
         let problem = format!("{effect} The nodes lack {missing} of memory for the replicas.");
         let action = "Raise cache.max_memory together with the process limit, or add a node.".to_owned();
         return Some(safe(Kind::AddCapacity, problem, action, Vec::new()));

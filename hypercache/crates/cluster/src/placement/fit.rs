@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_protocol::memory_policy;
+use hypercache_base::memory_policy;
 
 use crate::capacity::Reports;
 use crate::map::{MemberStatus, Partition};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hypercache_persistence::disk::{Disk, DiskFile, append_all};
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::{Disk, DiskFile, append_all};
+use hypercache_persistence_files::manifest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

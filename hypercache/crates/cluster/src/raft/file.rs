@@ -11,8 +11,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hypercache_persistence::disk::{Disk, DiskFile, append_all, if_found};
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::{Disk, DiskFile, append_all, if_found};
+use hypercache_persistence_files::manifest;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -193,7 +193,7 @@ fn payload_at(bytes: &[u8], offset: usize) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use hypercache_persistence::disk::faulty::{Fault, FaultyDisk, Tear};
+    use hypercache_fixtures::faulty_disk::{Fault, FaultyDisk, Tear};
 
     use super::*;
     use crate::raft::format::Payload;

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hypercache_persistence::disk::Disk;
+use hypercache_persistence_files::disk::Disk;
 use thiserror::Error;
 
 use crate::identity::{Epoch, Identity};

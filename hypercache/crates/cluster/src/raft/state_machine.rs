@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::{Stream, TryStreamExt};
-use hypercache_persistence::disk::{Disk, if_found};
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::{Disk, if_found};
+use hypercache_persistence_files::manifest;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hypercache_persistence::disk::{Disk, if_found};
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::{Disk, if_found};
+use hypercache_persistence_files::manifest;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::RaftStateDiscarded;
 

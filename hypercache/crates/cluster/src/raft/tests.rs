@@ -1,6 +1,6 @@
 //! Runs openraft's storage test suite, and tests the cases that it does not cover.
 
-use hypercache_persistence::disk::faulty::{Fault, FaultyDisk, Tear};
+use hypercache_fixtures::faulty_disk::{Fault, FaultyDisk, Tear};
 use openraft::StorageError;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -103,7 +103,7 @@ fn a_snapshot_without_a_format_is_read_and_a_later_format_is_refused() {
         json.as_object_mut().unwrap().extend(format.map(|format| ("format".to_owned(), format.into())));
         let text = json.to_string();
         let text = format!("{text}\n{:016x}\n", xxhash_rust::xxh3::xxh3_64(text.as_bytes()));
-        hypercache_persistence::manifest::replace(
+        hypercache_persistence_files::manifest::replace(
             &disk,
             DIRECTORY.as_ref(),
             state_machine::FILE,

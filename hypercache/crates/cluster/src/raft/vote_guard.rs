@@ -90,7 +90,7 @@ impl VoteGuard {
 mod tests {
     use std::path::Path;
 
-    use hypercache_persistence::disk::faulty::{FaultyDisk, Tear};
+    use hypercache_fixtures::faulty_disk::{FaultyDisk, Tear};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hypercache_config as config;
 use hypercache_config::Secret;
-use hypercache_persistence::disk::faulty::FaultyDisk;
+use hypercache_fixtures::faulty_disk::FaultyDisk;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hypercache_persistence::disk::faulty::Tear;
+use hypercache_fixtures::faulty_disk::Tear;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 

@@ -3,7 +3,7 @@
 use hypercache_data::keyspace::table::ahead;
 use hypercache_data::keyspace::table::ahead::Ahead;
 pub use hypercache_data::keyspace::table::ahead::TOGETHER;
-use hypercache_protocol::resp::request::{Limits, Parser};
+use hypercache_resp::request::{Limits, Parser};
 use hypercache_store::Registry;
 use smallvec::SmallVec;
 

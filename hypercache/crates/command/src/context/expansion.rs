@@ -4,9 +4,9 @@
 //! A change expands a compressed value, so a small command can need much memory. No other thread can compress the value
 //! again while its shard is locked.
 
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::key::HashedKey;
-use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose};
 use hypercache_store::Registry;
 use hypercache_store::admission::Arrival;
 

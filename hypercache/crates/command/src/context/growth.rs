@@ -3,11 +3,11 @@
 //! The rule is the same for every such command: a call that adds bytes requests them here, and any other call always
 //! works. The test `allocator::growth` checks this rule for each command of the table.
 
+use hypercache_base::budget::{BYTES_MIN, Purpose, Refused, Reservation};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::hash::Hash;
 use hypercache_data::value::stream::Stream;
-use hypercache_protocol::budget::{BYTES_MIN, Purpose, Refused, Reservation};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_store::Store;
 use hypercache_store::registry::LimitKind;
 

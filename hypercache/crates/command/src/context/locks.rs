@@ -8,7 +8,7 @@ use hypercache_data::keyspace::LockedShard;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::shard::Shard;
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 use hypercache_store::script_gate::Denied;
 use hypercache_store::{Registry, Store};
 use smallvec::SmallVec;

@@ -4,10 +4,10 @@
 
 use std::cell::Cell;
 
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
+use hypercache_base::memory_policy::FREE_FOR_UNMEASURED_REPLY;
 use hypercache_data::keyspace::key::HashedKey;
-use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
-use hypercache_protocol::memory_policy::FREE_FOR_UNMEASURED_REPLY;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 use hypercache_store::registry::LimitReached;
 use hypercache_store::{Registry, Store};
 

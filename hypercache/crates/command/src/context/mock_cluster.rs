@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_config::Config;
 use hypercache_data::keyspace::key::HashSeed;
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
 use hypercache_store::streams::{Awaited, Partition, Section, Streams};
 use hypercache_store::{Registry, Store, streams};
 

@@ -1,8 +1,8 @@
-//! Writes that wait for `engine::commit` to submit them to the WAL and the replicas.
+//! Writes that wait for `command_engine::commit` to submit them to the WAL and the replicas.
 
 use std::cell::Cell;
 
-use hypercache_protocol::budget::Reservation;
+use hypercache_base::budget::Reservation;
 use hypercache_store::feed::{Batch, Feed};
 use hypercache_store::recorder::{Recorder, Sequence, WalPolicy};
 use hypercache_store::streams::{Entry, Partition, Streams, WalRecord};

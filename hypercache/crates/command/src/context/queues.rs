@@ -1,7 +1,7 @@
 //! Reports the use of possible queues and locks to their store.
 
 use hypercache_data::value::DataType;
-pub use hypercache_store::queues::Event as QueueEvent;
+pub use hypercache_diagnosis_workload::queues::Event as QueueEvent;
 
 use crate::Context;
 

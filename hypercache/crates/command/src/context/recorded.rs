@@ -3,7 +3,7 @@
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::rdb::payload;
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 use hypercache_store::Store;
 
 use crate::Context;

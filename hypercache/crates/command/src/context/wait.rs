@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypercache_protocol::resp::{Cursor, OwnedArgs, ReplyWriter};
+use hypercache_resp::{Cursor, OwnedArgs, ReplyWriter};
 
 use crate::{Context, ReplyError};
 

@@ -71,7 +71,7 @@ pub(super) fn is_private(error: &ReplyError) -> bool {
 #[cfg(test)]
 mod tests {
     use hypercache_data::keyspace::compression::Damaged;
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
     use hypercache_telemetry::fault::SERVER_CODES;
 
     use super::*;

@@ -4,7 +4,7 @@ mod operator;
 
 use hypercache_data::value::string::{BYTES_MAX, Str, StrRef};
 use hypercache_data::value::{bits, number};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{index_range, integer, integer_in};
 use crate::context::EventClass;

@@ -2,7 +2,7 @@
 
 use hypercache_data::value::bits;
 use hypercache_data::value::string::{BYTES_MAX, StrRef};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::args::integer_in;

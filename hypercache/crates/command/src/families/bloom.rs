@@ -5,7 +5,7 @@ mod transfer;
 
 use hypercache_data::value::DataType;
 use hypercache_data::value::bloom::{Bloom, Full};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::bloom::options::{Insertion, Reservation};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hypercache_data::value::number;
 use hypercache_data::value::sketch::count_min::{CountMin, Shape};
 use hypercache_data::value::sketch::grid::DEPTH_MAX;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::integer_in;
 use crate::context::EventClass;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use hypercache_data::value::number;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::{float, integer};
 use crate::context::EventClass;

@@ -4,7 +4,7 @@ mod arithmetic;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::counter_bounded::arithmetic::{Bounds, Float, Number};

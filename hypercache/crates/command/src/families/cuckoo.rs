@@ -6,7 +6,7 @@ mod transfer;
 
 use hypercache_data::value::DataType;
 use hypercache_data::value::cuckoo::{Cuckoo, Full, Settings, USUAL_CAPACITY};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::cuckoo::options::{Insertion, Reservation};

@@ -3,7 +3,7 @@
 use hypercache_data::value::string::StrRef;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::{Value, number};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::Registry;
 use hypercache_store::streams::WHOLE_STORE;
 

@@ -3,7 +3,7 @@
 mod reload;
 
 use hypercache_data::keyspace::digest;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::spec::{Flags, Group, Handler, Keys, ReadKind, Spec};
 use crate::{Context, Outcome, error};

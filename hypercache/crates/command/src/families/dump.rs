@@ -4,7 +4,7 @@ mod part;
 
 use hypercache_data::rdb::payload::Refused;
 use hypercache_data::rdb::{footprint, payload};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::integer;
 use crate::context::EventClass;

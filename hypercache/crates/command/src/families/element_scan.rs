@@ -4,7 +4,7 @@ use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::records::Position;
 use hypercache_data::value::records::cursor::{cursor_at, position_of};
 use hypercache_data::value::{Collection, glob};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::spec::Group;
 use crate::{Context, Outcome, ReplyError, error};

@@ -1,7 +1,7 @@
 //! Commands on key TTLs.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::{Args, ReplyWriter, keyword};
+use hypercache_resp::{Args, ReplyWriter, keyword};
 
 use crate::args::integer;
 use crate::context::EventClass;

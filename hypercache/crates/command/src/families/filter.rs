@@ -1,9 +1,9 @@
 //! Commands on a store's optional cuckoo filter of its own keys. Filters as values are in `cuckoo` and
 //! `bloom`.
 
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_report_text::filter::KeyFilter;
-use hypercache_report_text::resp::{Fields, Spelling};
+use hypercache_diagnosis_reports::filter::KeyFilter;
+use hypercache_diagnosis_reports::resp::{Fields, Spelling};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec};
 use crate::{Context, Outcome, ReplyError};

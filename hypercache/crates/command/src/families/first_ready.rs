@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use hypercache_data::value::{Collection, DataType};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{QueueEvent, Wait, wait};

@@ -4,7 +4,7 @@ use hypercache_data::value::element::Element;
 use hypercache_data::value::geo::{Place, unit_metres};
 use hypercache_data::value::number;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::float;
 use crate::families::zset_add;

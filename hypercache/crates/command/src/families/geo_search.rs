@@ -5,7 +5,7 @@ use hypercache_data::value::geo::Place;
 use hypercache_data::value::geo::polygon::Polygon;
 use hypercache_data::value::geo::shape::{Extent, Shape};
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::float;
 use crate::context::memory::{Memory, element_bytes};

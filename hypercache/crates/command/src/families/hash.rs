@@ -2,7 +2,7 @@
 
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::hash::{Hash, Pair};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::families::element_scan;
 use crate::spec::{Access, Flags, Group, Handler, Spec, Tip, Usage, bind};
@@ -231,7 +231,7 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     let _reserved = sampling::reserve(cx, len, count)?;
     let numbers = sampling::numbers(cx, len, count);
     let chosen = cx.seen_collection::<Hash>(key).map(|hash| hash.pick(&numbers)).unwrap_or_default();
-    let flat = reply.protocol() == hypercache_protocol::resp::Protocol::Resp2;
+    let flat = reply.protocol() == hypercache_resp::Protocol::Resp2;
     reply.array(chosen.len() * if with_values && flat { 2 } else { 1 });
     for pair in chosen {
         if with_values && !flat {

@@ -3,7 +3,7 @@
 use hypercache_data::value::element::Element;
 use hypercache_data::value::hash::{Hash, Pair};
 use hypercache_data::value::number;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::{float, integer};
 use crate::spec::{Flags, Group, Handler, Spec, Usage};

@@ -4,7 +4,7 @@ mod options;
 
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::hash::{Hash, Pair};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::families::hash::pairs;
 use crate::families::hash_expiry::options::{

@@ -1,6 +1,6 @@
 //! The `HELP` subcommands that return Redis's own text.
 
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::spec::{Group, Handler, Run};
 use crate::{Context, Outcome, Spec};

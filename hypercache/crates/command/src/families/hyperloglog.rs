@@ -3,7 +3,7 @@
 use hypercache_data::value::hyperloglog;
 use hypercache_data::value::hyperloglog::{Encoding, Fault, Registers};
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Keys, Spec, Usage};

@@ -1,6 +1,6 @@
 //! Commands on keys of any type.
 
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::help;

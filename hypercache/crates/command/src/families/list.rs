@@ -2,7 +2,7 @@
 
 use hypercache_data::value::element::write_element;
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::several_keys;

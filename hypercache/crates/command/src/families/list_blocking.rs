@@ -1,7 +1,7 @@
 //! Blocking list commands.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{QueueEvent, Wait, wait};

@@ -2,7 +2,7 @@
 
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter, keyword};
+use hypercache_resp::{Args, Cursor, ReplyWriter, keyword};
 
 use crate::args::{element_range, integer, integer_in};
 use crate::context::{EventClass, QueueEvent};

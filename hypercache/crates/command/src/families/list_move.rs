@@ -1,7 +1,7 @@
 //! Commands that move an element between lists, or pop from the first of several.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::{list, several_keys};

@@ -1,6 +1,6 @@
 //! `MEMORY USAGE`, the one `MEMORY` subcommand that works on data.
 
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::spec::{Access, Group, Keys, Spec};
 use crate::{Context, Outcome, error};

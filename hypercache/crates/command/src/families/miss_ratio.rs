@@ -1,8 +1,8 @@
 //! `MRC`: the hit ratio that a store would have with more or less memory.
 
 use hypercache_data::keyspace::miss_ratio::HALF_LIFE_TICKS;
-use hypercache_protocol::resp::{Args, ReplyWriter};
-use hypercache_store::prediction::{Prediction, SIZES};
+use hypercache_diagnosis_workload::prediction::{Prediction, SIZES};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::spec::{Flags, Group, Spec, StoreAccess, argument};
 use crate::{Context, Outcome, ReplyError, error};

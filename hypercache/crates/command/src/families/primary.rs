@@ -3,7 +3,7 @@
 //! Because it is in the table, it is forwarded, appended to the WAL and replicated like any other write.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::{Args, OwnedArgs, ReplyWriter};
+use hypercache_resp::{Args, OwnedArgs, ReplyWriter};
 
 use crate::args::integer;
 use crate::spec::{Flags, Group, Keys, Run, Spec};

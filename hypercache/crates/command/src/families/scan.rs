@@ -3,7 +3,7 @@
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::table::POSITION_MAX;
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::families::element_scan::{ScanOptions, parse_cursor};
 use crate::spec::{Flags, Group, Keys, Merge, Route, Spec, Tip};

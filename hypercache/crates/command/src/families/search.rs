@@ -2,7 +2,7 @@
 //! serves all other calls.
 
 use hypercache_data::keyspace::compression::Damaged;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::{Registry, Store};
 
 use crate::context::Locks;

@@ -1,9 +1,9 @@
 //! Commands on one set, and `SMOVE`.
 
+use hypercache_base::budget::Purpose;
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::set::Set;
-use hypercache_protocol::budget::Purpose;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::context::memory::element_bytes;

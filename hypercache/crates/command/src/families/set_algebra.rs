@@ -6,7 +6,7 @@ use hypercache_data::value::DataType;
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::set::Set;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::integer_in;
 use crate::context::EventClass;

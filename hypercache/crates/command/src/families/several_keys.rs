@@ -1,6 +1,6 @@
 //! Argument parsing for the commands that pop from one key, or from the first of several.
 
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::integer_in;
 use crate::{ReplyError, error};

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use hypercache_data::value::element::Element;
 use hypercache_data::value::list::{End, List};
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::context::EventClass;

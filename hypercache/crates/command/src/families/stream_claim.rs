@@ -10,7 +10,7 @@ use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::log::Log;
 use hypercache_data::value::stream::{Stream, group};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::stream_claim::options::{AutoClaim, Claim};

@@ -3,7 +3,7 @@
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::references::References;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::stream_id;

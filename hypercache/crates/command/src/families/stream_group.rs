@@ -2,7 +2,7 @@
 
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::stream::idempotent;

@@ -1,7 +1,7 @@
 //! Parses stream IDs in command arguments.
 
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use smallvec::SmallVec;
 
 use crate::ReplyError;

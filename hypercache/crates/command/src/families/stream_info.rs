@@ -4,7 +4,7 @@ use hypercache_data::value::stream::consumer::Consumer;
 use hypercache_data::value::stream::idempotency::Idempotency;
 use hypercache_data::value::stream::log::Log;
 use hypercache_data::value::stream::{Stream, group};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::integer;
 use crate::families::{help, stream_reply};

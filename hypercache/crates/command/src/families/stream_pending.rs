@@ -2,7 +2,7 @@
 
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::{Stream, group};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::integer;
 use crate::families::{stream_id, stream_reply};

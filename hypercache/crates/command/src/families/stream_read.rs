@@ -2,14 +2,14 @@
 
 mod request;
 
+use hypercache_base::budget::Reservation;
 use hypercache_data::value::stream::block::Entry;
 use hypercache_data::value::stream::consumer::ConsumerNumber;
 use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::log::Log;
 use hypercache_data::value::stream::{Stream, group};
-use hypercache_protocol::budget::Reservation;
-use hypercache_protocol::resp::{Args, OwnedArgs, Protocol, ReplyWriter};
+use hypercache_resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::context::wait::Awaited;

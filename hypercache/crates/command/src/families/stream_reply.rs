@@ -3,7 +3,7 @@
 use hypercache_data::value::element::{Element, write_element};
 use hypercache_data::value::stream::block::Entry;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 use crate::ReplyError;
 

@@ -5,7 +5,7 @@ pub(super) mod options;
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::expiry::remove_deadline;

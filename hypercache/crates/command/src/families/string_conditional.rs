@@ -2,7 +2,7 @@
 
 use hypercache_data::value::number;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter, keyword};
+use hypercache_resp::{Args, Cursor, ReplyWriter, keyword};
 
 use crate::context::EventClass;
 use crate::families::hash::pairs;

@@ -3,7 +3,7 @@
 use hypercache_data::value::lcs;
 use hypercache_data::value::lcs::Run;
 use hypercache_data::value::string::{BYTES_MAX, StrRef};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{index_range, integer};
 use crate::context::EventClass;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use hypercache_data::value::number;
 use hypercache_data::value::sketch::t_digest::distribution::Distribution;
 use hypercache_data::value::sketch::t_digest::{COMPRESSION_MAX, TDigest};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::spec::{Access, Flags, Group, Handler, Keys, Spec, bind};

@@ -5,12 +5,12 @@
 
 use std::cmp::Reverse;
 
+use hypercache_base::named_enum;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::value::view::TYPE_NAMES;
-use hypercache_protocol::named_enum;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_store::traffic::{HALF_LIFE_SECONDS, Measure};
+use hypercache_diagnosis_workload::traffic::{HALF_LIFE_SECONDS, Measure};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use hypercache_data::value::number;
 use hypercache_data::value::sketch::grid::DEPTH_MAX;
 use hypercache_data::value::sketch::top_k::{K_MAX, Shape, TopK};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::integer_in;
 use crate::context::EventClass;

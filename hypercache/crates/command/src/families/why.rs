@@ -2,10 +2,10 @@
 
 use hypercache_data::keyspace::journal;
 use hypercache_data::keyspace::journal::KeyEvent;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
-use hypercache_report_text::resp::{Fields, Spelling};
-use hypercache_report_text::why::{Author, Event, Flush, Identity, Life, Usage};
-use hypercache_store::names::{CLIENTS, USERS};
+use hypercache_diagnosis_reports::resp::{Fields, Spelling};
+use hypercache_diagnosis_reports::why::{Author, Event, Flush, Identity, Life, Usage};
+use hypercache_diagnosis_workload::names::{CLIENTS, USERS};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::Past;
 use crate::spec::{Flags, Group, ReadKind, Spec};

@@ -2,7 +2,7 @@
 
 use hypercache_data::value::element::write_element;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter, double_text};
+use hypercache_resp::{Args, Protocol, ReplyWriter, double_text};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::element_scan;

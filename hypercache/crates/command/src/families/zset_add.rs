@@ -3,7 +3,7 @@
 use hypercache_data::value::element::Element;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::context::{EventClass, QueueEvent};

@@ -9,7 +9,7 @@ use hypercache_data::value::limits::Limits;
 use hypercache_data::value::set::Set;
 use hypercache_data::value::view::ValueRef;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{integer, integer_in};
 use crate::context::memory::{ELEMENT_BYTES, Memory, element_bytes};

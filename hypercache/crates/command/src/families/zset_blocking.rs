@@ -2,7 +2,7 @@
 
 use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::context::wait;
 use crate::context::wait::Awaited;

@@ -3,7 +3,7 @@
 use hypercache_data::value::element::write_element;
 use hypercache_data::value::list::End;
 use hypercache_data::value::zset::ZSet;
-use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Cursor, Protocol, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::several_keys;

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use hypercache_data::value::DataType;
 use hypercache_data::value::zset::{Pair, ZSet};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::args::{element_range, integer};
 use crate::context::memory::element_bytes;

@@ -6,7 +6,7 @@ use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::references::References;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::propagate::{Out, Propagation};
 use crate::spec::Spec;

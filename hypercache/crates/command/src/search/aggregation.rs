@@ -3,9 +3,9 @@
 
 use std::cell::Cell;
 
+use hypercache_base::budget::{BUDGET, Purpose};
 use hypercache_data::value::number;
-use hypercache_protocol::budget::{BUDGET, Purpose};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_search::{Aggregation, Error, Table};
 
 use crate::search::Failure;

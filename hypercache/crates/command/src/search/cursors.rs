@@ -5,9 +5,9 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use hypercache_protocol::budget::BUDGET;
-use hypercache_protocol::budget::tables::{self, Held};
-use hypercache_protocol::memory_policy::CURSORS;
+use hypercache_base::budget::tables::Held;
+use hypercache_base::budget::{BUDGET, tables};
+use hypercache_base::memory_policy::CURSORS;
 use hypercache_search::{CursorOptions, Table};
 use parking_lot::Mutex;
 

@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use hypercache_base::budget::{BUDGET, Purpose};
 use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::compression::Damaged;
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -18,7 +19,6 @@ use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::keyspace::shard::changes::{Indexed, TrackerId};
 use hypercache_data::keyspace::table::Position;
 use hypercache_data::value::view::{TYPE_NAMES, ValueRef};
-use hypercache_protocol::budget::{BUDGET, Purpose};
 use hypercache_search::{Definition, Document, Index, Stats};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::indexes::StoredIndex;

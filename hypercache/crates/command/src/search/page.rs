@@ -1,6 +1,6 @@
 //! The results of a search, as a reply or as one leader's part of it.
 
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 use hypercache_search::Request;
 
 /// One result, already encoded in the client's protocol.

@@ -4,10 +4,10 @@
 
 use std::time::{Duration, Instant};
 
+use hypercache_base::budget::{BUDGET, Purpose};
 use hypercache_config::setting::Slot;
 use hypercache_data::keyspace::shard::Shard;
-use hypercache_protocol::budget::{BUDGET, Purpose};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 use hypercache_search::{Activity, Aggregation, Hit, Matches, Request, Stats};
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};

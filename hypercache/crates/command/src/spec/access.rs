@@ -1,6 +1,6 @@
 //! How a command accesses its keys, in the terms of Redis's key specifications.
 
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 /// Whether a command reads or writes a key, and what it does to the data.
 pub type KeyFlags = &'static [&'static str];

@@ -1,6 +1,6 @@
 //! The families of commands, as Redis names them.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 named_enum! {
     /// A command's family. It appears in `COMMAND DOCS` and implies an ACL category.

@@ -1,7 +1,7 @@
 //! The positions of a command's keys among its arguments.
 
 use hypercache_data::value::number;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 /// The positions of a command's keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

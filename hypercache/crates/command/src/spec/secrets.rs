@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::spec::Positions;
 use crate::table::table;

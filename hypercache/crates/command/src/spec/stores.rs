@@ -1,6 +1,6 @@
 //! The stores that a command accesses. Store permissions read this.
 
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use smallvec::SmallVec;
 
 /// Positions among a request's arguments.

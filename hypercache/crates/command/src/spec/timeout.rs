@@ -1,6 +1,6 @@
 //! The timeout argument of a command that waits for keys.
 
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 /// Where the timeout is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,7 +19,7 @@ named_enum! {
     }
 }
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 impl Tip {
     /// Whether it is a request or response policy.

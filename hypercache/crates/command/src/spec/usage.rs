@@ -1,7 +1,7 @@
 //! What applications use a command for, in the statistics by key pattern.
 
-use hypercache_protocol::resp::Args;
-use hypercache_store::prefixes::Figure;
+use hypercache_diagnosis_workload::prefixes::Figure;
+use hypercache_resp::Args;
 
 use crate::spec::has_option;
 

@@ -3,7 +3,7 @@
 
 use hypercache_data::keyspace::entry::{TICKS_PERIOD_MS, UnixMillis};
 use hypercache_data::rdb::Loss;
-use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
+use hypercache_resp::{Args, Cursor, OwnedArgs};
 
 use crate::args::integer;
 use crate::spec::Ttl;

@@ -5,7 +5,7 @@
 
 use hypercache_data::value::json;
 use hypercache_data::value::json::{Json, Location, Node, Operation, Path, Step};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::args::integer;
 use crate::families::json::{document, errors};

@@ -1,7 +1,7 @@
 //! `LMOVEM` of Redis 8.10, and an overflow in `LSET`.
 
 use hypercache_data::value::list::{End, List};
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::integer;
 use crate::families::list_move::end;

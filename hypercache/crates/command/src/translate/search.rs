@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hypercache_data::rdb::Loss;
 use hypercache_data::rdb::file::describe_index;
 use hypercache_data::rdb::search::serialized_index_name;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::translate::{Action, Translation};
 use crate::{ReplyError, error};

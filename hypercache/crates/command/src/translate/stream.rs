@@ -3,7 +3,7 @@
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::idempotency::request_of;
 use hypercache_data::value::stream::references::References;
-use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Cursor, Protocol, ReplyWriter};
 
 use crate::args::integer;
 use crate::families::stream_claim::{Deleted, xclaim_with};

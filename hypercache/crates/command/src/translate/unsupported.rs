@@ -1,7 +1,7 @@
 //! The write commands of types that HyperCache does not have: arrays, path hashes, vector sets and time series.
 
 use hypercache_data::rdb::file::{ARRAY, PATH_HASH};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::spec::{Group, Keys};
 use crate::translate::Action;

@@ -54,7 +54,7 @@ impl Translation {
         let name = redis_syntax::leading_name(line.strip_prefix(b"\"").unwrap_or(line));
         // A flag's location already includes its name.
         let key = if matches!(place, Place::Argument(_)) { "" } else { name };
-        let words = hypercache_protocol::quoting::split(line)
+        let words = hypercache_base::quoting::split(line)
             .and_then(|words| redis_syntax::to_text([words, more.to_vec()].concat()));
         let applied = words.map_err(str::to_owned).and_then(|words| {
             let found = words.split_first().and_then(|(first, values)| Some((table::find(first)?, values)));

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use hypercache_protocol::memory_policy::LIMIT_BYTES_MIN;
+use hypercache_base::memory_policy::LIMIT_BYTES_MIN;
 
 use crate::setting::bound::{TB, bytes};
 use crate::setting::declare::settings;

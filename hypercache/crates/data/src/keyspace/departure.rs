@@ -1,6 +1,6 @@
 //! Reasons for removing an entry.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 named_enum! {
     /// Why an entry was removed.

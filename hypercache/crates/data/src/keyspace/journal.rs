@@ -1,13 +1,13 @@
 //! A bounded ring buffer of recent key events and the clients that caused them.
 //!
 //! An event (`KeyEvent`) identifies its key only by hash. A query must therefore name the key, and keys with the
-//! same 64-bit hash are indistinguishable. User and client names are interned (`store::names`), so an event
+//! same 64-bit hash are indistinguishable. User and client names are interned (`diagnosis_workload::names`), so an event
 //! is a plain `Copy` record.
 
 mod ring;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::{Entry, UnixMillis};

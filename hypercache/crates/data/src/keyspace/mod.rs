@@ -37,7 +37,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-pub use hypercache_protocol::slot;
+pub use hypercache_resp::slot;
 pub use locked::{HeldShards, LockedShard};
 use parking_lot::Mutex;
 pub use partitions::ShardLocked;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
-use hypercache_protocol::budget::tables::is_sparse;
+use hypercache_base::budget::tables::is_sparse;
 
 /// A shard's blocked clients, by key hash. Waiter IDs increase over time, so ID order is FIFO order. A hash
 /// collision causes a spurious wakeup: the waiter checks its key and continues to wait.

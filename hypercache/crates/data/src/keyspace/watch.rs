@@ -1,7 +1,7 @@
 //! Detects changes to watched keys.
 
 use hashbrown::HashMap;
-use hypercache_protocol::budget::tables::is_sparse;
+use hypercache_base::budget::tables::is_sparse;
 
 /// A shard's watched keys, by hash. A collision can report a spurious change, but never hides a real one.
 #[derive(Debug, Default)]

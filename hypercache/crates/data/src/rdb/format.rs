@@ -1,6 +1,6 @@
 //! Which servers a value or a file is written for.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 use crate::rdb::module::Export;
 use crate::rdb::{module, version};

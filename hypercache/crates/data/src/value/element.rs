@@ -10,7 +10,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 use crate::value::equality::same_bytes;
 use crate::value::number;

@@ -31,7 +31,8 @@ pub mod varint;
 pub mod view;
 pub mod zset;
 
-pub use hypercache_protocol::{number, size_class, string};
+pub use hypercache_base::size_class;
+pub use hypercache_resp::{number, string};
 
 use crate::value::data_type::data_types;
 pub use crate::value::data_type::{Collection, DataType};

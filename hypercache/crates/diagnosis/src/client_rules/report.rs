@@ -1,9 +1,9 @@
 //! The counts of the client rules, for `RULE LIST` and as metrics.
 
-use hypercache_client::rules::{Counts, Report as RuleReport, Rule};
 use hypercache_cluster::survey::{Query, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::client_rules as report;
+use hypercache_diagnosis_reports::client_rules as report;
+use hypercache_session::rules::{Counts, Report as RuleReport, Rule};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Page;
 use hypercache_telemetry::catalogue::costs;

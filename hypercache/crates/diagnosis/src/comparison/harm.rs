@@ -1,6 +1,6 @@
 //! Decides whether a shift does harm. `docs/reference/comparison.md` lists the thresholds.
 
-use hypercache_client::activity::Measure;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::comparison::shift::{Pair, Shift, base};
 use crate::history::totals::{Dimension, Totals};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypercache_client::activity::Measure;
+use hypercache_diagnosis_workload::activity::Measure;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;

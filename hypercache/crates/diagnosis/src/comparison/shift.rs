@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use hypercache_client::activity::Measure;
-use hypercache_protocol::slot::{hash_tag, slot_of};
-use hypercache_report_text::comparison::Split;
+use hypercache_diagnosis_reports::comparison::Split;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_resp::slot::{hash_tag, slot_of};
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::harm;

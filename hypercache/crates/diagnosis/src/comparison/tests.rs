@@ -1,6 +1,6 @@
 mod workload;
 
-use hypercache_client::usage::{Account, Expensive, Owner};
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Owner};
 use rand::RngExt as _;
 
 use self::workload::{COSTS, Flow, SETTINGS, START, Workload};
@@ -357,7 +357,7 @@ fn a_shift_in_a_cluster_names_its_node_and_its_slot() {
     });
     let shift = Pair { before: &before, after: &after }.shift(Measure::Commands).unwrap();
     let labels = [Dimension::Node, Dimension::Slot].map(|it| shift.subject(it).unwrap().label());
-    assert_eq!(labels, ["n1".to_owned(), hypercache_protocol::slot::slot_of(b"app").to_string()]);
+    assert_eq!(labels, ["n1".to_owned(), hypercache_resp::slot::slot_of(b"app").to_string()]);
 }
 
 #[test]

@@ -9,8 +9,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_client::activity::Measure;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::activity::Measure;
 use hypercache_telemetry::ChangeKind;
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,10 @@
 //! Describes a shift, in sentences and as a report.
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::{bytes, count, duration, percent};
-use hypercache_report_text::comparison::{self as report, Flow, Part, Split, Subject};
-use hypercache_report_text::history::Unit;
+use hypercache_base::human::{bytes, count, duration, percent};
+use hypercache_diagnosis_reports::comparison as report;
+use hypercache_diagnosis_reports::comparison::{Flow, Part, Split, Subject};
+use hypercache_diagnosis_reports::history::Unit;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::Viewer;
 use crate::actor::known;

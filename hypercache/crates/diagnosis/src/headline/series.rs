@@ -1,7 +1,7 @@
 //! Chooses the time series of the history that show an incident's cause and its harm.
 
-use hypercache_client::activity::Measure;
-use hypercache_report_text::findings::SeriesName;
+use hypercache_diagnosis_reports::findings::SeriesName;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::Viewer;
 use crate::history::entry::{Class, Subject};

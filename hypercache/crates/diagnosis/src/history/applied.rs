@@ -1,8 +1,8 @@
 //! The remedies that were applied during an incident, and whether the incident then ended.
 
-use hypercache_config::human::duration;
+use hypercache_base::human::duration;
+use hypercache_base::named_enum;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::named_enum;
 use serde::{Deserialize, Serialize};
 
 use crate::history::entry::{Entry, Incident};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_persistence::disk::Space;
+use hypercache_persistence_files::disk::Space;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -3,8 +3,8 @@
 //! Each step adds a frame. When the memory is used up, neighbors merge: the old, short and similar ones first. Quiet hours
 //! thus become single frames, and an incident keeps its edges.
 
-use hypercache_client::activity::Measure;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::history::Settings;
 use crate::history::journal::Period;

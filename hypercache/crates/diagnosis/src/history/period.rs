@@ -1,9 +1,9 @@
 //! Parses the times of a request.
 
 use chrono::FixedOffset;
+use hypercache_base::epoch::since_epoch;
 use hypercache_config::units::HumanDuration;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::epoch::since_epoch;
 
 use crate::history::journal::Period;
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use hypercache_persistence::disk::Space;
+use hypercache_persistence_files::disk::Space;
 use proptest::prelude::*;
 
 use super::*;
@@ -428,7 +428,8 @@ fn a_flood_of_eight_days_stays_within_the_bounds() {
 /// Every ranking is full, and shares no name with another.
 fn largest_frame(now: u64) -> super::totals::Frame {
     let mut totals = super::totals::Totals::step(5.0, Default::default());
-    for (measure, number) in hypercache_client::activity::Measure::ALL.into_iter().cycle().zip(now..now + 150)
+    for (measure, number) in
+        hypercache_diagnosis_workload::activity::Measure::ALL.into_iter().cycle().zip(now..now + 150)
     {
         let long = &format!("{number:\"<160}");
         let (host, command, store) = (&long[..39], &long[..30], &long[..64]);

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::activity::{Amounts, Measure};
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
+use hypercache_diagnosis_workload::activity::{Amounts, Measure};
 use serde::{Deserialize, Serialize};
 
 use crate::history::allocated;

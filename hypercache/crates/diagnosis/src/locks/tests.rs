@@ -1,4 +1,4 @@
-use hypercache_store::queues::{Event, Name};
+use hypercache_diagnosis_workload::queues::{Event, Name};
 
 use super::*;
 

@@ -2,8 +2,8 @@
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::stream::id::Id;
-use hypercache_report_text::queues::Group;
-use hypercache_store::queues::GroupActivity;
+use hypercache_diagnosis_reports::queues::Group;
+use hypercache_diagnosis_workload::queues::GroupActivity;
 
 use crate::findings::printable;
 use crate::queues::Moment;

@@ -12,8 +12,8 @@ use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::log::Log;
 use hypercache_data::value::view::{TYPE_NAMES, ValueRef};
 use hypercache_data::value::zset::ZSet;
-use hypercache_store::names::CLIENTS;
-use hypercache_store::queues::{Activity, Event, GROUPS_MAX, Name};
+use hypercache_diagnosis_workload::names::CLIENTS;
+use hypercache_diagnosis_workload::queues::{Activity, Event, GROUPS_MAX, Name};
 use hypercache_store::{Registry, Store};
 
 use crate::findings::printable;

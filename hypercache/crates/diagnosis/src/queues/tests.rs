@@ -1,7 +1,7 @@
 //! Simulates workloads second by second, and checks which problem is reported and when.
 
 use hypercache_data::value::stream::id::Id;
-use hypercache_store::queues::{Activity, Event, Name};
+use hypercache_diagnosis_workload::queues::{Activity, Event, Name};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 

@@ -1,8 +1,8 @@
 //! Decides whether one key is a queue, and whether it has a problem.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::queues::{Group, Queue};
-use hypercache_store::queues::{Hint, Name};
+use hypercache_diagnosis_reports::queues::{Group, Queue};
+use hypercache_diagnosis_workload::queues::{Hint, Name};
 use serde::{Deserialize, Serialize};
 
 use crate::queues::group::GroupWatch;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use hypercache_client::activity::{Measure, Source};
 use hypercache_command::table::table;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::names::CLIENTS;
-use hypercache_store::prefixes::{Figure, OTHER};
+use hypercache_diagnosis_workload::activity::{Measure, Source};
+use hypercache_diagnosis_workload::names::CLIENTS;
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER};
 
 use crate::Diagnoser;
 use crate::history::STEP_MS;

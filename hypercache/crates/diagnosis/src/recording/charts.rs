@@ -1,7 +1,7 @@
 //! `/api/history`: the time series of a period, summed over the nodes.
 
 use hypercache_cluster::survey::{Query, Survey};
-use hypercache_report_text::history::{History, Series, Unit};
+use hypercache_diagnosis_reports::history::{History, Series, Unit};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::buckets::LATENCY_SECONDS;
 use serde::{Deserialize, Serialize};

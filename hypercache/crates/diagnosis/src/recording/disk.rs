@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
+use hypercache_base::human::duration;
 use hypercache_config::PersistenceMode;
-use hypercache_config::human::duration;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_persistence::disk::{Disk, RealDisk, Space};
-use hypercache_recovery::Storage;
+use hypercache_persistence::Storage;
+use hypercache_persistence_files::disk::{Disk, RealDisk, Space};
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::diagnosis::HistoryFailed;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use hypercache_cluster::survey::{Scope, Survey};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::Severity;
+use hypercache_diagnosis_reports::findings::Severity;
 use hypercache_store::clock::unix_millis;
 
 use crate::comparison::watch::{Recent, Watch};

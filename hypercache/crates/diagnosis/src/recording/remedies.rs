@@ -1,12 +1,13 @@
 //! Records in the history which remedies are in force against which findings.
 
-use hypercache_client::rules::Rule;
 use hypercache_cluster::survey::Survey;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_session::rules::Rule;
 
 use crate::evidence::Evidence;
 use crate::findings::Evaluation;
-use crate::history::applied::{self, Applied};
+use crate::history::applied;
+use crate::history::applied::Applied;
 use crate::recording::{Recording, subject};
 use crate::remedies::Advisor;
 use crate::rules::Finding;

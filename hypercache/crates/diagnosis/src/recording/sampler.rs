@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use hypercache_client::usage;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::prefixes::Figure;
+use hypercache_diagnosis_workload::usage;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Figure;
 use hypercache_telemetry::buckets::LATENCY_BUCKETS;
 
 use crate::Diagnoser;

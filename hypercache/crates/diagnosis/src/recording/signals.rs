@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::Severity;
+use hypercache_diagnosis_reports::findings::Severity;
 use hypercache_telemetry::events::diagnosis::{FindingEnded, FindingStarted};
 use hypercache_telemetry::{Event, Redaction, catalogue, operation};
 

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use hypercache_base::human::duration;
 use hypercache_cluster::survey::{Query, Survey, describe};
-use hypercache_config::human::duration;
-use hypercache_report_text::findings::Problem;
-use hypercache_report_text::timeline::{self as report, AppliedRemedy, Gap, PastFinding};
+use hypercache_diagnosis_reports::findings::Problem;
+use hypercache_diagnosis_reports::timeline as report;
+use hypercache_diagnosis_reports::timeline::{AppliedRemedy, Gap, PastFinding};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 

@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use hypercache_protocol::memory_policy;
+use hypercache_base::memory_policy;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::Diagnoser;
 use crate::compression::Compression;
-use crate::monitor;
 use crate::recording::disk::DiskReading;
+use crate::{Diagnoser, monitor};
 
 /// The time scales of the trends. The first element of a pair is the number of samples between two points. The second
 /// element is the longest time to a limit, in seconds, that justifies a finding. With twelve steps, the trends cover
@@ -251,7 +250,7 @@ impl Trends {
 mod tests {
     use std::time::Duration;
 
-    use hypercache_persistence::disk::Space;
+    use hypercache_persistence_files::disk::Space;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! The texts with which metrics and logs describe a finding, built from redacted parts and bounded in length.
 
-use hypercache_client::rules::{Action, Rule};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_security::authenticator::DEFAULT_USER;
+use hypercache_session::rules::{Action, Rule};
 use hypercache_telemetry::Redaction;
 
 use crate::history::entry::{Class, HIDDEN, Headline, Incident, Subject, clip};

@@ -1,7 +1,7 @@
 //! Decides for each kind of finding whether a client rule can end it, and with which action.
 
-use hypercache_client::activity::Measure;
-use hypercache_store::prefixes::Size;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::Size;
 
 use crate::actor::Actor;
 use crate::history::totals::Labels;

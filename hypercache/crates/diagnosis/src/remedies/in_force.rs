@@ -1,9 +1,9 @@
 //! Describes the client rules that are in force.
 
-use hypercache_client::rules::{Action, Conditions, Report, Rule};
-use hypercache_config::human::{count, duration};
+use hypercache_base::human::{count, duration};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_report_text::findings::RuleInForce;
+use hypercache_diagnosis_reports::findings::RuleInForce;
+use hypercache_session::rules::{Action, Conditions, Report, Rule};
 use hypercache_store::clock::unix_millis;
 
 use crate::client_rules;

@@ -1,6 +1,6 @@
 //! Writes a command as one line that has the same meaning in `redis-cli` and in a POSIX shell.
 
-use hypercache_client::rules::{Conditions, Rule};
+use hypercache_session::rules::{Conditions, Rule};
 
 pub(super) fn condition_arguments(conditions: &Conditions) -> Vec<String> {
     let Conditions { user, client_name, host, commands, prefix } = conditions;

@@ -1,9 +1,9 @@
 //! Offers to protect evicted keys with the store setting `no_evict_prefixes`.
 
-use hypercache_client::activity::Measure;
 use hypercache_config::NoEvictPrefixes;
-use hypercache_report_text::findings;
-use hypercache_store::prefixes::Figure;
+use hypercache_diagnosis_reports::findings;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::Figure;
 
 use crate::findings::printable;
 use crate::kind::Kind;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use hypercache_client::activity::Measure;
-use hypercache_client::rules::Conditions;
 use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_security::authenticator::DEFAULT_USER;
-use hypercache_store::prefixes::OTHER;
+use hypercache_session::rules::Conditions;
 
 use crate::actor::Actor;
 use crate::history::totals::{Dimension, Labels};

@@ -2,20 +2,20 @@
 
 use std::process::Command;
 
-use hypercache_client::rules::Counts;
-use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::request::{Limits, Parser};
+use hypercache_diagnosis_workload::prefixes::Figure;
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Owner};
+use hypercache_resp::request::{Limits, Parser};
+use hypercache_session::rules::Counts;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Figure;
 use proptest::prelude::*;
 
 use super::*;
 use crate::evidence::Conflict;
 use crate::findings::evaluate;
-use crate::history::applied::{self, Outcome};
+use crate::history::applied::Outcome;
 use crate::history::entry::{Entry, Incident, Subject};
-use crate::history::{History, Settings};
+use crate::history::{History, Settings, applied};
 use crate::kind::{Kind, REFERENCE};
 use crate::queues::Fault;
 use crate::rules::incidents::tests::Scene;

@@ -1,7 +1,7 @@
 //! Gives each finding its actor: the client whose behavior has changed, or else the client with most of the activity.
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::count;
+use hypercache_base::human::count;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::actor::Actor;
 use crate::comparison::rows::{Row, sum};

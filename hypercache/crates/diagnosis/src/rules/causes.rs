@@ -2,7 +2,7 @@
 //!
 //! Something has always changed recently, so a change must also be able to cause the kind of finding.
 
-use hypercache_config::human::duration;
+use hypercache_base::human::duration;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_telemetry::ChangeKind;

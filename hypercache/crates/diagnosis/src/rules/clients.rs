@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::{Account, Expensive, Owner};
-use hypercache_config::human::{count, duration, percent};
+use hypercache_base::human::{count, duration, percent};
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Measure, Owner};
 
 use crate::actor::Actor;
 use crate::clients::{CLIENT, merge};

@@ -1,6 +1,6 @@
 //! Recommends value compression to stores that lack memory.
 
-use hypercache_config::human::{bytes, percent};
+use hypercache_base::human::{bytes, percent};
 
 use crate::evidence::StoreEvidence;
 use crate::kind::Kind;

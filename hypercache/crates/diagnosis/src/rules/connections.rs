@@ -1,9 +1,8 @@
 //! Findings about what connections hold: the connection limit, a pause, and `MONITOR`.
 
-use hypercache_client::failures::PAUSE_SECONDS_MAX;
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::Owner;
-use hypercache_config::human::{count, duration};
+use hypercache_base::human::{count, duration};
+use hypercache_diagnosis_workload::failures::PAUSE_SECONDS_MAX;
+use hypercache_diagnosis_workload::usage::{Measure, Owner};
 
 use crate::actor::Actor;
 use crate::kind::Kind;

@@ -1,7 +1,7 @@
 //! Findings about lost data, lost redundancy, and what would lead to either.
 
+use hypercache_base::human::{count, duration};
 use hypercache_cluster::survey::Survey;
-use hypercache_config::human::{count, duration};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::replication::FullSyncFailed;
 

@@ -1,9 +1,9 @@
 //! When memory or a disk will be full. Each node measures its trends in `recording::trends`.
 
-use hypercache_config::human::{bytes, duration};
-use hypercache_report_text::findings as report;
+use hypercache_base::human::{bytes, duration};
+use hypercache_diagnosis_reports::findings as report;
+use hypercache_diagnosis_workload::prefixes::Size;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Size;
 
 use crate::Viewer;
 use crate::kind::Kind;
@@ -144,7 +144,7 @@ pub(crate) fn reports(nodes: &Nodes, patterns: &[Pattern], viewer: &Viewer) -> V
 
 #[cfg(test)]
 mod tests {
-    use hypercache_store::prefixes::Trend;
+    use hypercache_diagnosis_workload::prefixes::Trend;
 
     use super::*;
     use crate::evidence::Evidence;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::bytes;
+use hypercache_base::human::bytes;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::prefixes::{Figure, OTHER, Size};
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER, Size};
 use hypercache_telemetry::ChangeKind;
 
 use crate::changes::Change;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypercache_config::human::{bytes, count, percent};
+use hypercache_base::human::{bytes, count, percent};
+use hypercache_diagnosis_workload::prefixes::Figure;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::Figure;
 
 use crate::evidence::{Conflict, Stampede};
 use crate::kind::Kind;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::{count, duration, percent};
-use hypercache_store::prefixes::Figure;
+use hypercache_base::human::{count, duration, percent};
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::Figure;
 
 use crate::actor::Actor;
 use crate::kind::Kind;

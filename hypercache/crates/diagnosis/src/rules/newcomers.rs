@@ -3,9 +3,9 @@
 //! After a start or a failover everything is new, so a client or a pattern counts only if another client or pattern is
 //! clearly older.
 
-use hypercache_config::human::percent;
+use hypercache_base::human::percent;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::prefixes::{Figure, OTHER};
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER};
 use hypercache_telemetry::ChangeKind;
 
 use crate::changes::Change;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::profiler::stalls::Stall;
+use hypercache_base::human::{bytes, duration, percent};
 use hypercache_cluster::survey::{Absence, Missing, Survey};
-use hypercache_config::human::{bytes, duration, percent};
+use hypercache_command_engine::profiler::stalls::Stall;
 use hypercache_telemetry::ChangeKind;
 
 use crate::evidence::{Disk, Evidence, Replica};

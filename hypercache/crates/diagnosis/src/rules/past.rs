@@ -1,7 +1,7 @@
 //! The cluster's activity now and before the findings began, which shows whose behavior has changed.
 
-use hypercache_client::activity::Measure;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::activity::Measure;
 
 use crate::actor::Actor;
 use crate::comparison::shift::Pair;

@@ -7,13 +7,13 @@ mod hit_ratio;
 mod tests;
 mod ttls;
 
-use hypercache_client::activity::Measure;
 use std::collections::BTreeMap;
 
-use hypercache_config::human::{bytes, count, percent};
+use hypercache_base::human::{bytes, count, percent};
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::glob;
-use hypercache_store::prefixes::{Figure, Rates};
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::{Figure, Rates};
 
 use crate::evidence::Evidence;
 use crate::history::totals::{Bounds, Dimension, Labels, Totals};

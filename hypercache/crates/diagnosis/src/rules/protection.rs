@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_base::human::{bytes, count, percent};
 use hypercache_config::NoEvictPrefixes;
-use hypercache_config::human::{bytes, count, percent};
-use hypercache_store::prefixes::OTHER;
+use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Findings about Pub/Sub: channels that have lost their subscribers, and subscriptions that leak.
 
-use hypercache_client::pubsub::audience::Channel;
-use hypercache_config::human::{bytes, count, duration};
+use hypercache_base::human::{bytes, count, duration};
+use hypercache_session::pubsub::audience::Channel;
 use hypercache_store::clock::unix_millis;
 
 use crate::actor::Actor;
@@ -86,10 +86,10 @@ mod tests {
     use std::net::{IpAddr, SocketAddr};
     use std::sync::Arc;
 
-    use hypercache_client::Client;
-    use hypercache_client::pubsub::Broker;
-    use hypercache_client::pubsub::broker::Subscriptions;
-    use hypercache_client::topics::Topic;
+    use hypercache_session::Client;
+    use hypercache_session::pubsub::Broker;
+    use hypercache_session::pubsub::broker::Subscriptions;
+    use hypercache_session::topics::Topic;
 
     use super::*;
     use crate::evidence::Evidence;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::{count, duration};
-use hypercache_store::queues::Name;
+use hypercache_base::human::{count, duration};
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::queues::Name;
 
 use crate::actor::Actor;
 use crate::kind::Kind;

@@ -7,8 +7,8 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hypercache_client::failures::{Class, Failure, LOSSES, PAUSE_SECONDS_MAX};
-use hypercache_config::human::count;
+use hypercache_base::human::count;
+use hypercache_diagnosis_workload::failures::{Class, Failure, LOSSES, PAUSE_SECONDS_MAX};
 
 use crate::actor::Actor;
 use crate::history::totals::Labels;

@@ -1,8 +1,8 @@
 //! Findings from the continuous comparison, and the hosts and patterns behind the findings of other rules.
 
-use hypercache_client::activity::Measure;
-use hypercache_config::human::percent;
-use hypercache_store::prefixes::Figure;
+use hypercache_base::human::percent;
+use hypercache_diagnosis_workload::activity::Measure;
+use hypercache_diagnosis_workload::prefixes::Figure;
 
 use crate::comparison::shift::{Contribution, Shift};
 use crate::comparison::watch::Recent;

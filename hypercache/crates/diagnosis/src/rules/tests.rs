@@ -1,10 +1,9 @@
 //! Each rule fires for its incident, and not for the healthy situation that resembles it.
 
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::Missing;
-use hypercache_report_text::queues::Group;
-use hypercache_store::prefixes::{Episode, Figure, Trend};
+use hypercache_diagnosis_reports::queues::Group;
+use hypercache_diagnosis_workload::prefixes::{Episode, Figure, Trend};
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Measure, Owner};
 
 use super::*;
 use crate::compression::Compression;

@@ -1,10 +1,9 @@
 //! The rules on a node's vitals fire for their incidents, and not for the healthy situations that resemble them.
 
-use hypercache_client::pause::PauseStatus;
-use hypercache_client::profiler::stalls::Stall;
-use hypercache_client::usage::Measure;
-use hypercache_client::usage::{Account, Expensive, Owner};
 use hypercache_cluster::survey::{Absence, Missing};
+use hypercache_command_engine::profiler::stalls::Stall;
+use hypercache_diagnosis_workload::usage::{Account, Expensive, Measure, Owner};
+use hypercache_session::pause::PauseStatus;
 
 use super::*;
 use crate::rules::tests::findings;

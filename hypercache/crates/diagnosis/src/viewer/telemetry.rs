@@ -1,8 +1,8 @@
 //! Removes the key text that a user may not see from log lines and metrics. It works on their final form, so it also
 //! covers the lines of a node that runs an older version.
 
+use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_security::acl::Selector;
-use hypercache_store::prefixes::OTHER;
 use hypercache_telemetry::{Label, Page, ShownKey, Telemetry};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};

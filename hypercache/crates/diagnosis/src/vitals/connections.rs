@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_client::topics::TOPICS;
-use hypercache_client::usage::Owner;
-use hypercache_client::{Client, Clients};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::usage::Owner;
+use hypercache_session::topics::TOPICS;
+use hypercache_session::{Client, Clients};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 

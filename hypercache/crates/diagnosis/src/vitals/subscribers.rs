@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hypercache_client::usage::Owner;
-use hypercache_client::{Client, Clients};
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_diagnosis_workload::usage::Owner;
+use hypercache_session::{Client, Clients};
 use serde::{Deserialize, Serialize};
 
 /// This many subscribers are tracked: those with the largest buffers.

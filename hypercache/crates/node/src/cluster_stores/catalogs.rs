@@ -10,8 +10,8 @@ use hypercache_cluster::NodeId;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::metadata::rewind::Catalog;
 use hypercache_cluster::metadata::shared::{Definitions, Kind};
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::{layout, manifest, numbered};
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::{layout, manifest, numbered};
 use hypercache_store::clock::unix_millis;
 use serde::{Deserialize, Serialize};
 

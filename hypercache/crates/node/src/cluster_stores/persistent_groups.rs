@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use hypercache_config::PlacementGroup;
-use hypercache_persistence::data_dir::{Origin, origin};
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::{layout, manifest};
+use hypercache_persistence_files::data_dir::{Origin, origin};
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::{layout, manifest};
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
 

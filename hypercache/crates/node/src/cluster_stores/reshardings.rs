@@ -5,9 +5,9 @@ use std::sync::Arc;
 use hypercache_admin::NodeState;
 use hypercache_cluster::Cluster;
 use hypercache_cluster::peers::Kind;
-use hypercache_routing::resharding::copier::Copier;
-use hypercache_routing::resharding::receiver::Receiver;
-use hypercache_routing::resharding::supervisor;
+use hypercache_cluster_routing::resharding::copier::Copier;
+use hypercache_cluster_routing::resharding::receiver::Receiver;
+use hypercache_cluster_routing::resharding::supervisor;
 
 /// Starts this node's part in reshardings. It must be called before the node has its first map.
 pub fn start(state: &NodeState, cluster: &Arc<Cluster>) {

@@ -3,8 +3,8 @@
 use std::fs;
 
 use hypercache_cluster::metadata::Change;
-use hypercache_replication::LocalStorage;
-use hypercache_replication::message::Message;
+use hypercache_cluster_replication::LocalStorage;
+use hypercache_cluster_replication::message::Message;
 
 use super::*;
 

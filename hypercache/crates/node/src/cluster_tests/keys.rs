@@ -37,7 +37,7 @@ async fn pipelines_to_any_node_match_a_standalone_node() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(&directory);
     let (telemetry, _guard) = quiet_telemetry(&config);
-    let single = Node::start_with(config, None, telemetry, None, None).await.unwrap();
+    let single = Node::start(config, None, telemetry, None, None).await.unwrap();
     let mut model = Connection::to(single.resp_address().port()).await;
     let mut random = StdRng::seed_from_u64(7);
     for round in 0..60 {
@@ -157,7 +157,7 @@ async fn data_of_a_single_node_is_found_when_it_joins_a_cluster() {
         config
     };
     let (telemetry, _guard) = quiet_telemetry(&config());
-    let single = Node::start_with(config(), None, telemetry.clone(), None, None).await.unwrap();
+    let single = Node::start(config(), None, telemetry.clone(), None, None).await.unwrap();
     let mut client = Connection::to(single.resp_address().port()).await;
     let keys: Vec<String> = (0..200).map(|number| format!("u{number}:x")).collect();
     for store in ["default", "logins"] {
@@ -182,7 +182,7 @@ async fn data_of_a_single_node_is_found_when_it_joins_a_cluster() {
     });
     let peers = Arc::<Network>::default().transport(NodeId(0));
     let membership = Membership { view, peers, partitions: PARTITIONS, port: None, cluster: None };
-    let node = Node::start_with(config(), None, telemetry, Some(membership), None).await.unwrap();
+    let node = Node::start(config(), None, telemetry, Some(membership), None).await.unwrap();
     let mut client = Connection::to(node.resp_address().port()).await;
     for store in ["default", "logins"] {
         client.check(&[(&format!("SELECT {store}"), "+OK"), ("DBSIZE", ":200")]).await;

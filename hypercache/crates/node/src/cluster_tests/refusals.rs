@@ -1,8 +1,8 @@
 //! Only an error's type, not its text, says that a command has not run or may not have run.
 
+use hypercache_cluster_routing::plan::{CROSS_SLOT, DOWN, NOT_SERVED};
 use hypercache_command::error::{LOADING, NO_LONGER_LED, NOT_LED};
-use hypercache_durability::Uncertain;
-use hypercache_routing::plan::{CROSS_SLOT, DOWN, NOT_SERVED};
+use hypercache_persistence::durability::Uncertain;
 
 use super::*;
 

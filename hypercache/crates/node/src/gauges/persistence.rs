@@ -3,13 +3,13 @@
 use std::time::{Duration, SystemTime};
 
 use hypercache_admin::NodeState;
-use hypercache_durability::longest_wait;
-use hypercache_persistence::Log;
-use hypercache_persistence::disk::{Disk, RealDisk};
-use hypercache_persistence::log::{LogState, Tally};
-use hypercache_protocol::epoch::since_epoch;
-use hypercache_recovery::SnapshotStatus;
-use hypercache_recovery::loading::Progress;
+use hypercache_base::epoch::since_epoch;
+use hypercache_persistence::SnapshotStatus;
+use hypercache_persistence::durability::longest_wait;
+use hypercache_persistence::loading::Progress;
+use hypercache_persistence_files::Log;
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::log::{LogState, Tally};
 use hypercache_store::Store;
 use hypercache_telemetry::catalogue;
 use hypercache_telemetry::definition::ABSENT;
@@ -85,9 +85,9 @@ mod tests {
     use std::sync::Arc;
 
     use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode};
+    use hypercache_fixtures::faulty_disk::FaultyDisk;
     use hypercache_fixtures::node::Fixture;
-    use hypercache_persistence::disk::faulty::FaultyDisk;
-    use hypercache_persistence::log::{AppendOptions, LogOptions};
+    use hypercache_persistence_files::log::{AppendOptions, LogOptions};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Gauges of the link to a Redis primary, and of Redis replicas.
 
 use hypercache_admin::NodeState;
-use hypercache_redis_replication::follower::Phase;
+use hypercache_redis_link::follower::Phase;
 use hypercache_telemetry::catalogue;
 use hypercache_telemetry::definition::ABSENT;
 

@@ -16,8 +16,8 @@ use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::shared::{Kind, Table};
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Refused};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::manifest;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::manifest;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::SharedStateFailed;
 

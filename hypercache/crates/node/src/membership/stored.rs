@@ -12,10 +12,10 @@ use hypercache_cluster::stores::Rules;
 use hypercache_cluster::{ClusterError, identity, raft};
 use hypercache_config as config;
 use hypercache_config::{Config, PersistenceMode};
-use hypercache_persistence::Manifest;
-use hypercache_persistence::disk::RealDisk;
-use hypercache_persistence::manifest::StoreEntry;
-use hypercache_recovery::RecoveryError;
+use hypercache_persistence::RecoveryError;
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::manifest::StoreEntry;
 
 use crate::NodeError;
 

@@ -2,11 +2,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use hypercache_client::Session;
-use hypercache_client::session::Frontend;
 use hypercache_command::Call;
 use hypercache_command::spec::Run;
 use hypercache_command::table::table;
+use hypercache_command_engine::replay::*;
+use hypercache_command_engine::{Engine, Executor};
 use hypercache_config as config;
 use hypercache_config::{Config, Eviction, PersistenceMode};
 use hypercache_data::keyspace::entry::UnixMillis;
@@ -14,13 +14,13 @@ use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::limits::Limits;
-use hypercache_engine::replay::*;
-use hypercache_engine::{Engine, Executor};
 use hypercache_fixtures::node::Fixture;
 use hypercache_fixtures::test_bench::{Dump, dump_without};
 use hypercache_fixtures::test_commands::{NARROW, any_command};
-use hypercache_persistence::record::Request;
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_persistence_files::record::Request;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_session::Session;
+use hypercache_session::session::Frontend;
 use hypercache_store::recorder::{Recorder, Sequence, WalPolicy};
 use hypercache_store::{Registry, Store};
 use parking_lot::Mutex;
@@ -40,7 +40,7 @@ impl Recorder for Memory {
     }
 
     fn record_departure(&self, store: &Store, key: &[u8], now: UnixMillis) {
-        let record = hypercache_recovery::departure(store, key, now);
+        let record = hypercache_persistence::departure(store, key, now);
         self.records.lock().push(record);
     }
 
@@ -300,7 +300,7 @@ fn a_ttl_is_replayed_from_the_time_of_its_own_record() {
     let times = 1_000_000..1_000_200;
     for now in times.clone().rev() {
         let args = OwnedArgs::new(["SET", &now.to_string(), "v", "PX", "5000"]);
-        let inputs = hypercache_persistence::record::ReplayInputs { now, ..Default::default() };
+        let inputs = hypercache_persistence_files::record::ReplayInputs { now, ..Default::default() };
         let request = Request { inputs, args: args.view() };
         run(&registry, 1, &request, &mut ReplyWriter::new(Protocol::Resp2)).unwrap();
     }

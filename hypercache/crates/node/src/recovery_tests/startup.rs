@@ -1,16 +1,16 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use hypercache_cluster_replication::positions::Place;
 use hypercache_config as config;
 use hypercache_config::{Fsync, NodePersistence, PersistenceMode, RecoverTo, Recovery};
+use hypercache_fixtures::faulty_disk::{Fault, FaultyDisk, Tear};
 use hypercache_fixtures::node::Fixture;
 use hypercache_fixtures::test_bench::{Dump, dump};
-use hypercache_persistence::disk::Disk;
-use hypercache_persistence::disk::faulty::{Fault, FaultyDisk, Tear};
-use hypercache_persistence::layout::{snapshot_directory, wal_directory};
-use hypercache_persistence::manifest;
-use hypercache_recovery::*;
-use hypercache_replication::positions::Place;
+use hypercache_persistence::*;
+use hypercache_persistence_files::disk::Disk;
+use hypercache_persistence_files::layout::{snapshot_directory, wal_directory};
+use hypercache_persistence_files::manifest;
 
 mod backup;
 
@@ -28,8 +28,8 @@ fn modes() -> [PersistenceMode; 4] {
 }
 
 impl World {
-    fn manifest(&self) -> hypercache_persistence::Manifest {
-        hypercache_persistence::Manifest::read(&self.disk, Path::new(DATA_DIR)).unwrap().unwrap().0
+    fn manifest(&self) -> hypercache_persistence_files::Manifest {
+        hypercache_persistence_files::Manifest::read(&self.disk, Path::new(DATA_DIR)).unwrap().unwrap().0
     }
 
     /// Starts a node from the disk's contents.

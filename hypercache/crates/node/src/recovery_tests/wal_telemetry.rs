@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use hypercache_fixtures::node::Fixture;
-use hypercache_persistence::log::{LogFault, LogObserver, LogOperation};
-use hypercache_recovery::wal_telemetry::*;
+use hypercache_persistence::wal_telemetry::*;
+use hypercache_persistence_files::log::{LogFault, LogObserver, LogOperation};
 
 fn fault(consecutive: u64, broken: bool) -> LogFault {
     let error = "no space left".to_owned();

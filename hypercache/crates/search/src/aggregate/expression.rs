@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use hypercache_protocol::number;
+use hypercache_resp::number;
 
 use crate::aggregate::functions::Function;
 use crate::aggregate::value::Value;

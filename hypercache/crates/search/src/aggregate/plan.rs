@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::aggregate::expression::Expression;
 use crate::aggregate::reducer::Reducer;

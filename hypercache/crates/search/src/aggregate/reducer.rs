@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hypercache_resp::{Args, Cursor};
 use xxhash_rust::xxh3::xxh3_64;
-
-use hypercache_protocol::resp::{Args, Cursor};
 
 use crate::aggregate::expression::Resolve;
 use crate::aggregate::value::{Row, Value};

@@ -6,8 +6,7 @@
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::json::Node;
 use hypercache_data::value::view::ValueRef;
-use hypercache_protocol::number;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::{ReplyWriter, number};
 
 use crate::aggregate::value::{Row, Value};
 use crate::document::is_live;

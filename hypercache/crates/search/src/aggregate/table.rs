@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use hypercache_protocol::resp::{Protocol, ReplyWriter};
+use hypercache_resp::{Protocol, ReplyWriter};
 
 use crate::aggregate::value::{Row, Value};
 use crate::reply;

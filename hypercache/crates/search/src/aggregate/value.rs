@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use hypercache_protocol::number;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::{ReplyWriter, number};
 
 use crate::reply::number_text;
 

@@ -1,6 +1,6 @@
 //! A field of a schema.
 
-use hypercache_protocol::resp::Cursor;
+use hypercache_resp::Cursor;
 
 use crate::arguments;
 use crate::arguments::{OptionValues, keyword};

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use hypercache_protocol::size_class::size_class;
+use hypercache_base::size_class::size_class;
 use smallvec::SmallVec;
 
 use crate::definition::Definition;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use hypercache_protocol::size_class::size_class;
+use hypercache_base::size_class::size_class;
 use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 

@@ -1,6 +1,6 @@
 //! Storage by small ids that are reused.
 
-use hypercache_protocol::size_class::size_class;
+use hypercache_base::size_class::size_class;
 
 use crate::index::postings::Postings;
 

@@ -1,6 +1,6 @@
 //! Parses the clauses that name a field: tags, numeric ranges, circles, `ismissing` and text scopes.
 
-use hypercache_protocol::number;
+use hypercache_resp::number;
 
 use crate::definition::field::Kind;
 use crate::error::{Error, excerpt, invalid};

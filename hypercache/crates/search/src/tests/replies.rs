@@ -1,6 +1,6 @@
 //! The replies of `FT.SEARCH` and `FT.INFO`.
 
-use hypercache_protocol::resp::Protocol::{Resp2, Resp3};
+use hypercache_resp::Protocol::{Resp2, Resp3};
 
 use super::*;
 use crate::reply::number_text;

@@ -2,7 +2,7 @@
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, f32x8};
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 named_enum! {
     /// The distances are Redis's: 1 - cosine, 1 - inner product, and the squared Euclidean distance.

@@ -1,7 +1,7 @@
 //! The binary forms in which clients send vectors.
 
 use half::{bf16, f16};
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 named_enum! {
     pub enum ElementType as name {

@@ -4,7 +4,7 @@ use hypercache_command::Command;
 use hypercache_command::spec::{Flags, Group, Keys, NodeCommand, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_search::Definition;
 
 use crate::acl::{Account, Scope, Selector};
@@ -197,7 +197,7 @@ pub fn channel_is_among(patterns: &[impl AsRef<[u8]>], channel: &[u8], pattern: 
 
 #[cfg(test)]
 mod tests {
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The reasons for rejecting an ACL rule.
 
-use hypercache_protocol::named_enum;
+use hypercache_base::named_enum;
 
 named_enum! {
     /// What is wrong with a rule, with Redis's error message.

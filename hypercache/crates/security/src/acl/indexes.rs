@@ -7,7 +7,7 @@ use hypercache_command::spec::{NodeCommand, Run, has_option};
 use hypercache_command::table::table;
 use hypercache_config::index::is_too_large;
 use hypercache_data::value::glob;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_search::Definition;
 use hypercache_store::Store;
 

@@ -3,7 +3,7 @@
 use hypercache_command::Command;
 use hypercache_command::spec::StoreAccess;
 use hypercache_config::database;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 use hypercache_store::{Registry, Store};
 
 use crate::acl::Fault;
@@ -113,7 +113,7 @@ mod tests {
     use hypercache_command::table::table;
     use hypercache_config as config;
     use hypercache_data::keyspace::key::HashSeed;
-    use hypercache_protocol::resp::OwnedArgs;
+    use hypercache_resp::OwnedArgs;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::ArcSwap;
-use hypercache_client::identity::{Identity, UserStatus};
+use hypercache_session::identity::{Identity, UserStatus};
 use parking_lot::Mutex;
 
 use crate::acl::Account;

@@ -1,9 +1,9 @@
 //! Finds the leaders that have a full node's coldest keys, from the samples in their reports.
 
+use hypercache_base::memory_policy::COLD_KEYS;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::eviction::Order;
 use hypercache_data::value::split_mix;
-use hypercache_protocol::memory_policy::COLD_KEYS;
 
 use super::{Holder, Layout, Role, Sample, Size, evictable};
 use crate::Registry;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::CAPTURE_RETAINED;
 use hypercache_data::keyspace::capture::{Control, MEMORY, MemoryLimit};
-use hypercache_protocol::memory_policy::CAPTURE_RETAINED;
 use hypercache_telemetry::events::persistence::{CaptureCancelled, CaptureWaiting};
 use hypercache_telemetry::{Event as _, process};
 

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use hypercache_base::named_enum;
 use hypercache_config::PlacementGroup;
-use hypercache_protocol::named_enum;
 
 use crate::streams::Partition;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::{COMPRESSION_START, COMPRESSION_STOP};
 use hypercache_config::ValueCompression;
 use hypercache_data::keyspace::compression::{Goal, Pass};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::memory_policy::{COMPRESSION_START, COMPRESSION_STOP};
 
 use crate::compression::or_unlimited;
 use crate::slices::{Slices, thread_time};

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy;
 use hypercache_data::keyspace::HeldShards;
 use hypercache_data::keyspace::compression::{Method, Trial};
-use hypercache_protocol::memory_policy;
 use hypercache_telemetry::process;
 
 use crate::Store;

@@ -8,9 +8,9 @@ mod victims;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::WAITING_EXCESS;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::value::Value;
-use hypercache_protocol::memory_policy::WAITING_EXCESS;
 use hypercache_telemetry::nanoseconds;
 
 use crate::admission::Arrival;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_protocol::{memory_policy, named_enum};
+use hypercache_base::{memory_policy, named_enum};
 
 named_enum! {
     /// How close the process is to its memory limit.

@@ -4,7 +4,7 @@
 //! every reading would therefore empty the stores. Instead, each byte of excess is evicted once, and the data then stays
 //! at that size while new keys reuse the freed space. More is evicted only if writes are still refused.
 
-use hypercache_protocol::memory_policy;
+use hypercache_base::memory_policy;
 
 use crate::pressure::Level;
 

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use hypercache_protocol::memory_policy::{PROTECTED_DRIFT, restore_ceiling};
+use hypercache_base::memory_policy::{PROTECTED_DRIFT, restore_ceiling};
 use hypercache_system::os;
 use parking_lot::Mutex;
 use reservation::Reservation;

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use hypercache_system::background::Yielder;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::metrics::v1 as otlp;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_protocol::backoff::Backoff;
+use hypercache_base::backoff::Backoff;
 use opentelemetry_sdk::error::OTelSdkError;
 use prost::Message;
 

@@ -1,8 +1,9 @@
 //! Writes a page in Prometheus's text format or as OpenMetrics.
 
-use std::fmt::{self, Write};
+use std::fmt;
+use std::fmt::Write;
 
-use hypercache_protocol::epoch::since_epoch;
+use hypercache_base::epoch::since_epoch;
 use hypercache_system::background::Yielder;
 
 use crate::definition::MetricInfo;

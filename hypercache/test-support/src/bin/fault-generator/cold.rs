@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::connection::{Connection, Pipeline, leaves};
 use crate::ledger::{Expected, History, Outcome, Write};

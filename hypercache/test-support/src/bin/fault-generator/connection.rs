@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, text, wire};
 
 /// The error of a command that was not sent. Like the next one, it is no server's error code.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::wire;
 
 use crate::connection::{Connection, encode, leaves};

@@ -1,18 +1,18 @@
 //! The data that a run starts with: protected keys, a sample of each data type, any cold keys, and strings up to the fill level.
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::cold::ColdKeys;
 use crate::compact_samples::COMPACT_SAMPLES;
 use crate::connection::{Connection, Pipeline, code};
-use crate::data_types::{self, Sample};
+use crate::data_types::Sample;
 use crate::ledger::{Expected, History, Outcome, Span, Write};
 use crate::operations::Trait;
 use crate::run::{Run, ensure};
 use crate::scenario::Scenario;
 use crate::shape::{MB, Shape, Size};
 use crate::strings::{OVERWRITTEN, Strings, chunks};
-use crate::{checks, protected};
+use crate::{checks, data_types, protected};
 
 /// The room that the fill leaves for the dictionaries and tables of each further database.
 const DATABASE_BYTES: u64 = MB / 2;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Outcome, Process};
 
 use crate::connection::Pipeline;

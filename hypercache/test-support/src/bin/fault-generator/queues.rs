@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::connection::{Connection, leaves};
 use crate::ledger::{Outcome, Span, Write};

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::ops::Range;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::connection::{Connection, Pipeline};
 use crate::run::ensure;

@@ -37,7 +37,7 @@ fn data_that_redis_cannot_hold_changes_nothing() {
         with_arguments(&service, arguments).assert_stays(request, 1, expected);
     }
     // Write the limit as a start in a container records it. A limit of the test's own cgroup would take precedence.
-    if hypercache::config::MemoryLimit::Auto.resolve().source == hypercache::config::LimitSource::Machine {
+    if hypercache_config::MemoryLimit::Auto.resolve().source == hypercache_config::LimitSource::Machine {
         let file = service.path("hypercache-data/last-start");
         fs::write(&file, (24 << 20).to_string()).unwrap();
         service.assert_stays("yes", 1, "24MB (the cgroup limit when the server last started)");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Cluster, ClusterBuilder, TestNode, text, wire};
 
 /// By database, each key's value and expiry time.

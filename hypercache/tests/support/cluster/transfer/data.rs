@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, text, wire};
 
 pub const LIBRARY: &str = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)";

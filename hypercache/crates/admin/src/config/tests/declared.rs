@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_client::profiler::command_log::LogKind::{LargeReply, LargeRequest, Slow};
+use hypercache_command_engine::profiler::command_log::LogKind::{LargeReply, LargeRequest, Slow};
 use hypercache_config::redis_conf::values::Kind;
 use hypercache_config::setting::Declared;
 use hypercache_config::units::HumanDuration;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hypercache_config::index::StoredIndex;
 use hypercache_data::keyspace::key::{HashSeed, session_of};
-use hypercache_persistence::backup::Key;
+use hypercache_persistence_files::backup::Key;
 use hypercache_search::{Definition, Index};
 
 use crate::backup_restore::survey::has_expired;

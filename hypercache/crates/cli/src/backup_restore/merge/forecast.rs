@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use hypercache_data::rdb::part::WHOLE_BYTES_MAX;
 use hypercache_data::value::hash::SharingEstimate;
-use hypercache_persistence::backup::Dataset;
-use hypercache_persistence::backup::inventory::Inventory;
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_persistence_files::backup::Dataset;
+use hypercache_persistence_files::backup::inventory::Inventory;
+use hypercache_resp::frame::Frame;
 
 use crate::backup_restore::client::Client;
 use crate::backup_restore::merge::{Counts, Merge};

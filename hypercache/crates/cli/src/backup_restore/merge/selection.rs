@@ -1,7 +1,7 @@
 //! Which stores and keys a merge takes from its file. An empty list selects everything.
 
 use hypercache_data::value::glob;
-use hypercache_persistence::backup::StoreInfo;
+use hypercache_persistence_files::backup::StoreInfo;
 
 use crate::backup_restore::merge::Merge;
 use crate::backup_restore::survey::Survey;

@@ -8,9 +8,9 @@ use hypercache_config::Eviction;
 use hypercache_data::keyspace::key::session_of;
 use hypercache_data::keyspace::slot::slot_of;
 use hypercache_data::rdb::payload;
-use hypercache_persistence::backup::inventory::Inventory;
-use hypercache_persistence::backup::{Dataset, Key};
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_persistence_files::backup::inventory::Inventory;
+use hypercache_persistence_files::backup::{Dataset, Key};
+use hypercache_resp::frame::Frame;
 
 use crate::ProgressDisplay;
 use crate::backup_restore::client::{Client, Failure};

@@ -1,7 +1,7 @@
 //! Hash events, with the field names that subkey notifications publish.
 
 use hypercache_data::value::hash::Hash;
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::context::EventClass;
 use crate::{Context, ReplyError};

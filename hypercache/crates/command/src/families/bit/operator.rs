@@ -1,7 +1,7 @@
 //! The operators of `BITOP`.
 
+use hypercache_base::named_enum;
 use hypercache_data::value::bits::combine;
-use hypercache_protocol::named_enum;
 
 use crate::{ReplyError, error};
 

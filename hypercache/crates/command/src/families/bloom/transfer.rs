@@ -4,7 +4,7 @@
 use hypercache_data::value::bloom::Bloom;
 use hypercache_data::value::bloom::form::Header;
 use hypercache_data::value::number;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::bloom::NOT_FOUND;

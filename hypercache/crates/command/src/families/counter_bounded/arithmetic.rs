@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use hypercache_data::value::number;
 use hypercache_data::value::string::StrRef;
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 
 use crate::args::float;
 use crate::{ReplyError, error};

@@ -2,7 +2,7 @@
 
 use hypercache_data::value::cuckoo::{Settings, USUAL_CAPACITY, rate};
 use hypercache_data::value::number;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::ReplyError;
 

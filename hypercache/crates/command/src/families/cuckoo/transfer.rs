@@ -4,7 +4,7 @@
 use hypercache_data::value::cuckoo::Cuckoo;
 use hypercache_data::value::cuckoo::form::Header;
 use hypercache_data::value::number;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::cuckoo::{EXISTS, NOT_FOUND};

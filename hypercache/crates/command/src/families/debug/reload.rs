@@ -5,7 +5,7 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::Value;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 use hypercache_store::admission::Arrival;
 
 use crate::{Context, Outcome, ReplyError, error};

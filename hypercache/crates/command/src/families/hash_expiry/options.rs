@@ -1,7 +1,7 @@
 //! Parses the arguments of the commands on field TTLs.
 
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::{integer, integer_in};
 use crate::families::expiry::Condition;

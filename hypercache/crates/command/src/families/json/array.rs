@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hypercache_data::value::json;
 use hypercache_data::value::json::{Array, Edit, Match, Node, Path};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::args::integer;
 use crate::families::json::output::Format;

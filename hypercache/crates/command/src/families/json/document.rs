@@ -1,9 +1,9 @@
 //! Looks up, queries and changes the document of a key, within the memory budget.
 
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Reservation};
 use hypercache_data::value::json;
 use hypercache_data::value::json::{Budget, Json, Matches, Node, Path, Plan, Precision};
-use hypercache_protocol::budget::{BUDGET, BYTES_MIN, Reservation};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::context::EventClass;
 use crate::context::memory::Memory;

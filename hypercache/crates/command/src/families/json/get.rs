@@ -1,7 +1,7 @@
 //! `JSON.GET`, `JSON.MGET` and `JSON.RESP`.
 
 use hypercache_data::value::json::{Budget, Layout, Matches, Node, Object, Path};
-use hypercache_protocol::resp::{Args, Cursor, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Cursor, Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::families::json::output::Format;

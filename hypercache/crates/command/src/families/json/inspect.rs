@@ -1,7 +1,7 @@
 //! Commands that return the type, length, member names or memory usage of JSON values.
 
 use hypercache_data::value::json::{Array, Node, Object, Path};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
 use crate::families::json::{document, errors, output};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypercache_data::value::json;
 use hypercache_data::value::json::{Budget, Edit, Json, Location, Node, Path, Plan, TEXT_BYTES_MAX};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::families::json::{document, errors, set};
 use crate::{Context, Outcome, ReplyError};

@@ -1,7 +1,7 @@
 //! Writes JSON values as replies.
 
 use hypercache_data::value::json::{Layout, Node, TEXT_BYTES_MAX};
-use hypercache_protocol::resp::{ReplyWriter, keyword};
+use hypercache_resp::{ReplyWriter, keyword};
 
 use crate::families::json::errors;
 use crate::{Outcome, ReplyError};

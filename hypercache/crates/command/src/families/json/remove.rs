@@ -1,7 +1,7 @@
 //! `JSON.DEL` and `JSON.CLEAR`.
 
 use hypercache_data::value::json::{Edit, Node, Object, Plan};
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::EventClass;
 use crate::families::json::{document, errors};

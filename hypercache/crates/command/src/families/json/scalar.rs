@@ -1,7 +1,7 @@
 //! Commands that update JSON numbers, booleans and strings.
 
 use hypercache_data::value::json::{Edit, Node, Operation};
-use hypercache_protocol::resp::{Args, Protocol, ReplyWriter};
+use hypercache_resp::{Args, Protocol, ReplyWriter};
 
 use crate::families::json::output::Format;
 use crate::families::json::update::Update;

@@ -1,7 +1,7 @@
 //! `JSON.SET` and `JSON.MERGE`.
 
 use hypercache_data::value::json::{Budget, Edit, Json, Node, Path, Plan, Precision, Step};
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::families::json::{document, errors};
 use crate::{Context, Outcome, ReplyError, error};

@@ -1,7 +1,7 @@
 //! Runs a command that edits the matching values of one type, and returns a result for each.
 
 use hypercache_data::value::json::{Edit, Node, Path, Plan};
-use hypercache_protocol::resp::ReplyWriter;
+use hypercache_resp::ReplyWriter;
 use smallvec::SmallVec;
 
 use crate::families::json::{document, errors, output};

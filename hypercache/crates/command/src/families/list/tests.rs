@@ -1,5 +1,5 @@
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use crate::test_bench::Bench;
 

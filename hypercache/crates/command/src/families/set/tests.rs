@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use hypercache_data::value::limits::Limits;
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use crate::test_bench::Bench;
 

@@ -1,6 +1,6 @@
 //! The parsed options of `SORT`.
 
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::{ReplyError, error};
 

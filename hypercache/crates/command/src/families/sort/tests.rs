@@ -1,4 +1,4 @@
-use hypercache_protocol::resp::OwnedArgs;
+use hypercache_resp::OwnedArgs;
 
 use crate::spec::Keys;
 use crate::test_bench::Bench;

@@ -5,7 +5,7 @@ use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::idempotency::{Retention, request_of};
 use hypercache_data::value::stream::log::BLOCK_BYTES_MAX;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::hash::pairs;

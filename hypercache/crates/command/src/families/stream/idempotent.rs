@@ -1,11 +1,10 @@
 //! Duplicate detection: the options of `XADD`, `XCFGSET` and `XIDMPRECORD`.
 
+use hypercache_base::budget::Purpose;
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
-use hypercache_data::value::stream::idempotency::Idempotency;
-use hypercache_data::value::stream::idempotency::Retention;
-use hypercache_protocol::budget::Purpose;
-use hypercache_protocol::resp::{Args, Cursor, ReplyWriter};
+use hypercache_data::value::stream::idempotency::{Idempotency, Retention};
+use hypercache_resp::{Args, Cursor, ReplyWriter};
 
 use crate::families::stream_id;
 use crate::{Context, Outcome, ReplyError, error};

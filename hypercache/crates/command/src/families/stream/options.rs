@@ -3,7 +3,7 @@
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::stream::references::References;
 use hypercache_data::value::stream::trim::{Keep, Trim};
-use hypercache_protocol::resp::Args;
+use hypercache_resp::Args;
 
 use crate::args::integer;
 use crate::families::stream::idempotent::Idempotent;

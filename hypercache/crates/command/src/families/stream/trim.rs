@@ -4,7 +4,7 @@ use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::id::Id;
 use hypercache_data::value::stream::references::References;
 use hypercache_data::value::stream::trim::Trim;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::context::{EventClass, QueueEvent};
 use crate::families::stream::options::trim_options;

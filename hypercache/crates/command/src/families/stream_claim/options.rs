@@ -2,7 +2,7 @@
 
 use hypercache_data::value::number;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::integer_in;
 use crate::families::stream_claim::Deleted;

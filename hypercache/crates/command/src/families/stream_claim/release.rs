@@ -3,7 +3,7 @@
 use hypercache_data::value::stream::Stream;
 use hypercache_data::value::stream::group::Pending;
 use hypercache_data::value::stream::id::Id;
-use hypercache_protocol::resp::{Args, ReplyWriter, keyword};
+use hypercache_resp::{Args, ReplyWriter, keyword};
 
 use crate::args::integer;
 use crate::families::stream_id::Ids;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypercache_protocol::resp::{Args, Cursor, OwnedArgs};
+use hypercache_resp::{Args, Cursor, OwnedArgs};
 
 use crate::context::wait::{Awaited, Unserved};
 use crate::context::{Wait, wait};

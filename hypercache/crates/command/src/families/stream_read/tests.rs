@@ -1,4 +1,4 @@
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use crate::test_bench::Bench;
 

@@ -2,7 +2,7 @@
 
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::seen::Seen;
-use hypercache_protocol::resp::{Args, Cursor};
+use hypercache_resp::{Args, Cursor};
 
 use crate::args::integer;
 use crate::families::string::comparison::Comparison;

@@ -4,7 +4,7 @@ use hypercache_data::value::number;
 use hypercache_data::value::sketch::Sketch;
 use hypercache_data::value::sketch::t_digest::TDigest;
 use hypercache_data::value::sketch::t_digest::distribution::Distribution;
-use hypercache_protocol::resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, ReplyWriter};
 
 use crate::families::tdigest::NOT_FOUND;
 use crate::{Context, Outcome, ReplyError};

@@ -1,7 +1,7 @@
 use std::collections::HashMap;
 
-use hypercache_protocol::resp::Protocol;
-use hypercache_protocol::resp::frame::{Frame, FrameLimits, decode};
+use hypercache_resp::Protocol;
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
 
 use crate::test_bench::Bench;
 

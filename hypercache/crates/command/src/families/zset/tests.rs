@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use hypercache_protocol::resp::Protocol;
+use hypercache_resp::Protocol;
 
 use crate::test_bench::Bench;
 

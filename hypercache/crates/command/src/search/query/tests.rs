@@ -1,6 +1,6 @@
 use std::cell::Cell;
 
-use hypercache_protocol::budget::{BUDGET, Process, Purpose};
+use hypercache_base::budget::{BUDGET, Process, Purpose};
 
 use crate::test_bench::Bench;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
-use hypercache_protocol::memory_policy;
+use hypercache_base::memory_policy;
 
 use crate::keyspace::compression::{Batch, Encoder, Goal, Pass, saves_enough};
 use crate::keyspace::entry::UnixMillis;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypercache_client::activity::Measure;
+use hypercache_diagnosis_workload::activity::Measure;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -1,6 +1,6 @@
-use hypercache_client::usage::{Account, Owner};
-use hypercache_report_text::findings::Severity;
-use hypercache_store::prefixes::Figure;
+use hypercache_diagnosis_reports::findings::Severity;
+use hypercache_diagnosis_workload::prefixes::Figure;
+use hypercache_diagnosis_workload::usage::{Account, Owner};
 
 use super::*;
 use crate::evidence::Evidence;

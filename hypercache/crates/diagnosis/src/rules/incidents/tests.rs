@@ -1,9 +1,9 @@
 //! Whole incidents, from one node's evidence to the first headline, and the healthy workloads that resemble them.
 
 use hypercache_cluster::survey::{Absence, Missing, Survey};
-use hypercache_report_text::queues::Queue;
+use hypercache_diagnosis_reports::queues::Queue;
+use hypercache_diagnosis_workload::prefixes::{Episode, Trend};
 use hypercache_store::clock::unix_millis;
-use hypercache_store::prefixes::{Episode, Trend};
 
 use super::*;
 use crate::comparison::shift::Pair;

@@ -1,7 +1,7 @@
 //! Findings about eviction, which lowers a cache's hit ratio and is data loss for any other role.
 
-use hypercache_config::human::{bytes, count, duration, percent};
-use hypercache_store::prefixes::{Figure, OTHER, Rates};
+use hypercache_base::human::{bytes, count, duration, percent};
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER, Rates};
 
 use crate::kind::Kind;
 use crate::prefixes::Pattern;

@@ -2,17 +2,16 @@
 //!
 //! Most healthy data grows too. Growth is reported early only if it is fast or is about to fill the store.
 
-use hypercache_config::human::{bytes, count, duration, percent};
+use hypercache_base::human::{bytes, count, duration, percent};
+use hypercache_base::memory_policy;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::memory_policy;
-use hypercache_store::prefixes::{Figure, OTHER, Size};
+use hypercache_diagnosis_workload::prefixes::{Figure, OTHER, Size};
 
 use crate::kind::Kind;
 use crate::prefixes::Pattern;
 use crate::role::{Name, Role};
 use crate::rules::patterns::{Store, advice};
-use crate::rules::protection;
-use crate::rules::{Finding, parts_of};
+use crate::rules::{Finding, parts_of, protection};
 
 /// Fewer bytes than this are not worth a finding.
 const MEMORY_MIN: f64 = (1 << 20) as f64;

@@ -1,8 +1,8 @@
 //! Hit ratios that have fallen, or that are poor although the keys are meant to be found.
 
-use hypercache_config::human::{count, duration, percent};
+use hypercache_base::human::{count, duration, percent};
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_store::prefixes::{Episode, Figure, OTHER, Shift, has_fallen};
+use hypercache_diagnosis_workload::prefixes::{Episode, Figure, OTHER, Shift, has_fallen};
 
 use crate::headline::share;
 use crate::kind::Kind;

@@ -13,9 +13,10 @@ use hypercache_config as config;
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::value::split_mix;
-use hypercache_protocol::resp::{OwnedArgs, Protocol, ReplyWriter};
-use hypercache_report_text::findings::Severity;
-use hypercache_store::{Registry, prefixes};
+use hypercache_diagnosis_reports::findings::Severity;
+use hypercache_diagnosis_workload::prefixes;
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_store::Registry;
 
 use super::*;
 use crate::evidence::{Evidence, StoreEvidence};

@@ -1,7 +1,7 @@
 //! TTLs that are implausible, or that end together.
 
-use hypercache_config::human::{count, duration, percent};
-use hypercache_store::prefixes::Figure;
+use hypercache_base::human::{count, duration, percent};
+use hypercache_diagnosis_workload::prefixes::Figure;
 
 use crate::kind::Kind;
 use crate::prefixes::Pattern;

@@ -1,6 +1,6 @@
 //! What is known about particular failure reasons. An unlisted reason still becomes a finding.
 
-use hypercache_client::failures::Class;
+use hypercache_diagnosis_workload::failures::Class;
 
 use crate::kind::Kind;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use hypercache_cluster::map::{Endpoint, Endpoints, Member, MemberStatus, Partition};
 use hypercache_cluster::{ClusterMap, NodeId, View};
+use hypercache_cluster_replication::Replication;
 use hypercache_config as config;
 use hypercache_config::{Config, PlacementGroup};
 use hypercache_data::keyspace::slot::{partition_of, slot_of};
 use hypercache_fixtures::node::quiet_telemetry;
-use hypercache_replication::Replication;
 use hypercache_store::pause_points::{Pause, Point};
 use hypercache_telemetry::TelemetryGuard;
 use tempfile::TempDir;
@@ -134,7 +134,7 @@ impl Cluster {
             (quiet_telemetry(&config), self.network.transport(NodeId(number)));
         let peers = Arc::clone(&transport) as _;
         let membership = Membership { view, peers, partitions: PARTITIONS, port, cluster: None };
-        let node = Node::start_with(config, None, telemetry, Some(membership), None).await.unwrap();
+        let node = Node::start(config, None, telemetry, Some(membership), None).await.unwrap();
         self.network.attach(&transport, &node);
         self.nodes.insert(number, node);
         self.guards.push(guard);

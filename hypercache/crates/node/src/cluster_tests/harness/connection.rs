@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use hypercache_protocol::resp::frame::{FrameLimits, skip};
+use hypercache_resp::frame::{FrameLimits, skip};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

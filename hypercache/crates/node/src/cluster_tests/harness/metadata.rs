@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Outcome, Proposal};
 use hypercache_cluster::{NodeId, View};
+use hypercache_cluster_replication::isr::{MetadataClient, ProposalOutcome};
 use hypercache_config::PlacementGroup;
-use hypercache_replication::isr::{MetadataClient, ProposalOutcome};
 use parking_lot::Mutex;
 
 use crate::replication::persistence_of;

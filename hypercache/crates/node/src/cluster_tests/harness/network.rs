@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use hypercache_cluster::peers::{Answer, CallError, Kind, Request, RespondShared};
 use hypercache_cluster::{NodeId, Peers};
-use hypercache_replication::Replication;
-use hypercache_replication::memory::MemoryHandler;
-use hypercache_replication::read_lease::ReadLeaseHandler;
-use hypercache_routing::ForwardHandler;
+use hypercache_cluster_replication::Replication;
+use hypercache_cluster_replication::memory::MemoryHandler;
+use hypercache_cluster_replication::read_lease::ReadLeaseHandler;
+use hypercache_cluster_routing::ForwardHandler;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

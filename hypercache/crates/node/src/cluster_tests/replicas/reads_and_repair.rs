@@ -3,12 +3,12 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use hypercache_persistence::record;
-use hypercache_persistence::record::ReplayInputs;
-use hypercache_replication::apply::Apply;
-use hypercache_replication::backlog::Position;
-use hypercache_replication::stream::Stream;
-use hypercache_replication::verify::Verifier;
+use hypercache_cluster_replication::apply::Apply;
+use hypercache_cluster_replication::backlog::Position;
+use hypercache_cluster_replication::stream::Stream;
+use hypercache_cluster_replication::verify::Verifier;
+use hypercache_persistence_files::record;
+use hypercache_persistence_files::record::ReplayInputs;
 
 use super::*;
 

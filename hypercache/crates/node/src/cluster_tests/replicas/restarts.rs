@@ -1,6 +1,6 @@
 //! Node restarts, and stores that briefly differ between nodes.
 
-use hypercache_replication::backlog::Position;
+use hypercache_cluster_replication::backlog::Position;
 
 use super::*;
 

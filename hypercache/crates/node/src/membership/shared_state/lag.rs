@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use hypercache_admin::NodeState;
 use hypercache_admin::shared_state::PROPOSAL_TIMEOUT;
+use hypercache_base::human;
 use hypercache_cluster::Cluster;
-use hypercache_config::human;
 use hypercache_system::os::{SchedulerStats, ThreadId};
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::SharedStateFailed;

@@ -4,7 +4,7 @@ use hypercache_admin::NodeState;
 use hypercache_admin::shared_state::adoption;
 use hypercache_admin::shared_state::adoption::Adoption;
 use hypercache_cluster::metadata::shared::{Definitions, Digests, Kind, Table};
-use hypercache_script::Sources;
+use hypercache_command_script::Sources;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::security::LibraryNotAdopted;

@@ -1,7 +1,7 @@
 //! Tests of online backups.
 
-use hypercache_persistence::layout::{backup_directory, functions_file};
-use hypercache_persistence::survey::Survey;
+use hypercache_persistence_files::layout::{backup_directory, functions_file};
+use hypercache_persistence_files::survey::Survey;
 
 use super::*;
 

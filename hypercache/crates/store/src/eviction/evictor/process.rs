@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::{FULL_RECLAIM, PROCESS_EVICTION, WRITES_WHILE_RECLAIMING};
 use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_protocol::memory_policy::{FULL_RECLAIM, PROCESS_EVICTION, WRITES_WHILE_RECLAIMING};
 use hypercache_telemetry::process;
 
 use super::{Evictor, Freed, Scope};

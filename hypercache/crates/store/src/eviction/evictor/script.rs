@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use hypercache_base::budget::{BUDGET, Purpose};
+use hypercache_base::memory_policy::PROCESS_EVICTION;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::{HeldShards, LockedShard};
-use hypercache_protocol::budget::{BUDGET, Purpose};
-use hypercache_protocol::memory_policy::PROCESS_EVICTION;
 
 use super::victims::count_removed;
 use super::{Evictor, Freed};

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::cold::{Change, Changed, Edit};
 use crate::connection::{Connection, Pipeline, code, error_in};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use hypercache_protocol::resp::frame::Frame;
+use hypercache_resp::frame::Frame;
 
 use crate::connection::{Pipeline, leaves};
 use crate::ledger::{Expected, Outcome, Span, Write};

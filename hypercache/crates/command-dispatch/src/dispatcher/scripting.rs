@@ -1,0 +1,562 @@
+//! Runs scripts. Short scripts run on the client's I/O thread, and other scripts on the script thread, so that a long
+//! script does not stall unrelated clients.
+
+use std::io;
+use std::num::NonZeroU64;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use hypercache_cluster_routing::scripts;
+use hypercache_command::context::{Effects, Locks, Place, Places};
+use hypercache_command::error::{Cause, NotRun};
+use hypercache_command::families::database::unused_databases;
+use hypercache_command::names::with_own_name;
+use hypercache_command::spec::{Flags, Run, ScriptCommand};
+use hypercache_command::{Call, Execution, Flow, Outcome, ReplyError, error};
+use hypercache_command_engine::reserve::WriteSize;
+use hypercache_command_engine::{Engine, Reach, transaction};
+use hypercache_command_script as script;
+use hypercache_command_script::{Fault, Host, Interpreters, Rules, STACK_BYTES, Stage};
+use hypercache_diagnosis_workload::failures::{Class, Occurrence};
+use hypercache_resp::{Args, ReplyWriter};
+use hypercache_security::acl::log::DenialContext;
+use hypercache_security::acl::{Denial, access};
+use hypercache_session::monitors::Origin;
+use hypercache_session::parked::{Answer, Parked, Waiting};
+use hypercache_session::timing::Stopwatch;
+use hypercache_session::{Session, Slot};
+use hypercache_store::Store;
+use hypercache_store::pause_points::Point;
+use hypercache_store::registry::LimitReached;
+use hypercache_telemetry::nanoseconds;
+use parking_lot::MutexGuard;
+
+use crate::Dispatch;
+
+/// A command for the script thread.
+pub struct Job {
+    command: ScriptCommand,
+    parked: Arc<Parked>,
+    session: Session,
+    reply: ReplyWriter,
+}
+
+impl Dispatch {
+    /// Starts the script thread. It exits when all senders are dropped.
+    pub fn start_scripts(mut self) -> io::Result<Self> {
+        let (sender, jobs) = mpsc::channel::<Job>();
+        let dispatch = self.clone();
+        std::thread::Builder::new()
+            .name("scripts".to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn(move || jobs.into_iter().for_each(|job| dispatch.run_job(job)))?;
+        self.scripts = Some(sender);
+        Ok(self)
+    }
+
+    /// Runs a scripting command on this thread if it is quick. Otherwise parks the client and sends the command to the
+    /// script thread.
+    #[inline(never)]
+    pub(super) fn script(
+        &self,
+        command: ScriptCommand,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        session.client.note_command(call.command.id);
+        if self.node.scripting.answer_immediately(command, call.args, reply)? {
+            return Ok(Execution::default());
+        }
+        if call.command.spec.flags.has(Flags::DENYOOM) {
+            self.engine.evict_for(call, session)?;
+        }
+        self.engine.admit_script_arguments(call.args)?;
+        // `SCRIPT SHOW` over HTTP must not block the HTTP thread behind a running script.
+        let parks = session.may_wait() || command == ScriptCommand::ScriptShow;
+        let thread = self.scripts.as_ref().filter(|_| parks);
+        if let Some(thread) = thread {
+            if let Some(outcome) = self.try_script(command, call, session, reply) {
+                return outcome;
+            }
+            let parked = Arc::new(Parked::new(call, None));
+            let job = Job {
+                command,
+                parked: Arc::clone(&parked),
+                session: session.for_script(),
+                reply: reply.part(),
+            };
+            thread
+                .send(job)
+                .map_err(|_| ReplyError::err("the script thread has stopped").caused_by(Cause::Server))?;
+            session.park(Waiting::new(parked, None, Slot::EMPTY));
+            return Ok(Execution { flow: Flow::Wait, ..Execution::default() });
+        }
+        let mut script_session = session.for_script();
+        let outcome = self.run_in_turn(command, call, &mut script_session, reply);
+        session.await_commit(script_session.take_pending_commit().unwrap_or_default());
+        outcome
+    }
+
+    /// Tries to run a script or function on this I/O thread. Returns none, without any effect, if another script is
+    /// running or this script would take long.
+    fn try_script(
+        &self,
+        command: ScriptCommand,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Option<Result<Execution, ReplyError>> {
+        if command == ScriptCommand::ScriptShow {
+            reply.bulk(&*self.node.scripting.try_source(&call.args[2])?);
+            return Some(Ok(Execution::default()));
+        }
+        // A retry would show the script's commands to the monitors twice.
+        if !command.is_call() || self.node.profiler.monitors.any() {
+            return None;
+        }
+        let interpreters = self.node.scripting.try_enter()?;
+        let mut script_session = session.for_script();
+        let outcome =
+            self.run_script(interpreters, command, call, (&mut script_session, Some(script::LONG)), reply);
+        if let Ok(Execution { flow: Flow::Hold, .. }) = outcome {
+            return None;
+        }
+        session.await_commit(script_session.take_pending_commit().unwrap_or_default());
+        Some(outcome)
+    }
+
+    fn run_job(&self, job: Job) {
+        let Job { command, parked, mut session, mut reply } = job;
+        let (began, costs) = (Instant::now(), &self.node.profiler.costs);
+        costs.begin_script(&session.client, &parked);
+        let run = || self.run_in_turn(command, &parked.call(), &mut session, &mut reply);
+        // The panic hook logs a panic, and the thread continues with the next job.
+        let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(PANICKED));
+        let took = began.elapsed();
+        costs.end_script(&parked.call(), &session, nanoseconds(took));
+        let due = session.take_pending_commit().unwrap_or_default();
+        parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
+    }
+
+    /// Waits for any running script, then runs the command.
+    fn run_in_turn(
+        &self,
+        command: ScriptCommand,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let interpreters = self.node.scripting.enter()?;
+        // The script's clock is frozen from here on.
+        session.begin_batch(Instant::now());
+        self.run_script(interpreters, command, call, (session, None), reply)
+    }
+
+    /// As `script_locked`, but takes and releases its own locks.
+    fn run_script(
+        &self,
+        mut interpreters: MutexGuard<'_, Interpreters>,
+        command: ScriptCommand,
+        call: &Call<'_>,
+        (session, time_slice): (&mut Session, Option<Duration>),
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let (locks, outcome) = self.script_locked(
+            command,
+            call,
+            (session, time_slice),
+            &mut interpreters,
+            Locks::none(self.engine.registry()),
+            reply,
+        );
+        if outcome.as_ref().is_err_and(|error| error.not_run().is_some()) {
+            self.engine.finish_refused(locks, session);
+        } else {
+            self.engine.finish(locks, session);
+        }
+        drop(interpreters);
+        self.engine.registry().script_gate.do_deferred();
+        self.finish_flushes(session);
+        outcome
+    }
+
+    /// Runs a scripting command under `locks`, extending them as needed. If a script exceeds `time_slice` before it has
+    /// had any effect, it is abandoned and returns `Flow::Hold`.
+    pub(super) fn script_locked<'a>(
+        &'a self,
+        command: ScriptCommand,
+        call: &Call<'_>,
+        (session, time_slice): (&mut Session, Option<Duration>),
+        interpreters: &mut Interpreters,
+        locks: Locks<'a>,
+        reply: &mut ReplyWriter,
+    ) -> (Locks<'a>, Result<Execution, ReplyError>) {
+        if command.changes_libraries() && self.node.admin.shares_libraries() {
+            return (locks, Err(NOT_LOCAL));
+        }
+        let selected = session.selected();
+        let monitors = &self.node.profiler.monitors;
+        if monitors.any() {
+            monitors.show(call.command, call.args, selected.index, session.origin());
+        }
+        session.in_script = true;
+        let mark = reply.len();
+        let mut host = ScriptHost {
+            dispatch: self,
+            call: *call,
+            session,
+            home: selected.index,
+            locks: Some(locks),
+            rules: Rules { read_only: true, ..Rules::default() },
+            full: None,
+            effects: Effects::default(),
+            written: Places::new(),
+            used: None,
+            unchecked: WriteSize::default(),
+            time_slice,
+            flow: Flow::Continue,
+            has_acted: false,
+            not_run: None,
+        };
+        self.load_shared_scripts(call, interpreters);
+        let added = interpreters.scripts_added();
+        let outcome = self.node.scripting.run(interpreters, command, call.args, &mut host, reply);
+        let is_new = interpreters.scripts_added() > added;
+        if is_new {
+            self.node
+                .clients
+                .note_failure(&host.session.client, Occurrence::new(Class::NewScript, "new_script"));
+        }
+        if let Some(router) = &self.node.router {
+            // An `EVAL` of a known script also counts as a use of the script's source.
+            if is_new || outcome.is_ok() {
+                router.scripts().record(call.command, call.args);
+            }
+            if command == ScriptCommand::ScriptLoad && outcome.is_ok() {
+                router.scripts().pin(&call.args[2]);
+            } else if command == ScriptCommand::ScriptFlush && outcome.is_ok() {
+                router.scripts().clear();
+                if host.session.in_transaction {
+                    router.forget_scripts_elsewhere();
+                }
+            }
+        }
+        let ScriptHost { locks, effects, written, session, flow, not_run, .. } = host;
+        let mut locks = locks.expect("each command returns the locks");
+        locks.use_headroom_of(None);
+        let outcome = if flow == Flow::Hold { Ok(()) } else { outcome };
+        let outcome = not_run.map_or(outcome, Err);
+        if outcome.is_err() || flow == Flow::Hold {
+            reply.truncate(mark);
+        }
+        // A script's `SELECT` does not affect its client.
+        session.select(selected);
+        session.in_script = false;
+        self.engine.escalate_for_waiters(&written, &mut locks);
+        (locks, outcome.map(|()| Execution { effects, flow, ..Execution::default() }))
+    }
+}
+
+impl Dispatch {
+    /// Compiles the scripts that a command names by digest, if this node has only their sources (`cluster_routing::scripts`).
+    fn load_shared_scripts(&self, call: &Call<'_>, interpreters: &mut Interpreters) {
+        let Some(router) = &self.node.router else { return };
+        for digest in scripts::digests(call.command, call.args) {
+            interpreters.load_script_if_missing(&digest, || router.scripts().get(&digest));
+        }
+    }
+}
+
+/// The host side of a running script.
+struct ScriptHost<'a, 's, 'c> {
+    dispatch: &'a Dispatch,
+    call: Call<'c>,
+    session: &'s mut Session,
+    /// The store that was selected when the script began.
+    home: usize,
+    /// None only while a command is using the locks.
+    locks: Option<Locks<'a>>,
+    rules: Rules,
+    /// The memory limit that was reached when the script began.
+    full: Option<LimitReached>,
+    effects: Effects,
+    /// The places of the keys that the script may have changed, possibly with duplicates.
+    written: Places,
+    /// The places of all keys that the script has named. None unless other keys may be evicted for the script.
+    used: Option<Places>,
+    /// The script's writes since the last check of the memory budget.
+    unchecked: WriteSize,
+    time_slice: Option<Duration>,
+    flow: Flow,
+    /// The script has called a command that is not read-only, so it cannot run a second time.
+    has_acted: bool,
+    /// The refusal of a command that has aborted the script before it had any effect.
+    not_run: Option<ReplyError>,
+}
+
+impl Stage for ScriptHost<'_, '_, '_> {
+    fn begin(&mut self, rules: Rules, keys: Args<'_>) -> Outcome {
+        let engine = &self.dispatch.engine;
+        let (eviction_effects, full) = engine.evict_for_script(&self.call, self.session);
+        if let Some(eviction_effects) = eviction_effects {
+            self.effects.add(eviction_effects);
+        }
+        self.full = full;
+        if rules.refused_when_full && self.refuses_write() {
+            return Err(FULL);
+        }
+        self.rules = rules;
+        let registry = engine.registry();
+        // The keys of a transaction's other commands are unknown here.
+        let may_evict = !rules.read_only && !self.session.in_transaction && registry.all().any(Store::evicts);
+        self.used = may_evict.then(Places::new);
+        if self.locks.as_ref().is_some_and(Locks::are_whole) {
+            return Ok(());
+        }
+        let mut epoch = registry.epoch();
+        loop {
+            let places = keys.iter().filter_map(|key| Place::of(registry, self.session.store, key));
+            let mut places: Places = places.collect();
+            if places.is_empty() && registry.streams().is_some() {
+                // A leadership transfer waits only for a script that holds a lock.
+                places.extend(transaction::unsharded_place(registry, self.session.store));
+            }
+            let locks = engine.lock(places, !rules.read_only)?;
+            self.effects.lock_wait_ns += locks.waited_ns;
+            let now = registry.epoch();
+            if now == epoch {
+                let locks = self.locks.insert(locks.found_in(epoch));
+                return engine.pin(self.session.store, locks).inspect(|()| registry.pause_at(Point::Locked));
+            }
+            epoch = now;
+        }
+    }
+
+    fn changed(&mut self) {
+        self.effects.changes = self.effects.changes.saturating_add(1);
+    }
+
+    fn time_slice(&self) -> Option<Duration> {
+        self.time_slice
+    }
+
+    fn defer(&mut self) {
+        self.flow = Flow::Hold;
+    }
+}
+
+impl Host for ScriptHost<'_, '_, '_> {
+    fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Fault> {
+        let names = &self.dispatch.node.names;
+        let command = names.resolve(args);
+        let own = if names.is_default() { None } else { with_own_name(command, args) };
+        let inner = Call { command, args: own.as_ref().map_or(args, |own| own.view()), ..self.call };
+        let began = Stopwatch::start();
+        if let Err(refusal) = self.check(&inner) {
+            let error = ReplyError::relayed("ERR", refusal.clone());
+            if !matches!(command.spec.run, Run::Unknown | Run::Container) {
+                self.dispatch.measure(&inner, self.session, (began, 0), &Err(error));
+            }
+            return Err(Fault::Reply(refusal.into_bytes()));
+        }
+        let running = self.dispatch.node.scripting.running();
+        if !command.spec.flags.has(Flags::READONLY) && !self.may_act_here() {
+            running.defer();
+            return Err(Fault::PutOff);
+        }
+        running.note_command(command.spec.flags)?;
+        let (mark, store) = (reply.len(), self.session.store);
+        let outcome = self.create_databases(&inner).and_then(|()| match command.spec.run {
+            Run::Data(_) => self.run_data(&inner, reply),
+            _ => self.dispatch.answer(&inner, self.session, reply),
+        });
+        if let Err(refusal) = &outcome
+            && refusal.not_run() == Some(NotRun::LeaderChanging)
+            && !self.has_acted
+            && !self.session.in_transaction
+        {
+            self.not_run = Some(refusal.clone());
+            running.defer();
+            return Err(Fault::PutOff);
+        }
+        self.has_acted |= !command.spec.flags.has(Flags::READONLY);
+        let reply_bytes = reply.len().saturating_sub(mark);
+        self.dispatch.measure(&inner, self.session, (began, reply_bytes), &outcome);
+        self.dispatch.show(&inner, store, || Origin::Script);
+        match outcome {
+            Ok(done) => self.effects.add(done.effects),
+            Err(error) => {
+                reply.truncate(mark);
+                reply.error(error.prefix, &error.text);
+            }
+        }
+        Ok(())
+    }
+
+    fn may_run(&mut self, args: Args<'_>) -> Option<bool> {
+        let command = self.dispatch.node.names.resolve(args);
+        let known = !matches!(command.spec.run, Run::Unknown | Run::Container);
+        known.then(|| {
+            let user = self.dispatch.node.authenticator.users().of(self.session.user.as_ref());
+            let scope = self.dispatch.node.authenticator.scope(self.session);
+            access::check(&user.account, command, args, scope).err().is_none_or(|it| it == Denial::NoIndex)
+        })
+    }
+}
+
+impl<'a> ScriptHost<'a, '_, '_> {
+    /// Whether the script may run a command that cannot be repeated. The script then holds this thread until it ends.
+    fn may_act_here(&self) -> bool {
+        self.time_slice.is_none() || self.rules.is_straight || self.rules.is_proven
+    }
+
+    fn check(&self, call: &Call<'_>) -> Result<(), String> {
+        let spec = call.command.spec;
+        if matches!(spec.run, Run::Unknown) || (!spec.subcommands.is_empty() && call.args.len() > 1) {
+            return Err("ERR Unknown Redis command called from script".to_owned());
+        }
+        if !spec.takes(call.args.len()) {
+            return Err("ERR Wrong number of args calling Redis command from script".to_owned());
+        }
+        if spec.flags.has(Flags::NOSCRIPT) {
+            return Err("ERR This Redis command is not allowed from script".to_owned());
+        }
+        if let Err((denied, user)) =
+            self.dispatch.node.authenticator.check(call, self.session, DenialContext::Lua)
+        {
+            return Err(match denied.text(&user, call.command) {
+                Some(text) => format!("ERR ACL failure in script: {text}"),
+                None => denied.reply(&user, call).to_string(),
+            });
+        }
+        if let Some(router) = &self.dispatch.node.router {
+            router
+                .admit_from_script(call, self.session.store, self.home)
+                .map_err(|error| error.to_string())?;
+        }
+        let writes = spec.flags.has(Flags::WRITE) || spec.flags.has(Flags::MAY_REPLICATE);
+        if self.rules.read_only && writes {
+            return Err("ERR Write commands are not allowed from read-only scripts.".to_owned());
+        }
+        let running = self.dispatch.node.scripting.running();
+        // As in Redis, a disk failure does not stop a script halfway.
+        if !running.has_written() {
+            self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
+        }
+        let needs_memory = spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && !running.has_written();
+        if needs_memory && self.refuses_write() {
+            return Err(error::OUT_OF_MEMORY.to_string());
+        }
+        Ok(())
+    }
+
+    /// Whether a memory limit refuses the script's write. Reports the refusal.
+    fn refuses_write(&self) -> bool {
+        let Some(reached) = self.full else { return false };
+        if let Some(store) = self.dispatch.engine.registry().get(self.home) {
+            reached.report_refusal(store);
+        }
+        true
+    }
+
+    /// Creates the unused databases that a command names. A script cannot be held and run again, so this call blocks.
+    #[inline]
+    fn create_databases(&mut self, call: &Call<'_>) -> Outcome {
+        if !call.command.spec.flags.has(Flags::NAMES_DATABASE) {
+            return Ok(());
+        }
+        let (node, registry) = (&self.dispatch.node, self.dispatch.engine.registry());
+        for index in unused_databases(call.command, call.args, registry) {
+            node.admin.create_database(index, self.session)?;
+            if let Some(locks) = self.locks.as_mut().filter(|locks| locks.are_whole()) {
+                locks.escalate_to_store(registry, index);
+            }
+        }
+        Ok(())
+    }
+
+    fn run_data(&mut self, call: &Call<'_>, reply: &mut ReplyWriter) -> Result<Execution, ReplyError> {
+        let engine = &self.dispatch.engine;
+        let registry = engine.registry();
+        let epoch = registry.epoch();
+        let reach = engine.reach(call, self.session)?;
+        let mut locks = self.locks.take().expect("each command returns the locks");
+        match &reach {
+            Reach::Keys(places) => locks.escalate(registry, places),
+            Reach::Store => locks.escalate_to_store(registry, self.session.store),
+            Reach::Anywhere => locks.escalate_to_all(registry),
+        }
+        // If the stores have changed meanwhile, the engine checks that these locks still apply.
+        let mut locks = locks.found_in(epoch);
+        if let Reach::Keys(places) = &reach
+            && call.command.has_one_key(call.args)
+        {
+            locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
+        }
+        // A script that declares no keys takes its first locks here.
+        let pinned = if locks.are_whole() { Ok(()) } else { engine.pin(self.session.store, &mut locks) };
+        if self.effects.changes > 0 {
+            locks.use_headroom_of(registry.get(self.session.store));
+        }
+        if self.used.is_some() && pinned.is_ok() {
+            self.make_room(call, &reach, &mut locks);
+        }
+        let outcome = pinned
+            .and_then(|()| match self.full {
+                Some(_) => engine.admit_in_full_script(call, self.session.store, &locks),
+                None => Ok(()),
+            })
+            .and_then(|()| {
+                engine.reserve_in_script(call, self.session.store, &mut self.unchecked, &mut locks)
+            })
+            .and_then(|()| self.dispatch.run_locked(call, self.session, &mut locks, reply));
+        self.locks = Some(locks);
+        if let (Reach::Keys(places), true) = (reach, call.command.spec.flags.has(Flags::WRITE)) {
+            places.into_iter().for_each(|place| note_place(&mut self.written, place));
+        }
+        outcome
+    }
+
+    /// Records the keys of a command, and evicts other keys if the command would be refused for lack of memory.
+    fn make_room(&mut self, call: &Call<'_>, reach: &Reach, locks: &mut Locks<'_>) {
+        let (Some(used), Reach::Keys(places)) = (&mut self.used, reach) else {
+            // The command may use any key.
+            self.used = None;
+            return;
+        };
+        places.iter().for_each(|place| note_place(used, *place));
+        let engine = &self.dispatch.engine;
+        if Engine::is_reservation_due(call, self.unchecked)
+            && let Some(store) = engine.registry().get(self.session.store)
+        {
+            let write = (call, self.unchecked, self.session.now());
+            engine.make_room_in_script(write, (store, used), locks, &mut self.effects);
+        }
+    }
+}
+
+/// Adds a place. Removes duplicates only when the list is full, so that a command never searches the list.
+fn note_place(places: &mut Places, place: Place) {
+    if places.len() == places.capacity() {
+        places.sort_unstable();
+        places.dedup();
+        places.reserve(places.len());
+    }
+    places.push(place);
+}
+
+/// The reply to a change that would affect only one node.
+const NOT_LOCAL: ReplyError = ReplyError::err(
+    "function libraries are cluster state and cannot be changed in a transaction or on one node",
+);
+
+const PANICKED: ReplyError =
+    ReplyError::err("the script was aborted by an internal error; see the server log")
+        .caused_by(Cause::Server);
+
+const FULL: ReplyError = ReplyError::new(
+    "OOM",
+    "allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
+);

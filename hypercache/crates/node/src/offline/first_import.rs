@@ -1,0 +1,303 @@
+//! Imports `persistence.import_from` at the first start of a node, and again after Redis has taken over in between.
+//!
+//! `hypercache import` runs as a child process, because a process never frees the stores that it has persisted, and
+//! the node would hold the data twice. The child fills a staging directory. Renaming that directory commits the
+//! import, so a failure or a crash leaves either all of the data or none, and the next start tries again.
+
+pub(crate) mod header;
+mod mounts;
+mod plan;
+pub mod receipt;
+
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use hypercache_config::environment::{FIRST_IMPORT_VARIABLE, RENAMES_VARIABLE};
+use hypercache_config::redis_conf::DataFiles;
+use hypercache_config::{Config, PersistenceMode, Rename};
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence::RecoveryError;
+use hypercache_persistence_files::data_dir::{DataDirError, LOCK_FILE};
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::redis_files::RedisFiles;
+use hypercache_persistence_files::{DataDir, layout};
+use hypercache_redis_link::follower::record_imported_replica;
+use hypercache_telemetry::events::config::ConfigWarned;
+use hypercache_telemetry::events::lifecycle::NodeStartFailed;
+use hypercache_telemetry::events::persistence::{FilesSetAside, RedisDataImported};
+use hypercache_telemetry::{Event, nanoseconds};
+use thiserror::Error;
+
+use crate::advice;
+use crate::offline::first_import::plan::Plan;
+use crate::offline::first_import::receipt::Receipt;
+use crate::persistence::is_persistent;
+
+/// The directory of an import that is running or was interrupted.
+const STAGING: &str = "first-import.tmp";
+/// The directory of a complete import, whose entries have yet to move into the data directory.
+const COMMITTED: &str = "first-import.done";
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Why the first start fails.
+#[derive(Debug, Error)]
+pub enum FirstImportError {
+    /// The data directory cannot be locked.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The data directory's manifest is unreadable.
+    #[error("{0}{advice}", advice = advice::recovery(.0))]
+    Manifest(#[from] RecoveryError),
+    /// A file operation failed, or the child process did not start.
+    #[error("cannot import into {0}: {1}{advice}", advice = advice::disk(.1))]
+    Io(PathBuf, io::Error),
+    /// The import failed or left out keys, and has printed the reason.
+    #[error(
+        "cannot import all of {from} ({status}), so the node does not start. Nothing was changed. To accept \
+         skipped keys or a truncated AOF, {prepare}first run: hypercache import {from} --allow-partial \
+         --persistence aof+snapshot --data-dir {to}",
+        prepare = if *has_data { "move the data directory away and " } else { "" }
+    )]
+    Incomplete {
+        /// The Redis data.
+        from: PathBuf,
+        /// The data directory.
+        to: PathBuf,
+        /// Whether the data directory has earlier data of the node.
+        has_data: bool,
+        /// How the import ended.
+        status: ExitStatus,
+    },
+    /// A server is writing to the data.
+    #[error("{0} changed during the import; stop the server that uses it. Nothing was changed")]
+    Changing(PathBuf),
+    /// Redis and the node have each written data that the other lacks.
+    #[error(
+        "{file} was written after this node last ran, but without the node's data in {directory}, so the node does \
+         not start. Nothing was changed. To import that file, move {directory} away. To keep the node's data, move \
+         {file} away, and any other RDB file or AOF that Redis has written since"
+    )]
+    Diverged { file: PathBuf, directory: PathBuf },
+    /// The arguments select older data than the volume has.
+    #[error(
+        "{file} may have the newest data, but Redis would not load it with these arguments, so the node does not start. \
+         Nothing was changed. To import it, {fix}. To ignore it, move it away"
+    )]
+    Ignored { file: PathBuf, fix: String },
+    /// The node's data would be lost with the container.
+    #[error(
+        "{file} is on a mount of its own, but the data directory {directory} is on {kind}, which is lost with the \
+         container; mount a volume at {parent} too"
+    )]
+    Temporary { file: PathBuf, directory: PathBuf, kind: &'static str, parent: PathBuf },
+}
+
+/// Imports the configured Redis data, unless the data directory has newer data. `redis` is present if the node is
+/// started like `redis-server`. The running program must be the `hypercache` binary. Dropping the future stops the
+/// import.
+///
+/// # Errors
+/// The newest data is not imported completely. The node must not start.
+pub async fn run(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
+    let result = import_once(config, redis).await;
+    result.inspect_err(|error| NodeStartFailed { message: &error.to_string() }.emit())
+}
+
+async fn import_once(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
+    let directory = &config.node.data_dir;
+    let failed = |error| FirstImportError::Io(directory.clone(), error);
+    if directory.join(COMMITTED).exists() {
+        let _lock = DataDir::open(directory)?;
+        publish(directory).map_err(failed)?;
+    }
+    if config.persistence.import_from.is_none() && redis.is_none() {
+        return Ok(());
+    }
+    let Plan { import, is_obsolete, receipt, warnings } = plan::decide(config, redis)?;
+    for message in &warnings {
+        ConfigWarned { name: "persistence.import_from", message }.emit();
+    }
+    if import.is_none() && !is_obsolete && !receipt.has_gone_back() {
+        return Ok(());
+    }
+    let (had_directory, had_lock) = (directory.exists(), directory.join(LOCK_FILE).exists());
+    let lock = DataDir::open(directory)?;
+    let result = import_locked(config, redis).await;
+    if result.is_err() && !had_lock {
+        lock.remove_lock_file();
+    }
+    if result.is_err() && !had_directory {
+        // This fails if the import was committed, because the directory is then not empty.
+        drop(fs::remove_dir(directory));
+    }
+    result
+}
+
+async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(), FirstImportError> {
+    let directory = &config.node.data_dir;
+    let failed = |error| FirstImportError::Io(directory.clone(), error);
+    // Another process may have used the directory before it was locked.
+    let Plan { import, is_obsolete, receipt, .. } = plan::decide(config, redis)?;
+    if let Some(from) = import {
+        let (began, staging) = (Instant::now(), directory.join(STAGING));
+        let sources = redis.map_or_else(|| vec![from], DataFiles::existing);
+        let imported = import_through(&staging, config, from, &sources, &receipt).await;
+        // The next attempt removes what remains.
+        drop(fs::remove_dir_all(&staging));
+        imported?;
+        RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
+    } else if is_obsolete {
+        set_aside(directory, &receipt).and_then(|()| Receipt::new(directory).write()).map_err(failed)?;
+    }
+    receipt.set_gone_back(false).map_err(failed)
+}
+
+/// Imports `from`, which is one of Redis's `sources`, in place of the data that the `old` receipt belongs to.
+async fn import_through(
+    staging: &Path,
+    config: &Config,
+    from: &Path,
+    sources: &[&Path],
+    old: &Receipt,
+) -> Result<(), FirstImportError> {
+    let (directory, data) = (&config.node.data_dir, staging.join("data"));
+    let failed = |error| FirstImportError::Io(directory.clone(), error);
+    let before = receipt::stamp(from);
+    clear(staging).map_err(failed)?;
+    if is_empty_aof(from) {
+        fs::create_dir(&data).map_err(failed)?;
+    } else {
+        let status = stage(config, from, staging).await.map_err(failed)?;
+        if !status.success() {
+            let (to, has_data) = (directory.clone(), directory.join(layout::MANIFEST).exists());
+            return Err(FirstImportError::Incomplete { from: from.to_owned(), to, has_data, status });
+        }
+        fs::remove_file(data.join(LOCK_FILE)).map_err(failed)?;
+        // The node replaces a Redis replica. Redis's files stay as they are, so following the primary loses nothing.
+        let record = |primary| record_imported_replica(&data, primary);
+        config.replicaof.address.iter().try_for_each(record).map_err(failed)?;
+    }
+    let mut receipt = Receipt::new(&data);
+    if is_persistent(config) {
+        sources.iter().for_each(|source| receipt.add(source));
+    } else {
+        receipt.add(from);
+        receipt.add_manifest();
+    }
+    if before != receipt::stamp(from) {
+        return Err(FirstImportError::Changing(from.to_owned()));
+    }
+    receipt.write().map_err(failed)?;
+    // Without persistence, the earlier import is only a duplicate of a file that `SAVE` has since replaced.
+    let is_superseded = old.is_data_unchanged() && old.is_saved(from);
+    let earlier = set_aside_target(directory, old);
+    set_aside(directory, old).and_then(|()| commit(directory, &data)).map_err(failed)?;
+    if is_superseded {
+        drop(fs::remove_dir_all(earlier));
+    }
+    Ok(())
+}
+
+/// Redis starts with an empty AOF, but not with an empty RDB file.
+fn is_empty_aof(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "aof" || extension == "manifest")
+        && RedisFiles::open(&RealDisk, path, &Limits::default()).is_ok_and(|mut files| files.next().is_none())
+}
+
+/// A child process that is killed when it is dropped.
+struct Importer(Child);
+
+impl Drop for Importer {
+    fn drop(&mut self) {
+        // The child has usually exited already.
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+/// Creates an empty staging directory.
+fn clear(staging: &Path) -> io::Result<()> {
+    if staging.exists() {
+        // The import of a node that was killed may still be running.
+        drop(DataDir::open(&staging.join("data")).map_err(io::Error::other)?);
+        fs::remove_dir_all(staging)?;
+    }
+    fs::create_dir(staging)
+}
+
+/// Runs the import into `staging/data`.
+async fn stage(config: &Config, from: &Path, staging: &Path) -> io::Result<ExitStatus> {
+    let file = staging.join("config.yaml");
+    fs::write(&file, import_config(config, staging.join("data")).to_yaml())?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.env_clear().arg0("hypercache").arg("import").arg("--config").arg(file).arg("--").arg(from);
+    // The new command names are secret, so they must not be written to the configuration file.
+    command.env(RENAMES_VARIABLE, Rename::to_variable(&config.security.renamed_commands));
+    command.env(FIRST_IMPORT_VARIABLE, "yes");
+    // Standard output is for log lines.
+    let mut importer = Importer(command.stdin(Stdio::null()).stdout(io::stderr()).spawn()?);
+    loop {
+        match importer.0.try_wait()? {
+            Some(status) => return Ok(status),
+            None => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// The node's storage settings. As in Redis, a configured `maxmemory` applies only after the data is loaded.
+fn import_config(node: &Config, data_dir: PathBuf) -> Config {
+    let mut config = Config { cache: node.cache.clone(), stores: node.stores.clone(), ..Config::default() };
+    (config.node.data_dir, config.node.memory_limit) = (data_dir, node.node.memory_limit);
+    config.cache.max_memory = 0;
+    for store in config.stores.iter_mut().filter(|store| store.persistence.mode == PersistenceMode::Disabled)
+    {
+        store.persistence.mode = PersistenceMode::SnapshotOnly;
+    }
+    config
+}
+
+/// Moves the node's earlier data aside. After a crash, the next start moves the remaining files.
+fn set_aside(directory: &Path, receipt: &Receipt) -> io::Result<()> {
+    if !directory.join(layout::MANIFEST).exists() {
+        return Ok(());
+    }
+    let (parent, target) = (layout::set_aside_directory(directory), set_aside_target(directory, receipt));
+    fs::create_dir_all(&target)?;
+    let names = std::iter::once(layout::POSITIONS).chain(layout::DATA);
+    for name in names.filter(|name| directory.join(name).exists()) {
+        fs::rename(directory.join(name), target.join(name))?;
+    }
+    [target.as_path(), parent.as_path(), directory].into_iter().try_for_each(sync)?;
+    FilesSetAside { directory: &target.to_string_lossy(), reason: "import" }.emit();
+    Ok(())
+}
+
+fn set_aside_target(directory: &Path, receipt: &Receipt) -> PathBuf {
+    layout::set_aside_directory(directory).join(format!("{}-before-import", receipt.written().as_millis()))
+}
+
+fn commit(directory: &Path, data: &Path) -> io::Result<()> {
+    fs::rename(data, directory.join(COMMITTED))?;
+    sync(directory)?;
+    publish(directory)
+}
+
+/// Moves a committed import into the data directory. After a crash, the next start moves the rest.
+fn publish(directory: &Path) -> io::Result<()> {
+    let committed = directory.join(COMMITTED);
+    if !committed.try_exists()? {
+        return Ok(());
+    }
+    for entry in fs::read_dir(&committed)?.collect::<io::Result<Vec<_>>>()? {
+        fs::rename(entry.path(), directory.join(entry.file_name()))?;
+    }
+    sync(directory)?;
+    fs::remove_dir(committed)
+}
+
+fn sync(path: &Path) -> io::Result<()> {
+    fs::File::open(path)?.sync_all()
+}

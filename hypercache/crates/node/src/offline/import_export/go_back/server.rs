@@ -1,0 +1,79 @@
+//! Infers what the user's Redis can load from the files that it has left.
+
+use std::cmp::Reverse;
+use std::path::Path;
+
+use hypercache_config::redis_conf::DataFiles;
+use hypercache_config::{STORES_MAX, database};
+use hypercache_data::rdb::file::Item;
+use hypercache_data::rdb::{Format, Loss, version};
+use hypercache_data::value::limits::Limits;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::redis_files::{Record, RedisFiles};
+use hypercache_store::Store;
+
+use crate::offline::first_import::header::Header;
+use crate::offline::first_import::receipt;
+use crate::offline::first_import::receipt::Receipt;
+use crate::offline::import_export::go_back::staged::previous;
+use crate::offline::import_export::stopped::StoppedNode;
+
+/// As `known_format`, or else the oldest format that suits the data.
+pub fn format(files: &DataFiles, receipt: &Receipt, node: &StoppedNode) -> Format {
+    known_format(files, receipt).unwrap_or_else(|| {
+        if node.libraries.is_empty() && !has_streams(node) { Format::Redis5 } else { Format::Redis7_0 }
+    })
+}
+
+/// The format of the server that wrote the latest RDB file. Of two files with the same time, the older format counts.
+pub fn known_format(files: &DataFiles, receipt: &Receipt) -> Option<Format> {
+    // An earlier attempt to go back may have written the wrong format, so read the file that the attempt replaced.
+    let base = |source: &Path| {
+        if receipt.is_export(source) {
+            Some(previous(source))
+        } else {
+            receipt::data_files(source).into_iter().next()
+        }
+    };
+    let versions = files.existing().into_iter().filter_map(base).filter_map(|base| {
+        let header = Header::read(&base)?;
+        Some((header.created.or_else(|| receipt::modified(&base)), Reverse(header.redis_version?)))
+    });
+    // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have a manifest.
+    let least = files.manifest.exists().then_some(version::REDIS_7_0);
+    versions.max().map(|(_, Reverse(version))| version).max(least).map(Format::readable_by)
+}
+
+/// The database number in a store's name, if that number is beyond the store limit. The import puts each such database
+/// in a store named after it.
+pub fn high_number(store: &Store, databases: usize) -> Option<usize> {
+    database::number_in(&store.name()).filter(|number| databases == STORES_MAX && *number >= STORES_MAX)
+}
+
+fn has_streams(node: &StoppedNode) -> bool {
+    let mut found = false;
+    for store in node.registry.all() {
+        store.keyspace().scan(0, usize::MAX, |seen| {
+            found = found || seen.with_value(|value| value.as_stream().is_some()).unwrap_or(false);
+        });
+    }
+    found
+}
+
+/// Whether the files have JSON documents, or data of the search module, which is distributed with the JSON module.
+pub fn has_json(files: &DataFiles) -> bool {
+    let previous = previous(&files.rdb);
+    // A node that knows nothing about Redis saves every document.
+    let is_evidence =
+        |source: &&Path| Header::read(source).is_none_or(|header| header.redis_version.is_some());
+    let sources = files.existing().into_iter().chain([previous.as_path()]).filter(is_evidence);
+    let opened = sources.filter_map(|source| RedisFiles::open(&RealDisk, source, &Limits::default()).ok());
+    opened.flatten().flatten().any(|record| match record {
+        Record::Rdb(Item::Entry(entry)) => entry.value.view().as_json().is_some(),
+        Record::Rdb(Item::Loss { loss, .. }) => loss == Loss::SearchIndex,
+        Record::Command(command) => {
+            command.args.view().get(0).is_some_and(|name| name.eq_ignore_ascii_case(b"JSON.SET"))
+        }
+        _ => false,
+    })
+}

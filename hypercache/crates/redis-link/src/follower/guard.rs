@@ -1,0 +1,108 @@
+//! Keeps a primary from replacing data unless the operator has asked for that.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use hypercache_cluster_routing::local::{Failure, LocalClient};
+use hypercache_command::ReplyError;
+use hypercache_config::{EmptyPrimary, ServerAddress};
+use hypercache_resp::frame::Frame;
+use hypercache_session::identity::Identity;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::redis_replication::LinkDeclined;
+
+use crate::follower::Follower;
+use crate::follower::state::State;
+
+/// Why a primary is not followed.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum FollowRefusal {
+    HasData,
+    CutOver,
+    AppliedBefore,
+}
+
+impl FollowRefusal {
+    /// Logs the refusal, and returns it as an error reply. `origin` describes what named the primary.
+    pub(super) fn report(self, origin: &str, primary: &ServerAddress) -> ReplyError {
+        let reason = match self {
+            Self::HasData => "this server has data that did not come from it",
+            Self::CutOver => "this server was cut over with REPLICAOF NO ONE",
+            Self::AppliedBefore => "an address is applied only at the first start that has it",
+        };
+        let message = format!(
+            "{origin} names the primary {primary}, which is not followed because {reason}. To replace all data \
+             with the primary's, send REPLICAOF {} {} GUARD",
+            primary.host, primary.port
+        );
+        LinkDeclined { primary: &primary.to_string(), message: &message }.emit();
+        ReplyError::text(message)
+    }
+}
+
+/// Whether a full sync that brings `offered` items suggests that the primary has lost its data. A primary that restarts
+/// empty has a new replication ID, and its clients may write some keys before the sync.
+pub fn is_loss(own: u64, offered: u64, is_same_history: bool) -> bool {
+    if is_same_history { offered == 0 && own > 0 } else { offered.saturating_mul(2) < own }
+}
+
+impl Follower {
+    /// The number of keys and function libraries, in all stores and on all nodes. Blocks.
+    pub(super) fn count_items(&self) -> Result<u64, ReplyError> {
+        let registry = &self.node.registry;
+        let count = |client: &mut LocalClient| {
+            let mut items = self.node.scripting.census().libraries as u64;
+            for store in registry.named() {
+                client.call(["SELECT", &store.index().to_string()])?;
+                if let Frame::Integer(keys) = client.call(["DBSIZE"])? {
+                    items += keys.unsigned_abs();
+                }
+            }
+            Ok(items)
+        };
+        // Other nodes accept the primary's identity only with a link number other than 0. Any such number may read
+        // complete data.
+        let identity = (Some(Identity::of_primary()), registry.following.link().max(1));
+        let counted = self.local.with_client((0, SocketAddr::from(([0; 4], 0))), identity, count)?;
+        counted.map_err(|failure: Failure| failure.error)
+    }
+
+    /// Whether the link of `state` refuses a primary that has lost its data.
+    pub(super) fn guards(&self, state: &State) -> bool {
+        let policy = self.settings.lock().empty_primary;
+        !state.is_confirmed
+            && (policy == EmptyPrimary::Hold || policy == EmptyPrimary::Auto && state.is_guarded())
+    }
+
+    /// Whether `replicaof.guard` is false.
+    pub(super) fn is_unguarded(&self) -> bool {
+        self.settings.lock().is_unguarded
+    }
+
+    /// Applies `replicaof.address`. Under the guard, each configured address is applied only once. Returns false if the
+    /// cluster is not ready.
+    pub(super) fn apply_configured(&self) -> Result<bool, ReplyError> {
+        let is_unguarded = self.is_unguarded();
+        let address = self.settings.lock().address.clone();
+        if address.is_none() && !is_unguarded {
+            return Ok(true);
+        }
+        let is_ready = self.node.cluster.as_ref().is_none_or(|it| it.view().may_serve_at(Instant::now()));
+        if !is_ready || self.check_ready().is_err() {
+            return Ok(false);
+        }
+        let (has_data, mut objection) = (!is_unguarded && self.count_items()? > 0, None);
+        self.update(|state| {
+            let new;
+            (new, objection) = match &address {
+                Some(primary) if !is_unguarded => state.after_configuration(primary, has_data),
+                _ => state.after_unguarded_start(address.as_ref()),
+            };
+            (new != *state).then_some(new)
+        })?;
+        if let Some((objection, primary)) = objection.zip(address) {
+            drop(objection.report("the configuration", &primary));
+        }
+        Ok(true)
+    }
+}

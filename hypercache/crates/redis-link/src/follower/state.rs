@@ -1,0 +1,205 @@
+//! Which primary is followed, and by which link. A cluster stores this state in its metadata, and a standalone node
+//! that persists data stores it in a file.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hypercache_cluster::metadata::ClusterMetadata;
+use hypercache_cluster::{Cluster, NodeId};
+use hypercache_command::ReplyError;
+use hypercache_config::ServerAddress;
+use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::manifest;
+use serde::{Deserialize, Serialize};
+
+use crate::follower::Follower;
+
+/// The name of the state among the cluster's settings.
+const SETTING: &str = "replicaof";
+const FILE: &str = hypercache_persistence_files::layout::REPLICAOF;
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state. It is stored as JSON, so a new field needs a default.
+#[expect(clippy::struct_excessive_bools, reason = "the stored format has one flag for each fact")]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct State {
+    /// The primary's host and port.
+    pub primary: Option<(String, u16)>,
+    /// Increases with each new link or owner. Only a link with this number may write.
+    pub epoch: u32,
+    /// The node that has claimed the link.
+    pub owner: Option<NodeId>,
+    /// The owner can switch to another `primary` without a new epoch.
+    pub can_switch: bool,
+    /// The old data is deleted, and the primary's data is not completely loaded.
+    pub is_loading: bool,
+    /// `REPLICAOF NO ONE` waits for the owner.
+    pub is_ending: bool,
+    /// Why the link has stopped.
+    pub error: Option<String>,
+    /// The link has stopped because the primary has lost its data.
+    pub is_held: bool,
+    /// Whether the link is guarded; see `is_guarded`.
+    pub guard: Option<bool>,
+    /// The operator has asked for the next sync, so it may replace any data.
+    pub is_confirmed: bool,
+    /// The link may start only if there is no data. Its owner checks for data once clients can no longer write.
+    pub needs_empty: bool,
+    /// The replication ID of the last sync.
+    pub history: Option<String>,
+    /// The primary that the operator has left with `REPLICAOF NO ONE`.
+    pub cut_over_from: Option<String>,
+    /// The node that a Sentinel has made its primary.
+    pub promoted: Option<NodeId>,
+    /// A Sentinel has named the primary of an unguarded link. Redis would have written that primary to its
+    /// configuration.
+    pub is_from_sentinel: bool,
+    /// The `replicaof.address` that was last applied. A restart with the same value must not undo a cut-over.
+    pub configured: Option<String>,
+    /// The revision of the cluster's settings that this state comes from.
+    #[serde(skip)]
+    pub revision: u64,
+}
+
+impl State {
+    pub(super) fn primary(&self) -> Option<ServerAddress> {
+        self.primary.clone().map(|(host, port)| ServerAddress { host, port })
+    }
+
+    pub(super) fn next_epoch(&self) -> u32 {
+        self.epoch.wrapping_add(1).max(1)
+    }
+
+    /// Whether the link is held if the primary loses its data, unless `replicaof.empty_primary` overrides that.
+    pub(super) fn is_guarded(&self) -> bool {
+        self.guard.unwrap_or(self.configured.is_some())
+    }
+
+    fn of(metadata: &ClusterMetadata) -> Self {
+        let Some(entry) = metadata.shared.settings.entries.get(SETTING) else { return Self::default() };
+        let state = entry.value.as_deref().and_then(|text| serde_json::from_str(text).ok());
+        Self { revision: entry.revision, ..state.unwrap_or_default() }
+    }
+
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("the state has only plain fields")
+    }
+
+    fn write(&self, directory: &Path) -> io::Result<()> {
+        manifest::replace(&RealDisk, directory, FILE, self.to_json().as_bytes())
+    }
+}
+
+/// Records that the data in a directory comes from a Redis replica of `primary`, so that the node follows it.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn record_imported_replica(directory: &Path, primary: &ServerAddress) -> io::Result<()> {
+    State::of_imported_replica(primary).write(directory)
+}
+
+impl Follower {
+    /// Whether the newest metadata has no primary, even if this node has not adopted it yet.
+    pub fn has_ended_in(&self, cluster: &Cluster) -> bool {
+        State::of(&cluster.metadata()).primary.is_none()
+    }
+
+    /// Applies the state in the cluster's metadata, unless a newer state is already applied.
+    pub fn adopt(&self, metadata: &ClusterMetadata) {
+        self.apply(State::of(metadata));
+    }
+
+    /// Reads the state of a standalone node that persists data, and writes each change from then on.
+    ///
+    /// # Errors
+    /// The file exists and cannot be read.
+    pub fn open_file(&self) -> io::Result<()> {
+        let path = self.data_dir.join(FILE);
+        let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+        match std::fs::read(&path) {
+            Ok(bytes) => self.apply(serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))?),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(explain(error)),
+        }
+        *self.file.lock() = Some(self.data_dir.clone());
+        Ok(())
+    }
+
+    /// Writes the state of a standalone node that begins to persist data, and each change from then on. An existing
+    /// file is overwritten, because it belongs to data that no longer exists.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn create_file(&self) -> io::Result<()> {
+        let mut file = self.file.lock();
+        let (state, path) = (self.state.lock().clone(), self.data_dir.join(FILE));
+        if state != State::default() || path.exists() {
+            state.write(&self.data_dir)?;
+        }
+        *file = Some(self.data_dir.clone());
+        Ok(())
+    }
+
+    fn apply(&self, new: State) {
+        let mut state = self.state.lock();
+        if new.revision < state.revision || new == *state {
+            return;
+        }
+        let following = &self.node.registry.following;
+        if new.primary.is_some() {
+            following.start(new.epoch, new.is_loading);
+            self.node.waiters.refuse_writers();
+            self.node.registry.feed.end("this server has become a replica");
+        } else {
+            following.stop();
+        }
+        self.is_cut_over.store(new.cut_over_from.is_some(), Relaxed);
+        *state = new;
+        self.changed.notify_all();
+    }
+
+    /// Changes the state atomically, unless `change` returns none. Returns the resulting state. `change` may be called
+    /// again if another node changed the state first. Blocks.
+    pub(super) fn update(
+        &self,
+        mut change: impl FnMut(&State) -> Option<State>,
+    ) -> Result<State, ReplyError> {
+        if let Some(cluster) = &self.node.cluster {
+            return self.update_cluster(cluster, change);
+        }
+        let file = self.file.lock();
+        let old = self.state.lock().clone();
+        let Some(new) = change(&old) else { return Ok(old) };
+        if let Some(directory) = &*file {
+            new.write(directory).map_err(|error| {
+                ReplyError::with_prefix("MISCONF", format!("cannot write {FILE}: {error}"))
+            })?;
+        }
+        self.apply(new.clone());
+        Ok(new)
+    }
+
+    fn update_cluster(
+        &self,
+        cluster: &Cluster,
+        mut change: impl FnMut(&State) -> Option<State>,
+    ) -> Result<State, ReplyError> {
+        let mut state = State::default();
+        let update = |metadata: &ClusterMetadata| {
+            state = State::of(metadata);
+            state = change(&state)?;
+            Some(state.to_json())
+        };
+        let revision = cluster.update_setting(SETTING, COMMIT_TIMEOUT, update).map_err(|error| {
+            let text = format!("the change to the replication state is not confirmed: {error}");
+            ReplyError::with_prefix("CLUSTERDOWN", text)
+        })?;
+        if let Some(revision) = revision {
+            self.apply(State { revision, ..state.clone() });
+        }
+        Ok(state)
+    }
+}

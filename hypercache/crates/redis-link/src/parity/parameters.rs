@@ -1,0 +1,338 @@
+//! Compares the parameters of `CONFIG GET`, and the stores that receive a database.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use hypercache_config::{Eviction, Fsync, PersistenceMode, STORES_MAX, Word as _, database};
+use hypercache_store::events::Selection;
+
+use crate::parity::settings::{Fields, Settings, store_parameters};
+use crate::parity::{Area, Comparison, Difference, Group, shell_line};
+
+/// The parameters of one server, at one time.
+#[derive(Clone, Copy)]
+struct Side<'a> {
+    settings: &'a Settings,
+    parameters: &'a Fields,
+}
+
+impl<'a> Side<'a> {
+    fn text(self, name: &str) -> Option<&'a str> {
+        self.parameters.get(name).map(String::as_str)
+    }
+
+    fn number(self, name: &str) -> Option<u64> {
+        self.text(name)?.parse().ok()
+    }
+
+    fn has_aof(self) -> Option<bool> {
+        Some(self.text("appendonly")? == "yes")
+    }
+
+    /// The seconds of each save point.
+    fn save_intervals(self) -> Option<Vec<u64>> {
+        Some(
+            self.text("save")?
+                .split_whitespace()
+                .step_by(2)
+                .filter_map(|seconds| seconds.parse().ok())
+                .collect(),
+        )
+    }
+
+    fn listens_remotely(self) -> Option<bool> {
+        let is_remote = |address: &str| {
+            address != "localhost" && !address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+        };
+        let bind = self.text("bind")?;
+        // Before Redis 7, an empty list means all addresses.
+        let is_all = bind.is_empty() && self.number("port") > Some(0);
+        Some(is_all || bind.split_whitespace().any(|address| is_remote(address.trim_start_matches('-'))))
+    }
+
+    /// Whether protected mode rejects remote clients.
+    fn is_protected(self) -> Option<bool> {
+        Some(self.text("protected-mode")? == "yes" && self.settings.users.is_open().unwrap_or(false))
+    }
+
+    fn accepts_remote_clients(self) -> Option<bool> {
+        Some(self.listens_remotely()? && !self.is_protected()?)
+    }
+}
+
+/// The consequence of a parameter's values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Harmless,
+    Warning(&'static str),
+    Loss(&'static str),
+}
+
+use Effect::{Harmless, Loss, Warning};
+
+impl Effect {
+    fn only_if(self, holds: bool) -> Self {
+        if holds { self } else { Harmless }
+    }
+}
+
+/// Takes the parameter's name, the source and the target. Returns none if a value is unknown.
+type Check = fn(&str, Side<'_>, Side<'_>) -> Option<Effect>;
+
+const RULES: [(&str, Area, Option<Group>, Check); 13] = [
+    ("bind", Area::Access, None, bind),
+    ("protected-mode", Area::Access, None, protected_mode),
+    ("appendonly", Area::Durability, Some(Group::Persistence), append_only),
+    ("appendfsync", Area::Durability, Some(Group::Persistence), fsync),
+    ("save", Area::Durability, Some(Group::Persistence), save),
+    ("maxmemory", Area::Memory, Some(Group::Eviction), max_memory),
+    ("maxmemory-policy", Area::Memory, Some(Group::Eviction), eviction),
+    ("notify-keyspace-events", Area::Behaviour, Some(Group::Notifications), notifications),
+    ("databases", Area::Behaviour, None, |name, from, to| {
+        lower(name, from, to, "SELECT of a higher database fails")
+    }),
+    ("maxclients", Area::Behaviour, None, |name, from, to| {
+        lower(name, from, to, "fewer clients can connect")
+    }),
+    ("proto-max-bulk-len", Area::Behaviour, None, |name, from, to| {
+        lower(name, from, to, "large values are refused")
+    }),
+    ("client-query-buffer-limit", Area::Behaviour, None, |name, from, to| {
+        lower(name, from, to, "large requests are refused")
+    }),
+    ("timeout", Area::Behaviour, None, idle_timeout),
+];
+
+fn bind(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    let is_cut_off = !to.listens_remotely()? && from.accepts_remote_clients()?;
+    Some(Warning("clients on other machines cannot connect").only_if(is_cut_off))
+}
+
+fn protected_mode(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    // If a side has a password, the comparison of the users covers the access.
+    let are_open = [from, to].iter().all(|side| side.settings.users.is_open() == Some(true));
+    if !are_open || !to.listens_remotely()? || from.text(name)? == to.text(name)? {
+        return Some(Harmless);
+    }
+    Some(if to.is_protected()? {
+        Loss("clients on other machines are rejected").only_if(from.listens_remotely()?)
+    } else {
+        Warning("any client that can connect has full access")
+    })
+}
+
+fn append_only(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    Some(Loss("a crash loses acknowledged writes").only_if(!to.has_aof()? && from.has_aof()?))
+}
+
+fn fsync(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    let strength =
+        |side: Side<'_>| ["no", "everysec", "always"].iter().position(|word| side.text(name) == Some(*word));
+    Some(Loss("a power loss loses more writes").only_if(from.has_aof()? && strength(to)? < strength(from)?))
+}
+
+fn save(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    if to.has_aof()? {
+        return Some(Harmless);
+    }
+    let (wanted, present) = (from.save_intervals()?, to.save_intervals()?);
+    let (Some(shortest), Some(longest)) = (wanted.iter().min(), wanted.iter().max()) else {
+        return Some(Harmless);
+    };
+    Some(match present.iter().min() {
+        None => Loss("a restart loses the data"),
+        Some(interval) if interval > longest => Loss("a crash loses more writes"),
+        Some(interval) => Warning("a crash under load loses more writes").only_if(interval > shortest),
+    })
+}
+
+const UNLIMITED: Effect = Warning("the data can grow until the memory is exhausted");
+
+fn max_memory(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    Some(match (from.number(name)?, to.number(name)?) {
+        (0, _) => Harmless,
+        (_, 0) => UNLIMITED,
+        // The limit of a cluster applies to each node.
+        (wanted, present) => Warning("keys are evicted or writes refused sooner")
+            .only_if(present < wanted && !to.settings.is_clustered()),
+    })
+}
+
+fn eviction(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    Some(match (from.text(name)?, to.text(name)?) {
+        (wanted, present) if wanted == present => Harmless,
+        (_, "noeviction") => Warning("writes fail with OOM once the memory is full"),
+        ("noeviction", _) => Warning("keys are evicted once the memory is full"),
+        _ => Warning("other keys are evicted"),
+    })
+}
+
+fn notifications(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    let (wanted, present) = (from.text(name)?, to.text(name)?);
+    // `CONFIG GET` omits some classes after `A`, so both values are compared in the form that `CONFIG GET` reports.
+    let reported =
+        |letters: &str| Selection::parse(letters.as_bytes()).map(|selection| selection.to_string());
+    let is_published = wanted.contains(['K', 'E', 'S', 'T', 'I', 'V']);
+    let is_missing = reported(&format!("{wanted}{present}")) != reported(present);
+    Some(Warning("subscribers miss keyspace notifications").only_if(is_published && is_missing))
+}
+
+fn lower(name: &str, from: Side<'_>, to: Side<'_>, consequence: &'static str) -> Option<Effect> {
+    Some(Warning(consequence).only_if(to.number(name)? < from.number(name)?))
+}
+
+fn idle_timeout(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    let present = to.number(name)?;
+    let is_sooner = present > 0 && !(1..=present).contains(&from.number(name)?);
+    Some(Warning("idle connections are closed sooner").only_if(is_sooner))
+}
+
+/// The value that the target needs.
+fn wanted_value(name: &str, from: Side<'_>, to: Side<'_>) -> String {
+    let wanted = from.text(name).unwrap_or_default();
+    match name {
+        // A node takes one save point, with a threshold of one change.
+        "save" => format!("{} 1", from.save_intervals().into_iter().flatten().min().unwrap_or(1)),
+        "bind" => "0.0.0.0".to_owned(),
+        "notify-keyspace-events" => {
+            let others = to.text(name).unwrap_or_default().chars().filter(|letter| !wanted.contains(*letter));
+            wanted.chars().chain(others).collect()
+        }
+        _ => wanted.to_owned(),
+    }
+}
+
+/// The persistence mode of a node that is as durable as the source.
+fn wanted_mode(from: Side<'_>) -> &'static str {
+    PersistenceMode::of(from.has_aof() == Some(true), true).word()
+}
+
+/// How the target gets a value at its start.
+fn startup_instruction(name: &str, value: &str, from: Side<'_>, to: Side<'_>) -> String {
+    let target = to.settings;
+    let subject = if target.is_clustered() { "each node" } else { target.name };
+    if name == "databases" && from.number(name) > Some(STORES_MAX as u64) {
+        return format!(
+            "use only the first {STORES_MAX} databases, and start {subject} with `--databases {STORES_MAX}`"
+        );
+    }
+    let flag = |flag: &str, value: &str| format!("start {subject} with `{}`", shell_line([flag, value]));
+    let key = |section: &str, key: &str, value: &str| {
+        format!("add `{section}: {{{key}: {value}}}` to the configuration file of {subject}")
+    };
+    let seconds = format!("{}s", value.split(' ').next().unwrap_or_default());
+    match name {
+        _ if target.takes_directives => flag(&format!("--{name}"), value),
+        "bind" => flag("--resp-addr", &format!("{value}:{}", to.text("port").unwrap_or("8080"))),
+        "appendonly" => flag("--persistence", wanted_mode(from)),
+        "appendfsync" => flag("--fsync", value),
+        "save" if from.has_aof() == Some(true) => flag("--persistence", wanted_mode(from)),
+        "save" => format!(
+            "{} and `HYPERCACHE_SNAPSHOT_INTERVAL={seconds}`",
+            flag("--persistence", wanted_mode(from))
+        ),
+        "maxmemory" => flag("--max-memory", value),
+        "maxmemory-policy" => format!("start {subject} with `HYPERCACHE_EVICTION_POLICY={value}`"),
+        "notify-keyspace-events" => key("cache", "keyspace_events", value),
+        "maxclients" => flag("--max-connections", value),
+        "proto-max-bulk-len" => key("network", "max_bulk_bytes", value),
+        "client-query-buffer-limit" => key("network", "max_query_buffer", value),
+        "timeout" => key("network", "idle_timeout", &seconds),
+        _ => flag(&format!("--{name}"), value),
+    }
+}
+
+/// Describes a difference, without its fixes. `place` names the target in the text.
+fn describe(
+    name: &str,
+    area: Area,
+    effect: Effect,
+    (from, to): (Side<'_>, Side<'_>),
+    place: &str,
+) -> Option<Difference> {
+    let (Warning(consequence) | Loss(consequence)) = effect else { return None };
+    let [wanted, present] = [from, to].map(|side| shell_line(side.text(name)));
+    let text =
+        format!("{name} is {wanted} on {} but {present} on {place}, so {consequence}", from.settings.name);
+    Some(Difference::new(area, matches!(effect, Loss(_)), text))
+}
+
+pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Comparison) {
+    let mut restarted = target.parameters.clone();
+    restarted.extend(target.at_restart.clone());
+    let from = Side { settings: source, parameters: &source.parameters };
+    let [now, later] =
+        [&target.parameters, &restarted].map(|parameters| Side { settings: target, parameters });
+    for (name, area, group, check) in RULES {
+        let Some(effect) = check(name, from, now) else {
+            comparison.unchecked.push(name);
+            continue;
+        };
+        let effect_later =
+            check(name, from, later).filter(|_| target.at_restart.contains_key(name)).unwrap_or(Harmless);
+        let after_restart = format!("{} after a restart", target.name);
+        let described = describe(name, area, effect, (from, now), target.name)
+            .or_else(|| describe(name, area, effect_later, (from, later), &after_restart));
+        let Some(mut difference) = described else { continue };
+        let value = wanted_value(name, from, now);
+        difference.is_loss |= matches!(effect_later, Loss(_));
+        difference.instruction =
+            (effect_later != Harmless).then(|| startup_instruction(name, &value, from, later));
+        if effect != Harmless && target.client.is_some() && !["bind", "databases"].contains(&name) {
+            difference.command = target.command(["CONFIG", "SET", name, &value]);
+            // Do not carry over `maxmemory` if the target has a limit: that limit may be all that its machine allows.
+            difference.group = group.filter(|_| name != "maxmemory" || effect == UNLIMITED);
+            difference.parameter = Some((name, value));
+        }
+        comparison.differences.push(difference);
+    }
+    comparison
+        .differences
+        .extend(target.stores.iter().filter_map(|store| compare_store(from, now, store)).flatten());
+}
+
+/// The differences of a store that receives a database, other than those that it shares with database 0.
+fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Difference>> {
+    let (target, name, index) = (to.settings, store.get("name")?, store.get("index")?);
+    if index != "0" && !from.settings.used_databases.contains(index) {
+        return None;
+    }
+    let place = format!("the store {name} of {}", target.name);
+    let with_fix = |difference: Difference, options: &[&str]| Difference {
+        command: target.command(["STORE", "ALTER", name].iter().chain(options).copied()),
+        instruction: (!target.is_clustered())
+            .then(|| "change the store in the configuration file too, if it is there".to_owned()),
+        ..difference
+    };
+    let mut differences = Vec::new();
+    let has_ttl = |store: &Fields| store.get("default-ttl-ms").is_some_and(|ttl| ttl != "0");
+    if has_ttl(store) && !from.settings.stores.iter().any(|it| it.get("index") == Some(index) && has_ttl(it))
+    {
+        let text = format!("{place} has a default TTL, so keys that are written without a TTL expire");
+        differences.push(with_fix(Difference::new(Area::Behaviour, false, text), &["TTL", "0s"]));
+    }
+    let parameters = store_parameters(
+        PersistenceMode::from_word(store.get("persistence")?)?,
+        Fsync::from_word(store.get("fsync")?)?,
+        Duration::from_millis(store.get("snapshot-interval-ms")?.parse().ok()?),
+        Eviction::from_word(store.get("eviction")?)?,
+    );
+    let (own, is_numbered) =
+        (Side { parameters: &parameters, ..to }, database::is_numbered(index.parse().ok()?, name));
+    for (name, area, _, check) in RULES.into_iter().filter(|(name, ..)| parameters.contains_key(*name)) {
+        let effect =
+            check(name, from, own).filter(|effect| !is_numbered || Some(*effect) != check(name, from, to));
+        let Some(difference) = describe(name, area, effect.unwrap_or(Harmless), (from, own), &place) else {
+            continue;
+        };
+        let value = wanted_value(name, from, own);
+        let seconds = format!("{}s", value.split(' ').next().unwrap_or_default());
+        differences.push(match name {
+            "maxmemory-policy" => with_fix(difference, &["EVICTION", &value]),
+            "appendfsync" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "FSYNC", &value]),
+            "save" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "SNAPSHOTINTERVAL", &seconds]),
+            _ => with_fix(difference, &["PERSISTENCE", wanted_mode(from)]),
+        });
+    }
+    Some(differences)
+}

@@ -1,0 +1,276 @@
+//! Compares which users can log in, and what each user may do.
+
+use std::collections::BTreeMap;
+
+use hypercache_command::table::table;
+use hypercache_config::{Config, Secret};
+use hypercache_security::acl::{Account, Fault, Selector, configured, file};
+use hypercache_security::authenticator::{DEFAULT_USER, password_rule};
+
+use crate::parity::settings::{Replies, Settings, UNSAVED_USERS};
+use crate::parity::{Area, Comparison, Difference, Group};
+
+/// What `hypercache migrate` sends to its target, apart from commands that read keys.
+const ADMINISTRATION: [&str; 10] = [
+    "acl|list",
+    "acl|save",
+    "acl|setuser",
+    "config|get",
+    "config|set",
+    "config|unset",
+    "info",
+    "replicaof",
+    "restore",
+    "scan",
+];
+
+#[derive(Default)]
+pub(crate) struct Users {
+    /// None for a user whose rules a node does not accept.
+    accounts: BTreeMap<String, Option<Account>>,
+    /// Whether all users and their rules are known. If not, users may be missing, and only the passwords are accurate.
+    is_complete: bool,
+}
+
+impl Users {
+    pub(crate) fn reported(replies: &Replies) -> Self {
+        if !replies.acl.is_empty() {
+            return Self {
+                accounts: replies.acl.iter().filter_map(|line| parse(line)).collect(),
+                is_complete: true,
+            };
+        }
+        // A node hides its password.
+        let required =
+            replies.config.get("requirepass").filter(|_| !replies.info.contains_key("hypercache_version"));
+        let required = required.filter(|password| !password.is_empty());
+        let required = required.map(|password| (DEFAULT_USER.to_owned(), password.as_bytes().to_vec()));
+        let login = replies.login.clone().unwrap_or_else(|| (DEFAULT_USER.to_owned(), Vec::new()));
+        let known = required.into_iter().chain([login]);
+        let major = replies
+            .info
+            .get("redis_version")
+            .and_then(|version| version.split('.').next()?.parse::<u32>().ok());
+        Self {
+            accounts: known.map(|(name, password)| (name, Some(with_password(&password)))).collect(),
+            // ACLs came with Redis 6.
+            is_complete: major.is_some_and(|major| major < 6),
+        }
+    }
+
+    pub(crate) fn configured(config: &Config) -> Self {
+        let listed = match &config.security.users_file {
+            Some(path) => file::load(path, configured::all_channels(config)),
+            None => configured::accounts(config),
+        };
+        let Ok(listed) = listed else { return Self::default() };
+        let password =
+            config.security.requirepass.as_ref().map_or(&[][..], |Secret(password)| password.as_bytes());
+        let all = [(DEFAULT_USER.to_owned(), with_password(password))].into_iter().chain(listed);
+        Self { accounts: all.map(|(name, account)| (name, Some(account))).collect(), is_complete: true }
+    }
+
+    fn get(&self, name: &str) -> Option<&Account> {
+        self.accounts.get(name)?.as_ref()
+    }
+
+    /// Whether a client needs no password, if that is known.
+    pub(crate) fn is_open(&self) -> Option<bool> {
+        self.get(DEFAULT_USER).map(|account| account.is_enabled() && account.needs_no_password())
+    }
+}
+
+/// An unrestricted account. An empty password means none.
+fn with_password(password: &[u8]) -> Account {
+    let mut account = Account::unrestricted();
+    account.apply(&password_rule(password), false).expect("any password can be set");
+    account
+}
+
+/// Reads a line of `ACL LIST`.
+fn parse(line: &[u8]) -> Option<(String, Option<Account>)> {
+    let words = Vec::from_iter(line.split(|byte| *byte == b' '));
+    let [b"user", name, rules @ ..] = &words[..] else { return None };
+    // The server has accepted these rules, so an unknown name is a command or category that only that server has.
+    let is_foreign = |rule: &[u8]| Selector::new(false).apply(rule) == Err(Fault::UnknownCommand);
+    let rules = rules.iter().filter_map(|&rule| match rule.strip_suffix(b")") {
+        Some(last_of_selector) if is_foreign(last_of_selector) => Some(&b")"[..]),
+        None if is_foreign(rule) => None,
+        _ => Some(rule),
+    });
+    let rules = Vec::from_iter(rules);
+    // Redis 6.0 has no channel rules, and allows all channels.
+    let all_channels = !rules.iter().any(|rule| rule.starts_with(b"&") || *rule == b"resetchannels");
+    let mut account = Account::new(all_channels);
+    let is_valid = account.apply_all(&rules, false).is_ok();
+    Some((String::from_utf8_lossy(name).into_owned(), is_valid.then_some(account)))
+}
+
+/// Whether a user can run a migration on the target.
+pub fn is_administrator(account: &Account) -> bool {
+    let allows_all = |selector: &Selector| {
+        let allows = |name: &&str| {
+            table().find(name.as_bytes()).is_some_and(|command| selector.allows(command.id, None))
+        };
+        selector.keys_text() == b"~*" && selector.allows_all_stores() && ADMINISTRATION.iter().all(allows)
+    };
+    account.is_enabled() && account.selectors().iter().any(allows_all)
+}
+
+fn can_log_in(account: &Account) -> bool {
+    account.is_enabled() && (account.needs_no_password() || account.has_passwords())
+}
+
+/// Whether `wide` allows everything that `narrow` does. Patterns are compared as text.
+fn selector_covers(wide: &Selector, narrow: &Selector) -> bool {
+    let has_all = |wide: Vec<u8>, narrow: Vec<u8>, everything: &[u8]| {
+        let rules = Vec::from_iter(wide.split(|byte| *byte == b' '));
+        wide == everything
+            || narrow.split(|byte| *byte == b' ').all(|rule| rule.is_empty() || rules.contains(&rule))
+    };
+    // A rule such as `+select|1` allows a command with one first argument.
+    let rules = narrow.commands_text();
+    let first_arguments =
+        rules.split(|byte| *byte == b' ').filter_map(|rule| rule.split(|byte| *byte == b'|').nth(1));
+    let first_arguments = Vec::from_iter(first_arguments.map(Some).chain([None]));
+    let has_command =
+        |id| first_arguments.iter().all(|first| !narrow.allows(id, *first) || wide.allows(id, *first));
+    has_all(wide.keys_text(), narrow.keys_text(), b"~*")
+        && has_all(wide.channels_text(), narrow.channels_text(), b"&*")
+        && (wide.allows_all_stores() || wide.stores_text() == narrow.stores_text())
+        && table().all().iter().all(|command| has_command(command.id))
+}
+
+fn covers(wide: &Account, narrow: &Account) -> bool {
+    narrow.selectors().iter().all(|narrow| wide.selectors().iter().any(|wide| selector_covers(wide, narrow)))
+}
+
+/// The rules that replace a user's permissions, and leave its passwords.
+fn permission_rules(account: &Account) -> Vec<String> {
+    let flags_and_passwords = account.flags().len() + account.hashes().len();
+    let encoded = String::from_utf8_lossy(&account.encode()).into_owned();
+    let resets = ["resetkeys", "resetchannels", "alldbs", "clearselectors"];
+    resets.into_iter().chain(encoded.split('\n').skip(flags_and_passwords)).map(str::to_owned).collect()
+}
+
+impl Settings {
+    /// The accounts that give `target` the users of this server. A carry-over never removes the target's password, and
+    /// never invents permissions.
+    pub fn users_missing_from(&self, target: &Self) -> Vec<(String, Account)> {
+        let missing = self
+            .users
+            .accounts
+            .keys()
+            .filter_map(|name| Some((name.clone(), self.carried_account(name, target)?)));
+        missing.filter(|(name, account)| target.users.get(name) != Some(account)).collect()
+    }
+
+    /// The account that a user has on `target` after a carry-over, or none if the carry-over does not set that user.
+    pub fn carried_account(&self, name: &str, target: &Self) -> Option<Account> {
+        let (wanted, present) = (self.users.get(name)?, target.users.get(name));
+        let opens = wanted.is_enabled() && wanted.needs_no_password();
+        if opens && name == DEFAULT_USER && target.users.is_open() != Some(true) {
+            return None;
+        }
+        let with_passwords = |account: &Account, other: &Account| {
+            let mut account = account.clone();
+            other.hashes().try_for_each(|hash| account.apply(format!("#{hash}").as_bytes(), false)).ok()?;
+            Some(account)
+        };
+        match present {
+            _ if !self.users.is_complete => {
+                with_passwords(present.filter(|_| target.users.is_complete)?, wanted)
+            }
+            // The target's own clients, such as its health check, keep their password.
+            Some(present) if name == DEFAULT_USER && wanted.has_passwords() && can_log_in(present) => {
+                with_passwords(wanted, present)
+            }
+            _ => Some(wanted.clone()),
+        }
+    }
+}
+
+pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Comparison) {
+    if !source.users.is_complete || !target.users.is_complete {
+        comparison.unchecked.push("ACL users and their rules");
+    }
+    if target.users.is_complete {
+        let names = source.users.accounts.keys();
+        comparison.differences.extend(names.filter_map(|name| difference(name, source, target)));
+    }
+}
+
+/// How a user differs between the running servers: whether the difference is a loss, its description, and the ACL rules
+/// that correct it, unless they contain a secret.
+fn mismatch(name: &str, source: &Settings, target: &Settings) -> Option<(bool, String, Vec<String>)> {
+    let (from, to, wanted) = (source.name, target.name, source.users.get(name)?);
+    let loss =
+        |text, rules: &[&str]| Some((true, text, rules.iter().map(|rule| (*rule).to_owned()).collect()));
+    let present = match (can_log_in(wanted), target.users.get(name).filter(|account| can_log_in(account))) {
+        (false, None) => return None,
+        (true, None) => return loss(format!("can log in to {from}, but not to {to}"), &[]),
+        (false, Some(_)) => return loss(format!("is disabled on {from}, but can log in to {to}"), &["off"]),
+        (true, Some(present)) => present,
+    };
+    match (wanted.needs_no_password(), present.needs_no_password()) {
+        (false, true) => loss(format!("has a password on {from}, but none on {to}"), &[]),
+        (true, false) => loss(format!("needs no password on {from}, but needs one on {to}"), &["nopass"]),
+        _ if !present.admits_clients_of(wanted) => {
+            loss(format!("has a password on {from} that {to} does not accept"), &[])
+        }
+        _ if !source.users.is_complete => None,
+        _ if !covers(present, wanted) => {
+            Some((true, format!("has permissions on {from} that it lacks on {to}"), permission_rules(wanted)))
+        }
+        _ if !covers(wanted, present) => {
+            Some((false, format!("has more permissions on {to} than on {from}"), permission_rules(wanted)))
+        }
+        _ => None,
+    }
+}
+
+fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Difference> {
+    let (from, to, shown) = (source.name, target.name, name.escape_debug());
+    let by_hand = Some(format!("create the user on {to} with ACL SETUSER"));
+    let Some(wanted) = source.users.get(name) else {
+        let text = format!("user {shown} has rules on {from} that {to} does not support");
+        let is_loss = !target.users.get(name).is_some_and(can_log_in);
+        return Some(Difference { instruction: by_hand, ..Difference::new(Area::Access, is_loss, text) });
+    };
+    let unsaved = target.at_restart.get(UNSAVED_USERS);
+    let is_volatile = unsaved.is_some() && !target.has_acl_file();
+    let needs_file = is_volatile.then(|| {
+        let flag = if target.takes_directives { "--aclfile" } else { "--users-file" };
+        format!("create an empty file users.acl, restart {to} with `{flag} users.acl`, and run again with --carry-over users")
+    });
+    let Some((is_loss, text, rules)) = mismatch(name, source, target) else {
+        let is_unsaved = unsaved?.split(' ').any(|user| user == name);
+        let is_initial =
+            if name == DEFAULT_USER { source.users.is_open() == Some(true) } else { !can_log_in(wanted) };
+        let text = format!("user {shown} is not saved on {to}, so a restart resets it");
+        return (is_unsaved && !is_initial).then(|| Difference {
+            group: (!is_volatile).then_some(Group::Users),
+            command: target.command(["ACL", "SAVE"]).filter(|_| !is_volatile),
+            instruction: needs_file,
+            ..Difference::new(Area::Access, true, text)
+        });
+    };
+    let mut difference = Difference::new(Area::Access, is_loss, format!("user {shown} {text}"));
+    if target.client.is_none() {
+        let directive = if name == DEFAULT_USER && rules.is_empty() { "requirepass" } else { "user" };
+        difference.instruction =
+            Some(format!("give {to} the user as on {from}, with `--{directive}` or `--aclfile`"));
+        return Some(difference);
+    }
+    if !rules.is_empty() {
+        difference.command =
+            target.command(["ACL", "SETUSER", name].into_iter().chain(rules.iter().map(String::as_str)));
+    }
+    difference.group = source.carried_account(name, target).map(|_| Group::Users);
+    difference.instruction = match (difference.group, &difference.command) {
+        (None, None) => by_hand,
+        (None, Some(_)) => None,
+        (Some(_), _) => needs_file,
+    };
+    Some(difference)
+}

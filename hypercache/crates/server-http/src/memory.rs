@@ -1,0 +1,108 @@
+//! Estimates the memory that JSON takes, in request bodies and in responses.
+
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Growth, Purpose, Refused, Reservation};
+use hypercache_cluster_routing::forward::memory::JSON_COPIES_MAX;
+use hypercache_command::spec::Flags;
+use hypercache_command::{Command, ReplyError};
+use hypercache_resp::ReplyWriter;
+
+use crate::problem::Problem;
+
+/// Copies of a body on its way to a command: parsed, unescaped, and as arguments.
+pub const BODY_COPIES: usize = 3;
+/// The overhead of a parsed value in addition to its text, in a list that grows by doubling.
+const VALUE_BYTES: usize = 64;
+/// Copies of a reply on its way to the response: decoded, as JSON values, and as text in a growing buffer.
+const REPLY_COPIES: usize = 4;
+/// What each line of a reply adds to those copies.
+const LINE_BYTES: usize = 80;
+/// What each escaped byte adds to them.
+const ESCAPE_BYTES: usize = 16;
+
+impl From<Refused> for Problem {
+    fn from(refused: Refused) -> Self {
+        ReplyError::from(refused).into()
+    }
+}
+
+/// Reserves memory for parsing JSON. Values that are nested deeper than `depth` must stay unparsed.
+pub fn reserve_parsing(json: &[u8], depth: usize) -> Result<Reservation<'static>, Refused> {
+    if json.len() * VALUE_BYTES < BYTES_MIN {
+        return Ok(Reservation::default());
+    }
+    BUDGET.reserve(Purpose::Request, BODY_COPIES * json.len() + VALUE_BYTES * count_values(json, depth))
+}
+
+/// Counts the values and member names down to `depth_max`.
+fn count_values(json: &[u8], depth_max: usize) -> usize {
+    let (mut count, mut depth, mut at) = (0, 0_usize, 0);
+    while let Some(byte) = json.get(at) {
+        at += 1;
+        match byte {
+            b'"' => at = string_end(json, at),
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        count += usize::from(matches!(byte, b'[' | b'{' | b',' | b':') && depth <= depth_max);
+    }
+    count
+}
+
+/// The position after the string that continues at `at`.
+fn string_end(json: &[u8], mut at: usize) -> usize {
+    while let Some(found) = json.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
+        if json[at + found] == b'"' {
+            return at + found + 1;
+        }
+        at += found + 2;
+    }
+    json.len()
+}
+
+/// The memory for turning the replies of one request into its response.
+#[derive(Default)]
+pub struct ResponseMemory {
+    growth: Growth,
+    bytes: usize,
+}
+
+impl ResponseMemory {
+    /// A write cannot be refused after it has run, so its reply is reserved for the worst case beforehand.
+    pub fn prepare(&mut self, command: &Command, reply: &mut ReplyWriter) -> Result<(), Refused> {
+        if !command.spec.flags.has(Flags::WRITE) {
+            return Ok(());
+        }
+        reply.expect_copies(JSON_COPIES_MAX);
+        self.growth.cover(Purpose::Reply, 0, self.bytes, 0)
+    }
+
+    /// Adds a complete reply. Only that of a read can be refused.
+    pub fn add(&mut self, command: &Command, reply: &mut ReplyWriter) -> Result<(), Refused> {
+        let weight = |byte: &u8| match byte {
+            b'\n' => LINE_BYTES,
+            0..0x20 => ESCAPE_BYTES,
+            b'"' | b'\\' | 0x80.. => REPLY_COPIES,
+            _ => 0,
+        };
+        let bytes = self.bytes + REPLY_COPIES * reply.len() + reply.bytes().iter().map(weight).sum::<usize>();
+        if !command.spec.flags.has(Flags::WRITE) {
+            reply.release();
+            self.growth.cover(Purpose::Reply, 0, bytes, 0)?;
+        }
+        self.bytes = bytes;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_values_outside_strings_and_above_the_depth() {
+        assert_eq!(count_values(br#"[1,"a,\",[",[2,3]]"#, 2), 5);
+        assert_eq!(count_values(br#"{"value":[1,2,3]}"#, 1), 2);
+        assert_eq!(count_values(br#"]]["\"#, 1), 1);
+    }
+}

@@ -1,0 +1,128 @@
+//! Receives the keys of a restore. They are written with ordinary commands, so they are routed, persisted and replicated.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use hypercache_backup::rpc;
+use hypercache_cluster::survey::Scope;
+use hypercache_command::error::LOADING;
+use hypercache_config::STORES_MAX;
+use hypercache_resp::OwnedArgs;
+use hypercache_resp::frame::{Frame, FrameLimits, decode};
+use hypercache_store::pressure::Reserved;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::security::CommandDenied;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::context::{Context, RequestContext};
+use crate::openapi::errors::{Conflict, Unavailable};
+use crate::problem::Problem;
+use crate::{body, context};
+
+/// The largest body. `network.http_max_body` does not apply, because one value can be larger than that.
+pub const BODY_BYTES_MAX: usize = 1 << 30;
+
+/// The commands with which a merge inspects keys, and stages a large value under a temporary name.
+const MERGE_COMMANDS: [&str; 8] =
+    ["RESTORE", "EXISTS", "MEMORY", "EXPIRE", "PERSIST", "RENAME", "RENAMENX", "UNLINK"];
+
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
+pub struct KeysQuery {
+    /// The store's name or database number. The default store if omitted.
+    store: Option<String>,
+    /// Also accept the other commands of a merge, and return the replies. `RESTORE` of an existing key returns null.
+    merge: bool,
+    /// The bytes that the restore has yet to write to a node, as `index:bytes` for each store, separated by commas. Other
+    /// writes may not use that memory. It is released by an empty value, or 30 seconds after the last request.
+    reserve: Option<String>,
+}
+
+/// Writes a batch of keys of a restore. Succeeds only if every write was acknowledged.
+#[utoipa::path(
+    post,
+    path = "/api/admin/restore/keys",
+    request_body(description = "`RESTORE` commands in RESP.", content(("application/octet-stream"))),
+    responses(
+        (status = 200, description = "With `merge`, the replies in RESP.", content(("application/octet-stream"))),
+        (status = 204, description = "Every key was written."),
+        Conflict, Unavailable,
+    )
+)]
+pub async fn keys(context: Context<KeysQuery>, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
+    admit(&context, &headers, "restore")?;
+    let KeysQuery { store, merge, reserve } = context.query()?;
+    let store = context.store(store.as_deref())?;
+    let state = &context.state;
+    let reserved = parse_reserved(reserve.as_deref().unwrap_or_default())
+        .ok_or_else(|| Problem::bad_request("reserve must be index:bytes pairs, separated by commas"))?;
+    if (!merge || reserve.is_some()) && state.registry.pressure().is_announcement_due(&reserved) {
+        // A node that misses this announcement applies its usual limits.
+        Scope::all(&state.node, state.cluster.as_deref())
+            .ask(rpc::Restoring(reserved), Arc::clone(&state.registry))
+            .await;
+        state.registry.pressure().note_announcement();
+    }
+    let allowed = if merge { &MERGE_COMMANDS[..] } else { &["RESTORE"] };
+    let commands = parse(&body::read(body, BODY_BYTES_MAX).await?, allowed);
+    let commands =
+        commands.ok_or_else(|| Problem::bad_request("the body must be RESTORE commands in RESP"))?;
+    let replies = context.runner(store).run_pipeline(&commands, merge.then_some("BUSYKEY")).await?;
+    if !merge {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    let array = [format!("*{}\r\n", replies.len()).into_bytes(), replies.concat()].concat();
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], array).into_response())
+}
+
+fn parse_reserved(text: &str) -> Option<Reserved> {
+    let pair = |pair: &str| {
+        let (index, bytes) = pair.split_once(':')?;
+        Some((index.parse().ok().filter(|index| *index < STORES_MAX)?, bytes.parse().ok()?))
+    };
+    text.split_terminator(',').map(pair).collect()
+}
+
+fn parse(mut body: &[u8], allowed: &[&str]) -> Option<Vec<OwnedArgs>> {
+    let limits = FrameLimits { bulk_bytes: BODY_BYTES_MAX, ..FrameLimits::default() };
+    let mut commands = Vec::new();
+    while !body.is_empty() {
+        let (Frame::Array(parts), length) = decode(body, &limits).ok()?? else { return None };
+        body = &body[length..];
+        let bulk = |part: Frame| if let Frame::Bulk(bytes) = part { Some(bytes) } else { None };
+        let parts: Vec<_> = parts.into_iter().map(bulk).collect::<Option<_>>()?;
+        let name = parts.first()?;
+        if !allowed.iter().any(|allowed| name.eq_ignore_ascii_case(allowed.as_bytes())) {
+            return None;
+        }
+        commands.push(OwnedArgs::new(parts));
+    }
+    Some(commands)
+}
+
+/// Admits only unrestricted users, because the backup and restore routes read or replace every key of every store.
+pub fn admit(context: &RequestContext, headers: &HeaderMap, operation: &'static str) -> Result<(), Problem> {
+    context::reject_web_pages(headers)?;
+    let caller = &context.caller;
+    if !caller.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
+        let (user, client, client_id) = caller.audited();
+        CommandDenied { client, client_id, user, command: operation, reason: "command", scene: "toplevel" }
+            .emit();
+        let detail = "backup, restore, import and export need a user without restrictions (+@all ~* &*)";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "NOPERM", detail));
+    }
+    if context.state.durability.loading.is_active() {
+        return Err(LOADING.into());
+    }
+    if context.state.cluster.as_ref().is_some_and(|cluster| !cluster.has_metadata()) {
+        return Err(unavailable("the cluster is forming"));
+    }
+    Ok(())
+}
+
+pub fn unavailable(detail: impl Into<String>) -> Problem {
+    Problem::unavailable("UNAVAILABLE", detail)
+}

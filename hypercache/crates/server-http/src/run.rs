@@ -1,0 +1,345 @@
+//! Runs commands on behalf of an HTTP request.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use hypercache_cluster_routing::Outbox;
+use hypercache_command::spec::Flags;
+use hypercache_command::table::table;
+use hypercache_command::{Call, Command, Flow, error};
+use hypercache_command_engine::Completion;
+use hypercache_resp::frame::{Frame, decode_own};
+use hypercache_resp::{OwnedArgs, Protocol, ReplyWriter};
+use hypercache_security::acl::log::DenialContext;
+use hypercache_session::identity::Identity;
+use hypercache_session::parked::{Answer, Waiting};
+use hypercache_session::session::Frontend;
+use hypercache_session::{Activity, Client, Session, pause};
+use hypercache_store::Store;
+use hypercache_telemetry::{BatchSample, Sent, TraceContext, nanoseconds};
+
+use crate::HttpState;
+use crate::memory::ResponseMemory;
+use crate::problem::Problem;
+
+/// The client and the trace of a request.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    pub address: SocketAddr,
+    pub local_address: SocketAddr,
+    /// The ID of the HTTP connection.
+    pub client_id: u64,
+    /// None if the client is not authenticated.
+    pub user: Option<Arc<Identity>>,
+    /// The span of the request.
+    pub trace: TraceContext,
+}
+
+impl Caller {
+    /// The user, address and connection ID, for an audit event.
+    pub fn audited(&self) -> (&str, SocketAddr, u64) {
+        (self.user.as_ref().map_or("", |user| user.name()), self.address, self.client_id)
+    }
+}
+
+/// A session for the commands of one request: they count as one batch.
+pub struct Runner<'a> {
+    state: &'a HttpState,
+    session: Session,
+    received: Instant,
+    commands: u32,
+    /// The total bytes of the commands' arguments, and of their replies.
+    bytes: (usize, usize),
+    /// The remaining reply size budget.
+    reply_bytes_left: usize,
+    memory: ResponseMemory,
+}
+
+impl<'a> Runner<'a> {
+    pub fn new(state: &'a HttpState, caller: &Caller, store: &Store) -> Self {
+        let client = Arc::new(Client::new(caller.client_id, caller.address, caller.local_address));
+        let mut session = Session::new(client, Frontend::Http, caller.user.clone(), rand::random());
+        session.select(store.selected());
+        session.set_protocol(Protocol::Resp3);
+        session.set_trace(Some(caller.trace.clone()));
+        let received = Instant::now();
+        session.begin_batch(received);
+        Self {
+            state,
+            session,
+            received,
+            commands: 0,
+            bytes: (0, 0),
+            reply_bytes_left: usize::MAX,
+            memory: ResponseMemory::default(),
+        }
+    }
+
+    /// Limits the total size of further replies. A reply over the limit is an error, although its command has run.
+    pub fn limit_replies(&mut self, bytes: usize) {
+        self.reply_bytes_left = bytes;
+    }
+
+    /// Checks that the caller may run `command`, given with its subcommand, for a route that does the same work without
+    /// running it. A denial is recorded as if the command had been sent.
+    pub fn permit(&self, command: &str) -> Result<(), Problem> {
+        let args = OwnedArgs::new(command.split(' '));
+        let command = table().resolve(args.view());
+        if !command.spec.flags.has(Flags::PERMISSION_ONLY) {
+            self.require(command)?;
+        }
+        let call = Call { command, args: args.view(), received: self.received, position: 0 };
+        let checked = self.state.authenticator.check(&call, &self.session, DenialContext::TopLevel);
+        checked.map_err(|(denied, user)| denied.reply(&user, &call).into())
+    }
+
+    /// Declares the commands of the transaction that follows, so that a client rule can delay its start.
+    pub fn anticipate<'b>(&mut self, commands: impl Iterator<Item = &'b OwnedArgs>) {
+        for args in commands.map(OwnedArgs::view) {
+            let call =
+                Call { command: self.state.names.resolve(args), args, received: self.received, position: 0 };
+            self.state.clients.rules.anticipate(&call, &mut self.session);
+        }
+    }
+
+    /// Refuses a route that stands for a renamed or disabled command.
+    pub fn require_named(&self, command: &str) -> Result<(), Problem> {
+        if self.state.names.is_default() {
+            return Ok(());
+        }
+        table().find(command.as_bytes()).map_or(Ok(()), |command| self.require(command))
+    }
+
+    fn require(&self, command: &Command) -> Result<(), Problem> {
+        if !self.state.names.hides(command) {
+            return Ok(());
+        }
+        let detail = format!("{} is renamed or disabled on this node", command.name);
+        Err(Problem::new(StatusCode::FORBIDDEN, "NOT_OVER_HTTP", detail))
+    }
+
+    /// Runs one command of a route, unless it is renamed or disabled.
+    pub fn run(
+        &mut self,
+        parts: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) -> impl Future<Output = Result<Frame, Problem>> {
+        self.run_owned(OwnedArgs::new(parts))
+    }
+
+    async fn run_owned(&mut self, args: OwnedArgs) -> Result<Frame, Problem> {
+        let command = table().resolve(args.view());
+        self.require(command)?;
+        self.run_resolved(command, &args).await
+    }
+
+    /// Runs a command that the client has named.
+    pub async fn run_given(&mut self, args: &OwnedArgs) -> Result<Frame, Problem> {
+        self.run_resolved(self.state.names.resolve(args.view()), args).await
+    }
+
+    /// Runs a command for a backup or a restore, even if it is renamed or disabled, or a client rule matches it.
+    pub async fn run_internal(
+        &mut self,
+        parts: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) -> Result<Frame, Problem> {
+        let args = OwnedArgs::new(parts);
+        self.session.rules.exempt();
+        self.run_resolved(table().resolve(args.view()), &args).await
+    }
+
+    /// Waits first if `CLIENT PAUSE` applies to the command.
+    async fn run_resolved(&mut self, command: &'static Command, args: &OwnedArgs) -> Result<Frame, Problem> {
+        if let Some(writes) = pause::concerns(command.spec)
+            && self.state.pause.holds(writes)
+        {
+            self.wait(writes).await?;
+        }
+        let mut reply = ReplyWriter::new(Protocol::Resp3);
+        reply.limit(self.reply_bytes_left);
+        self.memory.prepare(command, &mut reply)?;
+        let mut outcome = self.execute(command, args, &mut reply);
+        while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
+            let began = Instant::now();
+            hold.released().await;
+            if self.session.rules.is_delayed() {
+                self.restart_timing();
+            } else {
+                self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
+            }
+            outcome = self.execute(command, args, &mut reply);
+        }
+        let mut outcome = outcome.map(|_| ());
+        if let Some(outbox) = self.session.routing.outbox.take::<Outbox>() {
+            outcome = self.gather(*outbox, &mut reply).await;
+        }
+        if let Some(waiting) = self.session.unpark() {
+            outcome = self.receive(&waiting, &mut reply).await;
+        }
+        // A failed command may still have written something.
+        self.commit().await?;
+        outcome?;
+        self.memory.add(command, &mut reply)?;
+        self.read(&reply)
+    }
+
+    /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if a command
+    /// fails. A command that fails with the error code `tolerated` gets a null reply instead.
+    pub async fn run_pipeline(
+        &mut self,
+        commands: &[OwnedArgs],
+        tolerated: Option<&str>,
+    ) -> Result<Vec<Bytes>, Problem> {
+        if self.state.pause.holds(true) {
+            self.wait(true).await?;
+        }
+        self.session.rules.exempt();
+        let mut replies = vec![Bytes::from_static(b"_\r\n"); commands.len()];
+        let mut reply = ReplyWriter::new(Protocol::Resp3);
+        for (position, args) in commands.iter().enumerate() {
+            let command = table().resolve(args.view());
+            loop {
+                match self.execute(command, args, &mut reply) {
+                    Ok(Flow::Hold) => self.deliver_all(&mut replies, tolerated).await?,
+                    Ok(_) => {
+                        if !reply.bytes().is_empty() {
+                            replies[position] = Bytes::copy_from_slice(reply.bytes());
+                        }
+                        break;
+                    }
+                    Err(problem) if Some(problem.code) == tolerated => break,
+                    Err(problem) => return Err(problem),
+                }
+                tokio::task::yield_now().await;
+            }
+            reply.truncate(0);
+        }
+        self.deliver_all(&mut replies, tolerated).await?;
+        self.commit().await.map(|()| replies)
+    }
+
+    /// Sends the commands that wait to be forwarded, and stores their replies by position.
+    async fn deliver_all(&mut self, replies: &mut [Bytes], tolerated: Option<&str>) -> Result<(), Problem> {
+        let Some(outbox) = self.session.routing.outbox.take::<Outbox>() else { return Ok(()) };
+        let mut outcome = Ok(());
+        for delivered in outbox.deliver().await {
+            delivered.measure(&*self.state.executor, &mut self.session);
+            let position = delivered.call().position as usize;
+            match delivered.reply {
+                Ok(reply) => replies[position] = reply,
+                Err(error) if Some(error.prefix) == tolerated => {}
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        // After a leader has not responded, the pipeline can be repeated.
+        outcome.map_err(|error| {
+            if error.is_outcome_unknown() { Problem::unavailable("ERR", error.text) } else { error.into() }
+        })
+    }
+
+    /// Waits until the writes so far are persisted and replicated, and reports their commands.
+    async fn commit(&mut self) -> Result<(), Problem> {
+        let (durability, meters) = (&self.state.durability, self.state.telemetry.meters());
+        let committed = match self.session.take_pending_commit() {
+            Some(due) => durability.commit_batch(&due, &mut self.session, meters).await,
+            None => Ok(()),
+        };
+        self.state.executor.settle(&mut self.session);
+        committed.map_err(|failure| Problem::not_durable(&failure))
+    }
+
+    /// Waits for the reply to a forwarded command.
+    async fn gather(&mut self, outbox: Outbox, reply: &mut ReplyWriter) -> Result<(), Problem> {
+        let delivered = outbox.deliver().await.pop();
+        let delivered =
+            delivered.ok_or_else(|| Problem::internal("a forwarded command returned no reply"))?;
+        delivered.measure(&*self.state.executor, &mut self.session);
+        reply.raw(&delivered.reply?);
+        Ok(())
+    }
+
+    /// Waits for the reply to a parked command: a forwarded `WATCH` or `EXEC`, or an admin command.
+    async fn receive(&mut self, waiting: &Waiting, reply: &mut ReplyWriter) -> Result<(), Problem> {
+        waiting.over().await;
+        let parked = &waiting.parked;
+        let Some(Answer::Ran { reply: written, result, due, took }) = parked.take() else {
+            return Err(Problem::internal("a forwarded command returned no reply"));
+        };
+        self.session.await_commit(due);
+        let completion =
+            Completion { result: &result, took, remote: parked.remote.get(), reply_bytes: written.len() };
+        self.state.executor.completed(&parked.call(), &mut self.session, completion);
+        result?;
+        reply.raw(&written);
+        Ok(())
+    }
+
+    /// Waits until the pause is over, or the node stops.
+    async fn wait(&mut self, writes: bool) -> Result<(), Problem> {
+        let mut stopping = self.state.stopping.clone();
+        tokio::select! {
+            () = self.state.pause.released(writes) => {}
+            _ = stopping.wait_for(|stopping| *stopping) => return Err(Problem::stopping()),
+        }
+        self.restart_timing();
+        Ok(())
+    }
+
+    /// As in RESP, the latency of a command counts from the end of a pause, or of a client rule's delay.
+    fn restart_timing(&mut self) {
+        self.received = Instant::now();
+        self.session.begin_batch(self.received);
+    }
+
+    fn execute(
+        &mut self,
+        command: &'static Command,
+        args: &OwnedArgs,
+        reply: &mut ReplyWriter,
+    ) -> Result<Flow, Problem> {
+        let call = Call { command, args: args.view(), received: self.received, position: self.commands };
+        // The waits of earlier commands are not part of this command's execution.
+        self.session.timer.resume();
+        // Only the first command can be shed, so that a request that has started runs to completion.
+        if self.commands == 0
+            && let Some(refusal) = self.state.load.overload.refusal(command)
+        {
+            self.state.executor.refused(&call, &mut self.session, &refusal);
+            return Err(refusal.into());
+        }
+        self.commands += 1;
+        let flow = self.state.executor.execute(&call, &mut self.session, reply)?.flow;
+        self.commands -= u32::from(flow == Flow::Hold);
+        self.bytes.0 += if flow == Flow::Hold { 0 } else { call.args.bytes() };
+        Ok(flow)
+    }
+
+    fn read(&mut self, reply: &ReplyWriter) -> Result<Frame, Problem> {
+        self.bytes.1 += reply.len();
+        self.reply_bytes_left =
+            self.reply_bytes_left.checked_sub(reply.len()).ok_or(error::REPLY_TOO_LONG)?;
+        decode_own(reply.bytes()).ok_or_else(|| Problem::internal("cannot decode a command's reply"))
+    }
+}
+
+impl Drop for Runner<'_> {
+    fn drop(&mut self) {
+        let telemetry = &self.state.telemetry;
+        self.state.executor.settle(&mut self.session);
+        self.session.end_batch(self.commands);
+        self.session.emit_records(telemetry, Sent::default());
+        // `MeteredStream` counts the bytes at the socket.
+        let proto = self.session.proto();
+        telemetry.meters().batch(BatchSample { proto, commands: self.commands, bytes_in: 0, bytes_out: 0 });
+        let (client, commands) = (&self.session.client, self.commands.into());
+        let (bytes_in, bytes_out) = (self.bytes.0 as u64, self.bytes.1 as u64);
+        client.labels().library = Some("http".into());
+        client.note(
+            self.session.timer.last(),
+            Activity { command: 0, commands, bytes_in, bytes_out, query_bytes: 0 },
+        );
+        self.state.clients.collect_request(client);
+    }
+}

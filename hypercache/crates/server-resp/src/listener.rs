@@ -1,0 +1,223 @@
+//! Accepts RESP connections and assigns them to the I/O threads round-robin.
+
+use std::future::poll_fn;
+use std::io;
+use std::io::Write as _;
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use hypercache_config as config;
+use hypercache_session::session::Port;
+use hypercache_telemetry::events::connection::{ConnectionAcceptFailed, ConnectionRefused};
+use hypercache_telemetry::{Event, Peer};
+use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use tokio::net::TcpListener;
+
+use crate::assignments::Assignment;
+use crate::connection::Admission;
+use crate::unix_socket::UnixSocket;
+use crate::worker::{Arrival, Worker};
+use crate::{Shared, adaptation};
+
+/// The pause after `accept` fails for lack of descriptors or memory. Retrying sooner only wastes CPU time.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
+
+/// Redis's error for a remote client in protected mode, with HyperCache's remedies.
+const PROTECTED_MODE: &[u8] = b"-DENIED Redis is running in protected mode because protected mode is enabled and no password is set \
+for the default user. In this mode connections are only accepted from the loopback interface. If you want to connect from \
+external computers you may adopt one of the following solutions: 1) Set a password: with security.requirepass_file in the \
+configuration, HYPERCACHE_REQUIREPASS_FILE or --requirepass-file, or with 'CONFIG SET requirepass' from the loopback interface. \
+2) Disable protected mode with 'CONFIG SET protected-mode no' from the loopback interface, or with '--protected-mode no' at the \
+next start, however MAKE SURE the node is not publicly accessible from internet if you do so.\r\n";
+
+/// A listening socket.
+enum Source {
+    Tcp(TcpListener, Port),
+    Unix(UnixSocket),
+}
+
+/// A new connection.
+struct Accepted {
+    stream: TcpStream,
+    /// The peer. A client of the Unix socket is local, and has the address 127.0.0.1:0.
+    address: SocketAddr,
+    port: Port,
+    is_unix: bool,
+}
+
+impl Source {
+    fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
+        match self {
+            Self::Tcp(socket, port) => socket.poll_accept(cx).map(|accepted| {
+                let (stream, address) = accepted?;
+                Ok(Accepted { stream: stream.into_std()?, address, port: *port, is_unix: false })
+            }),
+            Self::Unix(socket) => socket.poll_accept(cx).map_ok(|stream| Accepted {
+                stream,
+                address: Peer::UNIX_SOCKET_ADDRESS,
+                port: Port::Ordinary,
+                is_unix: true,
+            }),
+        }
+    }
+}
+
+/// The listening sockets and their I/O threads.
+pub struct Listener {
+    /// Must not be empty when `serve` runs.
+    sockets: Vec<Source>,
+    workers: Vec<Worker>,
+    /// Whether connections are rebalanced between threads.
+    adapts: bool,
+    /// How long connections may take to finish when the node stops.
+    drain: Duration,
+    shared: Arc<Shared>,
+}
+
+impl Listener {
+    /// Starts the I/O threads. Connections are accepted only by `serve`.
+    pub fn new(network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
+        let workers = Worker::start_all(network.io_threads, &shared, network.shutdown_timeout)?;
+        let adapts = network.adaptive_io_threads && workers.len() > 1;
+        Ok(Self { sockets: Vec::new(), workers, adapts, drain: network.shutdown_timeout, shared })
+    }
+
+    /// Also serves these sockets.
+    #[must_use]
+    pub fn with_sockets(mut self, port: Port, sockets: impl IntoIterator<Item = TcpListener>) -> Self {
+        self.sockets.extend(sockets.into_iter().map(|socket| Source::Tcp(socket, port)));
+        self
+    }
+
+    /// Also serves a Unix socket, if there is one.
+    #[must_use]
+    pub fn with_unix_socket(mut self, socket: Option<UnixSocket>) -> Self {
+        self.sockets.extend(socket.map(Source::Unix));
+        self
+    }
+
+    /// The next connection. The sockets take turns at being polled first, so that a busy socket cannot starve another.
+    async fn accept(&self, turn: usize) -> io::Result<Accepted> {
+        let (late, early) = self.sockets.split_at(turn % self.sockets.len());
+        poll_fn(|cx| {
+            let mut polled = early.iter().chain(late).map(|source| source.poll_accept(cx));
+            polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        })
+        .await
+    }
+
+    /// Accepts connections until the node stops. Returns the I/O threads, which the caller joins.
+    pub async fn serve(mut self) -> Vec<Worker> {
+        let mut stopping = self.shared.stopping.clone();
+        // The tasks in this set are aborted when this function returns.
+        let mut tasks = tokio::task::JoinSet::new();
+        if self.adapts {
+            let threads = self.workers.iter().map(|worker| worker.id).collect();
+            tasks.spawn(adaptation::watch(Arc::clone(&self.shared.assignments), threads));
+        }
+        for number in 0.. {
+            let accepted = tokio::select! {
+                accepted = self.accept(number) => accepted,
+                _ = stopping.wait_for(|stopping| *stopping) => break,
+            };
+            match accepted {
+                Ok(accepted) => self.admit(accepted, self.shared.assignments.assign(number)),
+                Err(error) => {
+                    self.report_failure(&error);
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
+        // A connection checks for a shutdown when it is woken, and a new connection checks before it does anything
+        // else.
+        self.shared.node.clients.all().iter().for_each(|client| client.wake());
+        self.workers
+    }
+
+    fn report_failure(&self, error: &io::Error) {
+        let message = &error.to_string();
+        ConnectionAcceptFailed { protocol: "resp", message }.emit();
+        self.shared.node.clients.note_refusal(None, "accept_failed", message);
+    }
+
+    fn admit(&mut self, accepted: Accepted, assignment: Assignment) {
+        let Accepted { stream, address, port, is_unix } = accepted;
+        let limit = self.shared.node.settings.max_connections();
+        let local = if is_unix { address } else { stream.local_addr().unwrap_or(address) };
+        let refused = |reason| {
+            ConnectionRefused { client: address, reason, limit, protocol: "resp" }.emit();
+            self.shared.node.clients.note_refusal(Some(address), reason, "");
+        };
+        if self.shared.node.authenticator.rejects_address(address.ip()) {
+            refused("protected_mode");
+            drop((&stream).write(PROTECTED_MODE));
+            return;
+        }
+        let Some(registration) = self.shared.node.clients.register(address, local, limit) else {
+            refused("max_connections");
+            // Best effort: the listener never waits for a rejected client.
+            drop((&stream).write(TOO_MANY_CLIENTS));
+            return;
+        };
+        if !is_unix && let Err(error) = self.prepare(&stream) {
+            ConnectionAcceptFailed { protocol: "resp", message: &error.to_string() }.emit();
+            return;
+        }
+        for source in self.sockets.iter().filter(|_| is_unix) {
+            if let Source::Unix(socket) = source {
+                registration.client().unix_socket.get_or_init(|| socket.path().to_string_lossy().into());
+            }
+        }
+        let admission = Admission { registration, port, assignment };
+        // If the thread has exited, this drops the registration.
+        drop(self.free_worker(assignment.thread).connections.send(Arrival::Accepted(stream, admission)));
+    }
+
+    /// The thread with this number, or another thread if a long-running script occupies that thread. A new client must
+    /// still get `BUSY` and be able to stop the node.
+    fn free_worker(&mut self, number: usize) -> &Worker {
+        if !self.workers[number].is_held(&self.shared) {
+            return &self.workers[number];
+        }
+        if self.workers.len() == 1 {
+            match Worker::start_spare(&self.workers, &self.shared, self.drain) {
+                Ok(spare) => self.workers.push(spare),
+                Err(error) => self.report_failure(&error),
+            }
+        }
+        &self.workers[(number + 1) % self.workers.len()]
+    }
+
+    fn prepare(&self, stream: &TcpStream) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        if let Some(interval) = self.shared.node.settings.tcp_keepalive() {
+            // Linux accepts 1 to 32767 whole seconds for both.
+            let [idle, retry] =
+                [interval, interval / 3].map(|it| Duration::from_secs(it.as_secs().clamp(1, 32_767)));
+            let probes = TcpKeepalive::new().with_time(idle).with_interval(retry);
+            SockRef::from(stream).set_tcp_keepalive(&probes)?;
+        }
+        Ok(())
+    }
+}
+
+/// Binds a listening socket with `SO_REUSEADDR` and the given backlog.
+pub fn bind(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+    bind_with(address, backlog, false)
+}
+
+/// As [`bind`]. With `only_v6`, an IPv6 wildcard leaves IPv4 to another socket on the same port.
+pub fn bind_with(address: SocketAddr, backlog: u32, only_v6: bool) -> io::Result<TcpListener> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    if only_v6 && address.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
+    TcpListener::from_std(socket.into())
+}

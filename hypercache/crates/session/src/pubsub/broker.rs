@@ -1,0 +1,443 @@
+//! Pub/Sub within one node.
+
+use std::net::IpAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
+
+use hashbrown::{HashMap, HashSet};
+use hypercache_base::budget::tables::{SMALL_BYTES_MAX, Table, is_sparse};
+use hypercache_base::budget::{BUDGET, Refused};
+use hypercache_data::value::glob;
+use hypercache_resp::{Protocol, ReplyWriter};
+use parking_lot::RwLock;
+
+use crate::pubsub::audience::Audience;
+use crate::pubsub::journal::Journal;
+use crate::pubsub::mirror::Mirror;
+use crate::pubsub::missed::Missed;
+use crate::pubsub::relay::Relay;
+use crate::topics::{TOPICS, Topic};
+use crate::{Client, CloseReason, Session};
+
+type Subscribers = HashMap<u64, Arc<Client>>;
+type Names = HashMap<Box<[u8]>, Subscribers>;
+
+/// The subscriptions of all clients.
+#[derive(Debug, Default)]
+pub struct Broker {
+    names: [RwLock<Names>; TOPICS.len()],
+    published: AtomicU64,
+    delivered: AtomicU64,
+    held_bytes: AtomicUsize,
+    pub audience: Audience,
+    /// The limit of subscriptions per client, or 0 for none.
+    subscriptions_max: AtomicUsize,
+    /// Sends messages to the other nodes of a cluster.
+    relay: OnceLock<Arc<dyn Relay>>,
+    /// The subscriber counts for the other nodes. Empty without a relay.
+    pub journal: Journal,
+    pub mirror: Mirror,
+}
+
+/// One client's subscriptions. Dropping it unsubscribes from all.
+#[derive(Debug)]
+pub struct Subscriptions {
+    broker: Arc<Broker>,
+    client: Arc<Client>,
+    names: [HashSet<Box<[u8]>>; 3],
+    /// The subscriptions have changed, and the other nodes may not have counted the change yet.
+    is_unshared: bool,
+}
+
+/// The overhead of a subscription: one entry in the client's set, and one in the name's subscriber set, whose smallest
+/// allocation holds several.
+const SUBSCRIPTION_BYTES: usize = 192;
+
+/// A subscriber with this many waiting bytes is behind.
+const BEHIND_BYTES: usize = 32 << 10;
+
+/// The memory of a subscription. The broker and the client each store its name.
+fn weight(name: &[u8]) -> usize {
+    2 * name.len() + SUBSCRIPTION_BYTES
+}
+
+/// A message that is encoded at most once per protocol.
+struct Message<'a> {
+    kind: &'static str,
+    parts: &'a [&'a [u8]],
+    rendered: [Option<Vec<u8>>; 2],
+}
+
+impl<'a> Message<'a> {
+    fn new(kind: &'static str, parts: &'a [&'a [u8]]) -> Self {
+        Self { kind, parts, rendered: [None, None] }
+    }
+
+    /// Returns the number of receivers. A subscriber that exceeds its output limit is disconnected.
+    fn deliver(&mut self, subscribers: &Subscribers) -> usize {
+        let mut receivers = 0;
+        for client in connected(subscribers) {
+            receivers += 1;
+            let protocol = client.protocol();
+            let (kind, parts) = (self.kind, self.parts);
+            let bytes = self.rendered[protocol as usize].get_or_insert_with(|| render(protocol, kind, parts));
+            if client.mailbox.waiting_bytes() + bytes.len() >= BEHIND_BYTES
+                && let [.., channel, _] = parts
+            {
+                client.meter.note_channel(channel, bytes.len());
+            }
+            client.deliver(bytes);
+        }
+        receivers
+    }
+}
+
+/// Skips clients that are being closed. A killed client must disappear immediately, although its connection ends a
+/// moment later.
+fn connected(subscribers: &Subscribers) -> impl Iterator<Item = &Arc<Client>> {
+    subscribers.values().filter(|client| client.close_reason().is_none())
+}
+
+fn any_host(subscribers: &Subscribers) -> Option<IpAddr> {
+    connected(subscribers).next().map(|client| client.host())
+}
+
+fn render(protocol: Protocol, kind: &str, parts: &[&[u8]]) -> Vec<u8> {
+    let mut message = ReplyWriter::new(protocol);
+    message.push(parts.len() + 1);
+    message.bulk(kind);
+    parts.iter().for_each(|part| message.bulk(part));
+    message.take()
+}
+
+impl Broker {
+    fn names(&self, topic: Topic) -> &RwLock<Names> {
+        &self.names[topic as usize]
+    }
+
+    /// 0 means no limit.
+    pub fn set_subscriptions_max(&self, names: usize) {
+        self.subscriptions_max.store(names, Relaxed);
+    }
+
+    /// Publishes to a channel and the patterns that match it. Returns the number of deliveries, one for each matching
+    /// subscription.
+    pub fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
+        let (mut receivers, mut host) = (0, None);
+        if let Some(subscribers) = self.names(Topic::Channel).read().get(channel) {
+            host = any_host(subscribers);
+            receivers += Message::new("message", &[channel, payload]).deliver(subscribers);
+        }
+        for (pattern, subscribers) in &*self.names(Topic::Pattern).read() {
+            if glob::matches(pattern, channel) {
+                host = host.or_else(|| any_host(subscribers));
+                receivers += Message::new("pmessage", &[pattern, channel, payload]).deliver(subscribers);
+            }
+        }
+        self.audience.note(channel, host);
+        self.count(receivers)
+    }
+
+    /// Returns the number of receivers.
+    pub fn publish_to_shard(&self, channel: &[u8], payload: &[u8]) -> usize {
+        let shards = self.names(Topic::Shard).read();
+        let receivers = shards
+            .get(channel)
+            .map_or(0, |subscribers| Message::new("smessage", &[channel, payload]).deliver(subscribers));
+        drop(shards);
+        self.count(receivers)
+    }
+
+    /// Publishes on this node and relays to the other nodes, if any. Returns the number of local receivers.
+    pub fn announce(&self, topic: Topic, channel: &[u8], payload: &[u8]) -> usize {
+        if let Some(relay) = self.relay.get() {
+            relay.publish(topic, channel, payload);
+        }
+        match topic {
+            Topic::Shard => self.publish_to_shard(channel, payload),
+            Topic::Channel | Topic::Pattern => self.publish(channel, payload),
+        }
+    }
+
+    /// Sends announced messages to the other nodes from now on. Only the first call counts.
+    pub fn relay_to(&self, relay: Arc<dyn Relay>) {
+        self.relay.get_or_init(|| relay);
+    }
+
+    /// Records a name's count for the other nodes, while its topic is locked. Returns false on a standalone node.
+    fn share(&self, topic: Topic, name: &[u8], subscribers: usize) -> bool {
+        let is_clustered = self.relay.get().is_some();
+        if is_clustered {
+            self.journal.record(topic, name, subscribers);
+        }
+        is_clustered
+    }
+
+    /// Disconnects the subscribers that may have missed a message, as Redis does when it cannot buffer one.
+    pub fn disconnect_subscribers_of(&self, missed: &Missed) {
+        for topic in TOPICS {
+            let names = self.names(topic).read();
+            let concerned = names.iter().filter(|(name, _)| missed.concerns(topic, name));
+            let clients = concerned.flat_map(|(_, subscribers)| subscribers.values());
+            clients.for_each(|client| client.disconnect(CloseReason::MissedMessage));
+        }
+    }
+
+    fn count(&self, receivers: usize) -> usize {
+        self.published.fetch_add(1, Relaxed);
+        self.delivered.fetch_add(receivers as u64, Relaxed);
+        receivers
+    }
+
+    /// The names that have subscribers, optionally filtered by `pattern`.
+    pub fn active(&self, topic: Topic, pattern: Option<&[u8]>) -> Vec<Box<[u8]>> {
+        let names = self.names(topic).read();
+        names
+            .iter()
+            .filter(|(name, _)| pattern.is_none_or(|pattern| glob::matches(pattern, name)))
+            .filter(|(_, subscribers)| connected(subscribers).next().is_some())
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
+    pub fn subscribers(&self, topic: Topic, name: &[u8]) -> usize {
+        self.names(topic).read().get(name).map_or(0, |subscribers| connected(subscribers).count())
+    }
+
+    /// Calls `see` with the name and client of each subscription of this kind.
+    pub fn each(&self, topic: Topic, mut see: impl FnMut(&[u8], &Arc<Client>)) {
+        for (name, subscribers) in &*self.names(topic).read() {
+            subscribers.values().for_each(|client| see(name, client));
+        }
+    }
+
+    /// The number of names that have subscribers.
+    pub fn count_active(&self, topic: Topic) -> usize {
+        self.names(topic).read().len()
+    }
+
+    /// The estimated memory of all subscriptions, and of the counts that the nodes share. It overestimates names with
+    /// many subscribers.
+    pub fn held_bytes(&self) -> usize {
+        self.subscription_bytes() + self.mirror.held_bytes()
+    }
+
+    /// The part of `held_bytes` that this node's clients have caused.
+    fn subscription_bytes(&self) -> usize {
+        self.held_bytes.load(Relaxed) + self.journal.held_bytes()
+    }
+
+    /// Messages published and messages delivered since the start.
+    pub fn totals(&self) -> (u64, u64) {
+        (self.published.load(Relaxed), self.delivered.load(Relaxed))
+    }
+}
+
+impl Subscriptions {
+    /// Returns a session's subscriptions, which start empty.
+    pub fn of<'a>(session: &'a mut Session, broker: &Arc<Broker>) -> &'a mut Self {
+        // The confirmation of a change waits for the other nodes.
+        session.defers |= broker.relay.get().is_some();
+        let client = &session.client;
+        session
+            .pushes
+            .subscriptions
+            .get_or_insert_with(|| Box::new(Self::new(Arc::clone(broker), Arc::clone(client))))
+    }
+
+    pub fn new(broker: Arc<Broker>, client: Arc<Client>) -> Self {
+        Self { broker, client, names: [HashSet::new(), HashSet::new(), HashSet::new()], is_unshared: false }
+    }
+
+    /// Whether a session's replies confirm a change that the other nodes may not have counted yet.
+    #[inline]
+    pub fn are_unshared(session: &Session) -> bool {
+        session.pushes.subscriptions.as_ref().is_some_and(|subscriptions| subscriptions.is_unshared)
+    }
+
+    /// Records that the other nodes have counted a session's changes.
+    pub fn note_shared(session: &mut Session) {
+        if let Some(subscriptions) = &mut session.pushes.subscriptions {
+            subscriptions.is_unshared = false;
+        }
+    }
+
+    /// Whether `more` further subscriptions fit within the client's limit.
+    pub fn can_add(&self, more: usize) -> bool {
+        let max = self.broker.subscriptions_max.load(Relaxed);
+        max == 0 || self.names.iter().map(HashSet::len).sum::<usize>().saturating_add(more) <= max
+    }
+
+    /// Checks that the node has the memory for these subscriptions.
+    pub fn admit<'n>(&self, topic: Topic, names: impl Iterator<Item = &'n [u8]>) -> Result<(), Refused> {
+        let more = names.filter(|name| !self.names[topic as usize].contains(*name)).map(weight).sum();
+        // The budget only checks whether the client holds more than `SMALL_BYTES_MAX`, so a partial sum is enough.
+        let own: usize = self
+            .names
+            .iter()
+            .flatten()
+            .take(SMALL_BYTES_MAX / SUBSCRIPTION_BYTES + 1)
+            .map(|name| weight(name))
+            .sum();
+        BUDGET.admit(Table::Subscriptions, self.broker.subscription_bytes(), more, own + more)
+    }
+
+    /// Subscribing twice has no effect.
+    pub fn add(&mut self, topic: Topic, name: &[u8]) {
+        if self.names[topic as usize].insert(name.into()) {
+            let mut names = self.broker.names(topic).write();
+            let subscribers = names.entry(name.into()).or_default();
+            subscribers.insert(self.client.id, Arc::clone(&self.client));
+            self.is_unshared = self.broker.share(topic, name, subscribers.len());
+            self.broker.held_bytes.fetch_add(weight(name), Relaxed);
+        }
+        self.note(topic);
+    }
+
+    pub fn remove(&mut self, topic: Topic, name: &[u8]) {
+        let own = &mut self.names[topic as usize];
+        if own.remove(name) {
+            if is_sparse(own.len(), own.capacity()) {
+                own.shrink_to_fit();
+            }
+            self.leave(topic, name);
+        }
+        self.note(topic);
+    }
+
+    /// The subscribed names, sorted.
+    pub fn names(&self, topic: Topic) -> Vec<Box<[u8]>> {
+        let mut names: Vec<_> = self.names[topic as usize].iter().cloned().collect();
+        names.sort();
+        names
+    }
+
+    /// The count in a `SUBSCRIBE` reply: channels and patterns together, and shard channels separately.
+    pub fn count(&self, topic: Topic) -> usize {
+        let of = |topic: Topic| self.names[topic as usize].len();
+        if topic == Topic::Shard { of(Topic::Shard) } else { of(Topic::Channel) + of(Topic::Pattern) }
+    }
+
+    pub fn any(&self) -> bool {
+        self.names.iter().any(|names| !names.is_empty())
+    }
+
+    pub fn clear(&mut self) {
+        for topic in TOPICS {
+            for name in std::mem::take(&mut self.names[topic as usize]) {
+                self.leave(topic, &name);
+            }
+            self.note(topic);
+        }
+    }
+
+    fn leave(&mut self, topic: Topic, name: &[u8]) {
+        self.broker.held_bytes.fetch_sub(weight(name), Relaxed);
+        let mut names = self.broker.names(topic).write();
+        if let Some(subscribers) = names.get_mut(name) {
+            subscribers.remove(&self.client.id);
+            self.is_unshared = self.broker.share(topic, name, subscribers.len());
+            if subscribers.is_empty() {
+                names.remove(name);
+            }
+        }
+        if is_sparse(names.len(), names.capacity()) {
+            names.shrink_to_fit();
+        }
+    }
+
+    fn note(&self, topic: Topic) {
+        self.client.subscriptions.set(topic, self.names[topic as usize].len());
+    }
+}
+
+impl Drop for Subscriptions {
+    fn drop(&mut self) {
+        // With an output limit below `BEHIND_BYTES`, the client is closed before a delivery records the channel.
+        let mut names = self.names.iter().flatten();
+        if let (Some(_), Some(only), None) = (self.client.close_reason(), names.next(), names.next()) {
+            self.client.meter.note_channel(only, 0);
+        }
+        self.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client(id: u64) -> Arc<Client> {
+        let here = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
+        Arc::new(Client::new(id, here, here))
+    }
+
+    #[test]
+    fn a_message_reaches_each_subscription_in_its_clients_protocol() {
+        let broker = Arc::new(Broker::default());
+        let (old, new) = (client(1), client(2));
+        new.set_protocol(Protocol::Resp3);
+        let mut first = Subscriptions::new(Arc::clone(&broker), Arc::clone(&old));
+        let mut second = Subscriptions::new(Arc::clone(&broker), Arc::clone(&new));
+        first.add(Topic::Channel, b"news");
+        first.add(Topic::Channel, b"news");
+        second.add(Topic::Channel, b"news");
+        second.add(Topic::Pattern, b"n*");
+        assert_eq!(broker.publish(b"news", b"hi"), 3);
+        assert_eq!(old.mailbox.take(), b"*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
+        let both = new.mailbox.take();
+        assert!(both.starts_with(b">3\r\n") && both.windows(8).any(|part| part == b"pmessage"));
+        assert_eq!(broker.publish(b"other", b"hi"), 0);
+        assert_eq!(broker.publish_to_shard(b"news", b"hi"), 0);
+        assert_eq!(broker.totals(), (3, 3));
+    }
+
+    #[test]
+    fn dropping_subscriptions_removes_them_from_the_broker() {
+        let broker = Arc::new(Broker::default());
+        let client = client(1);
+        let mut all = Subscriptions::new(Arc::clone(&broker), Arc::clone(&client));
+        for topic in TOPICS {
+            all.add(topic, b"a");
+            all.add(topic, b"b");
+            all.remove(topic, b"b");
+        }
+        assert_eq!((all.count(Topic::Channel), all.count(Topic::Shard)), (2, 1));
+        assert_eq!(broker.active(Topic::Channel, Some(b"?")), [Box::from(*b"a")]);
+        assert!(client.subscriptions.any());
+        assert_eq!(broker.held_bytes(), 3 * weight(b"a"));
+        drop(all);
+        assert_eq!(broker.held_bytes(), 0);
+        assert!(!client.subscriptions.any());
+        assert!(TOPICS.iter().all(|topic| broker.count_active(*topic) == 0));
+    }
+
+    #[test]
+    fn a_killed_client_receives_no_messages() {
+        let broker = Arc::new(Broker::default());
+        let (dead, alive) = (client(1), client(2));
+        let mut first = Subscriptions::new(Arc::clone(&broker), Arc::clone(&dead));
+        let mut second = Subscriptions::new(Arc::clone(&broker), Arc::clone(&alive));
+        first.add(Topic::Channel, b"news");
+        first.add(Topic::Channel, b"own");
+        second.add(Topic::Channel, b"news");
+        dead.disconnect(CloseReason::Killed);
+        assert_eq!(broker.publish(b"news", b"hi"), 1);
+        assert_eq!((dead.mailbox.waiting_bytes(), alive.mailbox.waiting_bytes() > 0), (0, true));
+        assert_eq!(broker.subscribers(Topic::Channel, b"news"), 1);
+        assert_eq!(broker.active(Topic::Channel, None), [Box::from(*b"news")]);
+    }
+
+    #[test]
+    fn a_subscriber_that_does_not_read_is_disconnected() {
+        let broker = Arc::new(Broker::default());
+        let client = client(1);
+        let mut subscriptions = Subscriptions::new(Arc::clone(&broker), Arc::clone(&client));
+        subscriptions.add(Topic::Channel, b"c");
+        let payload = vec![0; 1 << 20];
+        for _ in 0..40 {
+            broker.publish(b"c", &payload);
+        }
+        assert_eq!(client.close_reason(), Some(CloseReason::OutputLimit));
+    }
+}
