@@ -10,8 +10,8 @@ COPY . .
 
 # The workspace with empty sources. It changes only when a manifest or the Lua build does.
 FROM sources AS skeleton
-RUN libraries="hypercache/src hypercache/crates/*/src hypercache/fixtures/src hypercache/test-support/src hypercache/workspace-hack/src" \
- && find $libraries hypercache/examples loadgen/src -mindepth 1 -delete \
+RUN libraries="hypercache/crates/*/src hypercache/fixtures/src hypercache/test-support/src hypercache/workspace-hack/src" \
+ && find $libraries hypercache/src hypercache/examples loadgen/src -mindepth 1 -delete \
  && rm -rf .git deploy \
  && sed -i '/^\[profile\.dev\]/,$d' Cargo.toml \
  && for source in $libraries; do touch "$source/lib.rs"; done \

@@ -1,4 +1,5 @@
-//! `CLIENT`: inspects, pauses and disconnects clients. The subcommands that configure the caller are in `dispatch`.
+//! `CLIENT`: inspects, pauses and disconnects clients. The subcommands that configure the caller are in
+//! `command-dispatch`.
 
 mod filter;
 mod info;

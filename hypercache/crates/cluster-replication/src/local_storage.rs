@@ -1,4 +1,4 @@
-//! What replication needs from this node's disk. `recovery` imports replication, so the dependency goes through a
+//! What replication needs from this node's disk. `persistence` imports replication, so the dependency goes through a
 //! trait.
 
 use std::path::PathBuf;

@@ -95,7 +95,7 @@ impl Interpreters {
 
 // SAFETY: the parts that are not `Send` are the two Lua states, the handles to their values, and the data
 // that our callbacks share, all of which use non-atomic reference counts. Every such handle is in the
-// `Interpreters`, in those states, or on the stack of a call that borrows the `Interpreters`. None leaves `script` and none
+// `Interpreters`, in those states, or on the stack of a call that borrows the `Interpreters`. None leaves this crate and none
 // is stored in a static, so they all move to another thread together. Lua itself has no thread-local state.
 #[expect(
     unsafe_code,

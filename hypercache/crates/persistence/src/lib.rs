@@ -1,7 +1,7 @@
 //! The node's data on disk: the WAL, the snapshots of its stores, and the manifest that ties them together.
 //!
-//! `startup` loads them, and `snapshots` takes the snapshots that the next start begins from. `durability` holds replies until
-//! their writes are safe. The file formats are in `persistence-files`.
+//! `startup` loads them, and `snapshots` takes the snapshots that the next start begins from. `durability` holds
+//! replies until their writes are safe. The file formats are in `persistence-files`.
 
 mod backup;
 mod definitions;

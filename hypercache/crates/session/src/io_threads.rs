@@ -1,4 +1,4 @@
-//! The number and use of the I/O threads. `server` updates these values; `INFO` and the metrics report them.
+//! The number and use of the I/O threads. `server-resp` updates these values; `INFO` and the metrics report them.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};

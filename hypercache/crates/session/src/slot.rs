@@ -1,7 +1,7 @@
 //! Per-client state that a higher crate owns.
 //!
 //! Blocking, routing and Redis replication each attach state to a session, and they all import `Session`. A slot holds
-//! such state without naming its type, so `client` imports none of them. Each slot has one type, which the field's
+//! such state without naming its type, so this crate imports none of them. Each slot has one type, which the field's
 //! comment names. Dropping the slot drops the state, which is how remote sessions and queue places end with the connection.
 
 use std::any::Any;

@@ -1,4 +1,4 @@
-//! The table entries of the script and function commands. `script` implements them.
+//! The table entries of the script and function commands. `command-script` implements them.
 
 use crate::spec::{Access, Flags, Group, Keys, Merge, Route, ScriptCommand, Spec, Tip};
 

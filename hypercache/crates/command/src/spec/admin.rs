@@ -13,7 +13,7 @@ pub enum AdminHandler {
     Erased(&'static dyn ErasedHandler),
 }
 
-/// Implemented only by the `Handler` types of `dispatch` and `admin`, which this layer cannot name.
+/// Implemented only by the `Handler` types of `command-dispatch` and `admin`, which this layer cannot name.
 pub trait ErasedHandler: Any + Send + Sync {}
 
 /// Tags the session commands that the dispatcher, routing or access control must recognize. A new command is

@@ -1,4 +1,4 @@
-//! Builds reports for tests. The tests of `api` and `cli` include this file too.
+//! Builds reports for tests. The tests of `admin` and `cli` include this file too.
 
 use hypercache_server_http::openapi::schema::Schema;
 use serde::de::DeserializeOwned;

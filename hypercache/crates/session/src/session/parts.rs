@@ -22,7 +22,7 @@ pub struct Pushes {
     pub monitoring: Option<Box<Monitoring>>,
 }
 
-/// The state that the `routing` crate owns.
+/// The state that `cluster-routing` owns.
 #[derive(Default)]
 pub struct Routing {
     /// The client has sent `READONLY`, so this node may serve its reads from a replica.
