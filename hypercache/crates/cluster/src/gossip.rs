@@ -67,9 +67,9 @@ pub struct Announcement {
     /// The highest feature level that its build supports.
     pub feature_level: Level,
     /// The node's version.
-    pub version: Option<String>,
+    pub version: String,
     /// The commit of its build.
-    pub commit: Option<String>,
+    pub commit: String,
     /// The node's advertised Sentinel port, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentinel_port: Option<u16>,

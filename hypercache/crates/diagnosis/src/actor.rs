@@ -18,7 +18,6 @@ const HOST_SHARE_MIN: f64 = 0.2;
 
 /// A label is empty if it is unknown, or differs within the activity.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Actor {
     pub client: String,
     pub user: String,

@@ -34,9 +34,8 @@ const TRACES_MAX: usize = 64;
 /// No trace is offered for an older slow log entry.
 const TRACE_AGE_MS: u64 = 60_000;
 
-/// One node's evidence. Fields that another version lacks are empty.
+/// One node's evidence.
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Evidence {
     /// The steady trends of memory and the disk.
     pub(super) outlooks: Vec<Outlook>,
@@ -73,7 +72,6 @@ pub struct Evidence {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct StoreEvidence {
     pub name: String,
     /// Whether its policy can evict keys that have no TTL.
@@ -115,7 +113,6 @@ pub(super) struct Stampede {
 
 /// A watched key that keeps aborting transactions.
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Conflict {
     pub key: Box<[u8]>,
     pub aborts: u64,
@@ -126,7 +123,6 @@ pub(super) struct Conflict {
 
 /// The WAL's recent operations.
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Disk {
     /// The number of fsyncs, and their total duration in seconds.
     pub syncs: (u64, f64),

@@ -33,7 +33,6 @@ const TOKEN_BYTES_MAX: usize = 256;
 
 /// A lock that is held far too long.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct StuckLock {
     pub store: String,
     pub key: Box<[u8]>,

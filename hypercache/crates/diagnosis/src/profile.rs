@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 /// Mirrors `prefixes::Behavior`, which documents the fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Profile {
     /// The node's time.
     pub now: UnixMillis,

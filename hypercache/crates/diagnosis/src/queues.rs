@@ -103,7 +103,6 @@ pub(super) struct Summary {
 
 /// One node's part of the evidence.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct QueueEvidence {
     pub problems: Vec<Problem>,
     pub locks: Vec<StuckLock>,

@@ -63,7 +63,6 @@ pub struct Reading {
 
 /// A link to a Redis primary that receives no data.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct BrokenLink {
     pub primary: String,
     /// The link's state, and the reason unless the reason contains key text.
@@ -93,7 +92,6 @@ impl Onset {
 
 /// The partitions with fewer in-sync replicas than the cluster's nodes allow.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Shortage {
     pub partitions: usize,
     /// The lowest number of in-sync replicas among these partitions.
@@ -106,7 +104,6 @@ pub(super) struct Shortage {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Vitals {
     pub failures: Vec<Failure>,
     pub password_variable: Option<String>,

@@ -177,8 +177,8 @@ fn node(status: &Status, reports: &Reports, member: &Member) -> Node {
             http: http.to_string(),
             rpc: rpc.to_string(),
         },
-        version: announced.and_then(|node| node.version.clone()),
-        commit: announced.and_then(|node| node.commit.clone()),
+        version: announced.map(|node| node.version.clone()),
+        commit: announced.map(|node| node.commit.clone()),
         disk_error: report.and_then(|report| report.condition.disk_error.clone()),
         sync_received_bytes: report.map_or(0, |report| report.received_bytes),
     }

@@ -170,7 +170,6 @@ pub struct Progress {
 
 /// The record of a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Job {
     pub id: String,
     /// The node that runs the job.

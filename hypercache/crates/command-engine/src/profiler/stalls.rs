@@ -20,7 +20,6 @@ const STALLS_MAX: usize = 8;
 
 /// One execution of a command.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Stall {
     pub command: String,
     pub began: UnixMillis,

@@ -24,7 +24,6 @@ pub type Period = (UnixMillis, UnixMillis);
 
 /// A part of a journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Page {
     pub entries: Vec<Entry>,
     /// The periods in which findings were evaluated, in order.

@@ -44,7 +44,6 @@ pub(crate) enum Fault {
 
 /// The worst problem of one queue.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Problem {
     pub key: Box<[u8]>,
     pub role: Role,

@@ -26,7 +26,6 @@ const SAVED_SHARE_MAX: f64 = 0.95;
 
 /// A steady trend towards a limit.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Outlook {
     /// None for the disk.
     pub store: Option<String>,

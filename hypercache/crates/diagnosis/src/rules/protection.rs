@@ -20,7 +20,6 @@ const STORE_SHARE_MIN: f64 = 0.1;
 
 /// The protected keys of one store on one node.
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Protection {
     /// The store's `no_evict_prefixes`. The prefixes are key text, so no finding shows them.
     pub prefixes: String,

@@ -1,5 +1,5 @@
 //! Removes the key text that a user may not see from log lines and metrics. It works on their final form, so it also
-//! covers the lines of a node that runs an older version.
+//! covers the lines of other nodes.
 
 use hypercache_diagnosis_workload::prefixes::OTHER;
 use hypercache_security::acl::Selector;

@@ -31,7 +31,6 @@ const SUBSCRIPTION_GROWTH_MIN: usize = 1000;
 const REMEMBERED: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Connections {
     pub open: usize,
     pub limit: usize,
@@ -44,7 +43,6 @@ pub(crate) struct Connections {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct SubscriptionLeak {
     pub host: String,
     pub subscriptions: usize,
@@ -54,7 +52,6 @@ pub(crate) struct SubscriptionLeak {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Holder {
     /// Its newest idle connection, or else its newest one. It always has the host.
     pub owner: Owner,

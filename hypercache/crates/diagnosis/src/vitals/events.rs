@@ -175,7 +175,6 @@ pub(crate) fn rule(event: &str) -> &'static Rule {
 
 /// The occurrences of one event about one store and node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Logged {
     pub event: String,
     pub store: String,

@@ -16,7 +16,6 @@ const PERIODS_MIN: u32 = 2;
 const BYTES_MIN: u64 = 128 << 10;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Laggard {
     /// The owner always includes the host.
     pub owner: Owner,

@@ -20,7 +20,6 @@ const DEBT_MAX: Duration = Duration::from_secs(1);
 
 /// What a rule has done. In a dry run, what it would have done.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Counts {
     /// The open RESP connections whose user, name and host match.
     pub connections: u64,
