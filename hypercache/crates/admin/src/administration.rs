@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hypercache_cluster::Cluster;
 use hypercache_command::context::Locks;
 use hypercache_command::{Call, Execution, Flow, ReplyError};
-use hypercache_command_dispatch::{Admin, Dispatch, Services};
+use hypercache_command_dispatch::{Admin, Dispatch};
 use hypercache_command_engine::Engine;
 use hypercache_resp::ReplyWriter;
 use hypercache_session::Session;
@@ -30,29 +30,7 @@ impl NodeState {
             engine: Arc::clone(&engine),
             creations: Creations::default(),
         };
-        let services = Services {
-            admin: Arc::new(admin),
-            redis_version: self.config.node.redis_version,
-            debug_command: self.config.security.enable_debug_command,
-            registry: Arc::clone(&self.registry),
-            clients: Arc::clone(&self.clients),
-            io_threads: Arc::clone(&self.io_threads),
-            settings: Arc::clone(&self.settings),
-            pause: Arc::clone(&self.pause),
-            tls: Arc::clone(&self.tls),
-            authenticator: Arc::clone(&self.authenticator),
-            telemetry: self.telemetry.clone(),
-            broker: Arc::clone(&self.broker),
-            names: self.names.clone(),
-            sentinel_port: self.sentinel_port.clone(),
-            notifier: Arc::clone(&self.notifier),
-            durability: Arc::clone(&self.durability),
-            scripting: Arc::clone(&self.scripting),
-            router: self.router.clone(),
-            profiler: Arc::clone(&self.profiler),
-            cluster: self.cluster.clone(),
-        };
-        Dispatch::new(engine, services)
+        Dispatch::new(engine, self.services.clone(), Arc::new(admin))
     }
 }
 

@@ -15,17 +15,12 @@ mod table;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_cluster::Cluster;
 use hypercache_cluster::survey::{Responder, Scope};
 use hypercache_cluster_routing::local::LocalClients;
 use hypercache_command::{ReplyError, error};
-use hypercache_persistence::durability::Durability;
-use hypercache_security::Authenticator;
-use hypercache_session::pause::Pause;
-use hypercache_session::{Clients, Session};
-use hypercache_store::Registry;
+use hypercache_command_dispatch::Services;
+use hypercache_session::Session;
 use hypercache_store::clock::unix_millis;
-use hypercache_telemetry::Telemetry;
 pub use job::{Action, Documents, Job, Request, State};
 pub use run::Task;
 
@@ -35,32 +30,20 @@ use crate::bulk_jobs::table::Table;
 /// How long a stopping node waits for its jobs.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 
-/// The components that jobs use.
-pub struct Dependencies {
-    /// This node's name.
-    pub name: String,
-    pub registry: Arc<Registry>,
-    pub clients: Arc<Clients>,
-    pub local: Arc<LocalClients>,
-    pub authenticator: Arc<Authenticator>,
-    pub pause: Arc<Pause>,
-    pub durability: Arc<Durability>,
-    pub telemetry: Telemetry,
-    /// None on a standalone node.
-    pub cluster: Option<Arc<Cluster>>,
-}
-
 /// The jobs that this node runs or knows of.
 pub struct BulkJobs {
-    node: Dependencies,
+    /// This node's name.
+    name: String,
+    node: Services,
+    local: Arc<LocalClients>,
     /// Distinguishes this process from earlier ones of the node.
     process: u64,
     table: Table,
 }
 
 impl BulkJobs {
-    pub fn new(node: Dependencies) -> Arc<Self> {
-        Arc::new(Self { node, process: rand::random(), table: Table::default() })
+    pub fn new(name: String, node: Services, local: Arc<LocalClients>) -> Arc<Self> {
+        Arc::new(Self { name, node, local, process: rand::random(), table: Table::default() })
     }
 
     /// Adds the queries that other nodes send.
@@ -73,7 +56,7 @@ impl BulkJobs {
     /// # Errors
     /// The user lacks a permission, or the store does not accept writes.
     pub fn prepare(self: &Arc<Self>, request: Request, session: &Session) -> Result<Task, ReplyError> {
-        let Dependencies { registry, authenticator, durability, .. } = &self.node;
+        let Services { registry, authenticator, durability, .. } = &self.node;
         let store = registry.selected(session.selected()).ok_or(error::NO_STORE)?;
         let user = permission::check_start(authenticator, session, &request, store)?;
         if !request.dry_run {
@@ -84,7 +67,7 @@ impl BulkJobs {
         }
         let job = Job {
             id: format!("{:016x}", rand::random::<u64>()),
-            node: self.node.name.clone(),
+            node: self.name.clone(),
             process: self.process,
             store: store.name(),
             user: user.name().to_string(),
@@ -116,11 +99,11 @@ impl BulkJobs {
 
     /// Fails the running jobs and refuses new ones. Blocks until the other nodes know the results.
     pub fn stop(&self) {
-        let reason = format!("{} was shut down before the job finished", self.node.name);
+        let reason = format!("{} was shut down before the job finished", self.name);
         self.table.close(&Stop::Failed(reason), SHUTDOWN_WAIT);
     }
 
     fn all_nodes(&self) -> Scope {
-        Scope::all(&self.node.name, self.node.cluster.as_deref())
+        Scope::all(&self.name, self.node.cluster.as_deref())
     }
 }

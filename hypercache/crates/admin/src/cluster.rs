@@ -167,7 +167,8 @@ const fn cluster(name: &'static str, arity: i16, handler: &'static Handler) -> S
 }
 
 const DISABLED: ReplyError = ReplyError::err("This instance has cluster support disabled");
-const NOT_JOINED: ReplyError = ReplyError::new("CLUSTERDOWN", "The node has not joined its cluster");
+pub(super) const NOT_JOINED: ReplyError =
+    ReplyError::new("CLUSTERDOWN", "The node has not joined its cluster");
 const NO_RESET: ReplyError = ReplyError::err(
     "CLUSTER RESET is not supported: use the configuration and 'hypercache cluster' to change membership",
 );

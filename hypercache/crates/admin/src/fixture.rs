@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use hypercache_cluster_routing::local::LocalClients;
 use hypercache_command::table::table;
 use hypercache_command::{Call, Flow, Names};
-use hypercache_command_dispatch::{Dispatch, SentinelPort};
+use hypercache_command_dispatch::{Dispatch, SentinelPort, Services};
 use hypercache_command_engine::observed::Observed;
 use hypercache_command_engine::profiler::Profiler;
 use hypercache_command_engine::version::VERSION;
@@ -81,18 +82,16 @@ fn replication_dependencies(
 }
 
 /// The fixture cannot run local clients, so its jobs fail.
-pub fn bulk_jobs(registry: &Arc<Registry>, telemetry: &Telemetry) -> Arc<BulkJobs> {
-    BulkJobs::new(crate::bulk_jobs::Dependencies {
-        name: "node-1".to_owned(),
-        registry: Arc::clone(registry),
+pub fn bulk_jobs(node: &Services) -> Arc<BulkJobs> {
+    let local = Arc::new(LocalClients::new(&Arc::default(), &node.telemetry));
+    let detached = Services {
         clients: Arc::default(),
-        local: Arc::new(hypercache_cluster_routing::local::LocalClients::new(&Arc::default(), telemetry)),
         authenticator: Arc::default(),
         pause: Arc::default(),
         durability: Arc::default(),
-        telemetry: telemetry.clone(),
-        cluster: None,
-    })
+        ..node.clone()
+    };
+    BulkJobs::new("node-1".to_owned(), detached, local)
 }
 
 pub fn diagnoser(
@@ -177,40 +176,45 @@ impl Fixture {
         );
         let dependencies = replication_dependencies(&registry, &durability, &telemetry);
         let profiler = Arc::new(Profiler::new(config.telemetry.slow_command));
-        let node = Arc::new(NodeState {
-            backups: Arc::default(),
-            bulk_jobs: bulk_jobs(&registry, &telemetry),
-            diagnosis: diagnoser(&registry, &clients, &profiler, &telemetry),
-            waiters: Arc::clone(&dependencies.waiters),
-            scripting: Arc::clone(&dependencies.scripting),
-            redis_replication: RedisReplication::new(&config, dependencies),
+        let services = Services {
+            redis_version: config.node.redis_version,
+            debug_command: config.security.enable_debug_command,
+            registry: Arc::clone(&registry),
+            clients,
             io_threads: Arc::new(IoThreads::new(2)),
+            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
+            pause: Arc::new(Pause::default()),
             tls: Arc::default(),
-            cluster: None,
-            accounting: Arc::new(accounting),
-            config_file: None,
+            authenticator: Arc::clone(&authenticator),
+            telemetry,
+            broker,
             names: Names::default(),
             sentinel_port: SentinelPort::new(&Names::default(), &config),
+            notifier,
+            durability,
+            scripting: Arc::clone(&dependencies.scripting),
+            router: None,
+            profiler,
+            cluster: None,
+        };
+        let node = Arc::new(NodeState {
+            backups: Arc::default(),
+            bulk_jobs: bulk_jobs(&services),
+            diagnosis: diagnoser(&registry, &services.clients, &services.profiler, &services.telemetry),
+            waiters: Arc::clone(&dependencies.waiters),
+            accounting: Arc::new(accounting),
+            config_file: None,
             run_id: "0123456789".repeat(4),
             started: Instant::now(),
             started_unix: 1_700_000_000,
-            registry: Arc::clone(&registry),
-            notifier,
-            clients,
-            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
-            pause: Arc::new(Pause::default()),
-            authenticator: Arc::clone(&authenticator),
-            telemetry,
-            durability,
             stop: stop_sender,
-            broker,
             disposal: Disposal::start().expect("a thread can be started"),
-            router: None,
             statistics: Statistics::default(),
             ignored_parameters: IgnoredValues::default(),
             rdb_file: std::sync::OnceLock::new(),
             shared_settings: SharedSettings::default(),
-            profiler,
+            services,
+            redis_replication: RedisReplication::new(&config, dependencies),
             config,
         });
         node.configure();

@@ -131,7 +131,6 @@ const NO_REPLICA: ReplyError = ReplyError::new("NOGOODSLAVE", "No suitable repli
 const NO_FAILOVER: ReplyError = ReplyError::err(
     "SENTINEL FAILOVER is not supported; use 'hypercache cluster drain NODE' to move leadership off a node",
 );
-const NOT_JOINED: ReplyError = ReplyError::new("CLUSTERDOWN", "The node has not joined its cluster");
 
 /// The time between two checks whether the lease is back.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -188,7 +187,7 @@ fn check_quorum(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
 
 fn my_id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     match &cx.node.router {
-        Some(router) => reply.bulk(cluster::id(router.view().me().ok_or(NOT_JOINED)?)),
+        Some(router) => reply.bulk(cluster::id(router.view().me().ok_or(cluster::NOT_JOINED)?)),
         None => reply.bulk(&cx.node.run_id),
     }
     Ok(Flow::Continue)

@@ -1,37 +1,28 @@
 //! The state that all parts of a node share.
 
+use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use hypercache_backup::scheduler;
-use hypercache_cluster::Cluster;
-use hypercache_cluster_routing::Router;
 use hypercache_command::Names;
-use hypercache_command_dispatch::SentinelPort;
+use hypercache_command_dispatch::Services;
 use hypercache_command_engine::blocking::Waiters;
-use hypercache_command_engine::profiler::Profiler;
 use hypercache_command_engine::{Disposal, Engine};
-use hypercache_command_script::Scripting;
 use hypercache_config::Config;
 use hypercache_diagnosis::accounting::Accounting;
 use hypercache_diagnosis::{Diagnoser, Viewer};
-use hypercache_persistence::durability::Durability;
 use hypercache_persistence::{OpenParams, RecoveryError};
 use hypercache_persistence_files::Manifest;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_redis_link::RedisReplication;
-use hypercache_security::Authenticator;
-use hypercache_session::io_threads::IoThreads;
-use hypercache_session::pause::Pause;
 use hypercache_session::pubsub::{Broker, Notifier};
-use hypercache_session::settings::Settings;
-use hypercache_session::{Client, Clients, Session};
+use hypercache_session::{Client, Session};
 use hypercache_store::eviction::Evictor;
-use hypercache_store::{Registry, Store, compression, diagnostics};
+use hypercache_store::{Store, compression, diagnostics};
 use hypercache_system::background::Yielder;
 use hypercache_telemetry::events::store::KeyHot;
-use hypercache_telemetry::{Event, Telemetry, process};
-use hypercache_tls::Tls;
+use hypercache_telemetry::{Event, process};
 use tokio::sync::mpsc;
 
 use crate::Statistics;
@@ -42,7 +33,9 @@ use crate::rdb_file::RdbFile;
 use crate::statistics::Counts;
 
 /// The components of a running node, shared by admin commands, listeners and background tasks.
+/// It dereferences to its `services`.
 pub struct NodeState {
+    pub services: Services,
     /// The configuration that the node started with.
     pub config: Config,
     /// The path of the configuration file, if there is one.
@@ -52,49 +45,34 @@ pub struct NodeState {
     pub started: Instant,
     /// The start time in Unix seconds.
     pub started_unix: u64,
-    pub registry: Arc<Registry>,
-    pub clients: Arc<Clients>,
-    pub io_threads: Arc<IoThreads>,
-    /// Limits that may change while the node runs.
-    pub settings: Arc<Settings>,
     /// The settings that `CONFIG SET` changes on all nodes of a cluster.
     pub shared_settings: SharedSettings,
     /// The values of the `CONFIG` parameters that have no effect.
     pub ignored_parameters: IgnoredValues,
-    /// The state of `CLIENT PAUSE`.
-    pub pause: Arc<Pause>,
-    pub tls: Arc<Tls>,
-    pub authenticator: Arc<Authenticator>,
-    pub telemetry: Telemetry,
-    pub broker: Arc<Broker>,
-    /// The names by which clients know the commands.
-    pub names: Names,
-    pub sentinel_port: SentinelPort,
     /// The clients that are blocked on keys.
     pub waiters: Arc<Waiters>,
-    /// Sends keyspace notifications and tracking invalidations.
-    pub notifier: Arc<Notifier>,
     /// Frees values in the background.
     pub disposal: Disposal,
-    /// Holds replies until their writes are persisted and replicated.
-    pub durability: Arc<Durability>,
     /// Set if the node is started like `redis-server`.
     pub rdb_file: OnceLock<Arc<RdbFile>>,
     /// Requests a shutdown, with the reason.
     pub stop: mpsc::Sender<&'static str>,
-    pub scripting: Arc<Scripting>,
-    /// None on a standalone node.
-    pub router: Option<Arc<Router>>,
     pub redis_replication: RedisReplication,
     pub bulk_jobs: Arc<BulkJobs>,
     /// The state of scheduled backups.
     pub backups: Arc<scheduler::Status>,
     pub statistics: Statistics,
     pub accounting: Arc<Accounting>,
-    pub profiler: Arc<Profiler>,
     pub diagnosis: Arc<Diagnoser>,
-    /// None on a standalone node.
-    pub cluster: Option<Arc<Cluster>>,
+}
+
+impl Deref for NodeState {
+    type Target = Services;
+
+    #[inline]
+    fn deref(&self) -> &Services {
+        &self.services
+    }
 }
 
 impl NodeState {

@@ -142,11 +142,11 @@ fn hello(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     }
     cx.session.set_protocol(protocol);
     reply.set_protocol(protocol);
-    greet(cx.session, cx.node, reply);
+    greet(cx, reply);
     Ok(Flow::Continue)
 }
 
-fn greet(session: &Session, node: &Services, reply: &mut ReplyWriter) {
+fn greet(Context { session, node, admin, .. }: &Context<'_>, reply: &mut ReplyWriter) {
     let zone = node.settings.zone();
     reply.map(7 + usize::from(!zone.is_empty()) - usize::from(session.on_sentinel_port()));
     reply.field("server").bulk("redis");
@@ -157,7 +157,7 @@ fn greet(session: &Session, node: &Services, reply: &mut ReplyWriter) {
     if session.on_sentinel_port() {
         reply.field("modules").array(0);
     } else {
-        reply.field("role").bulk(if node.admin.is_replica(session) { "replica" } else { "master" });
+        reply.field("role").bulk(if admin.is_replica(session) { "replica" } else { "master" });
         reply.bulk("modules");
         modules::write_list(reply);
     }
@@ -168,7 +168,7 @@ fn greet(session: &Session, node: &Services, reply: &mut ReplyWriter) {
 
 fn ping(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if cx.session.client.is_sentinel() {
-        cx.node.admin.admit_sentinel(cx.session)?;
+        cx.admin.admit_sentinel(cx.session)?;
     }
     match args.len() {
         // A subscriber expects arrays only.

@@ -27,12 +27,13 @@ use hypercache_store::streams::ForwardReason;
 use crate::dispatcher::scripting::Job;
 use crate::handler::{Context, Handler};
 use crate::transaction::queue;
-use crate::{Services, read_only};
+use crate::{Admin, Services, read_only};
 
 #[derive(Clone)]
 pub struct Dispatch {
     engine: Arc<Engine>,
     node: Arc<Services>,
+    pub(crate) admin: Arc<dyn Admin>,
     /// The queue of the script thread. If none, scripts run on the calling thread.
     scripts: Option<mpsc::Sender<Job>>,
 }
@@ -40,13 +41,13 @@ pub struct Dispatch {
 impl Dispatch {
     /// A dispatcher that runs scripts on the calling thread. It connects the node's client-side caching and monitors to its
     /// router.
-    pub fn new(engine: Arc<Engine>, node: Services) -> Self {
+    pub fn new(engine: Arc<Engine>, node: Services, admin: Arc<dyn Admin>) -> Self {
         if let Some(router) = &node.router {
             router.set_tracking(Arc::clone(&node.notifier.tracking));
             router.share_monitors(&node.profiler);
             router.set_clients(Arc::clone(&node.clients));
         }
-        Self { engine, node: Arc::new(node), scripts: None }
+        Self { engine, node: Arc::new(node), admin, scripts: None }
     }
 
     pub fn services(&self) -> &Arc<Services> {
@@ -74,7 +75,7 @@ impl Executor for Dispatch {
         }
         if let Err(refusal) = self.admit_now(call, session) {
             cold_path();
-            self.node.admin.note_refusal(session);
+            self.admin.note_refusal(session);
             return Err(reject(call, session, refusal));
         }
         if session.transaction.is_some() && !transaction::runs_immediately(call.command) {
@@ -152,7 +153,7 @@ impl Dispatch {
     ) -> Result<Execution, ReplyError> {
         match call.command.spec.run {
             Run::Data(_) => {
-                let outcome = self.node.admin.run_wrapped(call, session, None, reply);
+                let outcome = self.admin.run_wrapped(call, session, None, reply);
                 self.note_read(session);
                 outcome
             }
@@ -206,7 +207,7 @@ impl Dispatch {
     /// have applied it yet.
     fn may_have_missed_cut_over(&self) -> bool {
         let is_behind = |cluster: &Cluster| {
-            !cluster.view().may_serve_at(Instant::now()) || self.node.admin.has_stopped_following(cluster)
+            !cluster.view().may_serve_at(Instant::now()) || self.admin.has_stopped_following(cluster)
         };
         self.node.cluster.as_deref().is_some_and(is_behind)
     }
@@ -300,8 +301,10 @@ impl Dispatch {
     ) -> Result<Execution, ReplyError> {
         session.client.note_command(call.command.id);
         let flow = match Handler::of(call.command.spec) {
-            Some(handler) => handler.run(&mut Context { call, session, node: &self.node }, reply),
-            None => self.node.admin.run(call, session, reply),
+            Some(handler) => {
+                handler.run(&mut Context { call, session, node: &self.node, admin: &*self.admin }, reply)
+            }
+            None => self.admin.run(call, session, reply),
         }?;
         Ok(Execution { flow, ..Execution::default() })
     }
@@ -316,13 +319,13 @@ impl Dispatch {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         let outcome = if call.command.spec.flags.has(Flags::WRAPPED) {
-            self.node.admin.run_wrapped(call, session, Some(locks), reply)
+            self.admin.run_wrapped(call, session, Some(locks), reply)
         } else {
             self.engine.run_locked(call, session, locks, reply)
         };
         self.note_read(session);
         if call.command.spec.flags.has(Flags::FLUSHES) && outcome.is_ok() {
-            self.node.admin.note_flush(call, session);
+            self.admin.note_flush(call, session);
         }
         outcome
     }
@@ -332,7 +335,7 @@ impl Dispatch {
     #[inline]
     fn finish_flushes(&self, session: &mut Session) {
         if !session.flushed_indexes.is_empty() {
-            self.node.admin.drop_flushed_indexes(session);
+            self.admin.drop_flushed_indexes(session);
         }
     }
 

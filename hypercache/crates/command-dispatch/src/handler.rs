@@ -7,13 +7,14 @@ use hypercache_command::{Call, Flow, ReplyError};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::Session;
 
-use crate::Services;
+use crate::{Admin, Services};
 
 /// What a handler works on.
 pub(crate) struct Context<'a> {
     pub call: &'a Call<'a>,
     pub session: &'a mut Session,
     pub node: &'a Services,
+    pub admin: &'a dyn Admin,
 }
 
 /// What the connection does next, or the error that replaces the reply.

@@ -9,19 +9,20 @@ use hypercache_command_engine::Executor;
 use hypercache_resp::ReplyWriter;
 use hypercache_session::Session;
 
-use crate::{Dispatch, Handler, Services};
+use crate::{Admin, Dispatch, Handler, Services};
 
-/// Lets [`Admin`](crate::Admin) create databases, drop indexes and change the cluster's users or libraries. Passes the
+/// Lets [`Admin`] create databases, drop indexes and change the cluster's users or libraries. Passes the
 /// command to `inner` unless `Admin` has answered or held the command.
 pub struct Prepared<E> {
     inner: E,
     node: Arc<Services>,
+    admin: Arc<dyn Admin>,
 }
 
 impl<E> Prepared<E> {
     /// Wraps `inner`, whose commands end in `dispatch`.
     pub fn new(inner: E, dispatch: &Dispatch) -> Self {
-        Self { inner, node: Arc::clone(dispatch.services()) }
+        Self { inner, node: Arc::clone(dispatch.services()), admin: Arc::clone(&dispatch.admin) }
     }
 
     #[inline(always)]
@@ -44,12 +45,12 @@ impl<E: Executor> Executor for Prepared<E> {
     ) -> Result<Execution, ReplyError> {
         if call.command.spec.flags.has_any(Flags::NAMES_DATABASE.and(Flags::FLUSHES)) {
             cold_path();
-            if let Some(flow) = self.node.admin.prepare(call, session, reply)? {
+            if let Some(flow) = self.admin.prepare(call, session, reply)? {
                 return Ok(Execution { flow, ..Execution::default() });
             }
         }
         if self.may_edit_shared_state(call)
-            && let Some(flow) = self.node.admin.edit_shared_state(call, session, reply)?
+            && let Some(flow) = self.admin.edit_shared_state(call, session, reply)?
         {
             return Ok(Execution { flow, ..Execution::default() });
         }

@@ -19,30 +19,37 @@ use hypercache_store::Registry;
 use hypercache_telemetry::Telemetry;
 use hypercache_tls::Tls;
 
-use crate::{Admin, SentinelPort};
+use crate::SentinelPort;
 
-/// A subset of `admin::NodeState`, which describes the fields.
+/// The parts that the dispatcher and both servers share. `admin::NodeState` adds the others.
 #[derive(Clone)]
 pub struct Services {
-    pub admin: Arc<dyn Admin>,
+    /// The Redis version that the node reports.
     pub redis_version: RedisVersion,
     pub debug_command: DebugCommand,
     pub registry: Arc<Registry>,
     pub clients: Arc<Clients>,
     pub io_threads: Arc<IoThreads>,
+    /// Limits that may change while the node runs.
     pub settings: Arc<Settings>,
+    /// The state of `CLIENT PAUSE`.
     pub pause: Arc<Pause>,
     pub tls: Arc<Tls>,
     pub authenticator: Arc<Authenticator>,
     pub telemetry: Telemetry,
     pub broker: Arc<Broker>,
+    /// The names by which clients know the commands.
     pub names: Names,
     pub sentinel_port: SentinelPort,
+    /// Sends keyspace notifications and tracking invalidations.
     pub notifier: Arc<Notifier>,
+    /// Holds replies until their writes are persisted and replicated.
     pub durability: Arc<Durability>,
     pub scripting: Arc<Scripting>,
+    /// None on a standalone node.
     pub router: Option<Arc<Router>>,
     pub profiler: Arc<Profiler>,
+    /// None on a standalone node.
     pub cluster: Option<Arc<Cluster>>,
 }
 

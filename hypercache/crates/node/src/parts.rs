@@ -7,13 +7,13 @@ use std::time::Instant;
 use hypercache_admin::bulk_jobs::BulkJobs;
 use hypercache_admin::config::IgnoredValues;
 use hypercache_admin::config::shared::SharedSettings;
-use hypercache_admin::{NodeState, Statistics, bulk_jobs, client};
+use hypercache_admin::{NodeState, Statistics, client};
 use hypercache_backup::scheduler;
 use hypercache_cluster_replication::Replication;
-use hypercache_cluster_routing::local::LocalClients;
-use hypercache_cluster_routing::{ForwardHandler, Router};
+use hypercache_cluster_routing::ForwardHandler;
 use hypercache_command::Names;
-use hypercache_command_dispatch::SentinelPort;
+use hypercache_command_dispatch::{SentinelPort, Services};
+use hypercache_command_engine::blocking::Waiters;
 use hypercache_command_engine::profiler::Profiler;
 use hypercache_command_engine::{Disposal, Executor};
 use hypercache_command_script::Scripting;
@@ -22,9 +22,7 @@ use hypercache_data::keyspace::key::HashSeed;
 use hypercache_diagnosis::accounting::Accounting;
 use hypercache_diagnosis::recording::Recording;
 use hypercache_diagnosis::{Diagnoser, Sources};
-use hypercache_persistence::durability::Durability;
-use hypercache_redis_link as redis_replication;
-use hypercache_redis_link::RedisReplication;
+use hypercache_redis_link::{Dependencies, RedisReplication};
 use hypercache_security::acl::configured;
 use hypercache_security::{Authenticator, renamed};
 use hypercache_server_http::HttpState;
@@ -33,7 +31,6 @@ use hypercache_server_resp::{Shared, executors};
 use hypercache_session::Clients;
 use hypercache_session::io_threads::IoThreads;
 use hypercache_session::monitors::Monitors;
-use hypercache_session::pause::Pause;
 use hypercache_session::pubsub::{Broker, Notifier};
 use hypercache_session::settings::Settings;
 use hypercache_store::Registry;
@@ -69,63 +66,29 @@ impl Parts {
         tls: Arc<Tls>,
         membership: Option<&Membership>,
     ) -> Result<Self, NodeError> {
-        let registry = Arc::new(registry(&config, seed, membership));
-        let clients = Arc::new(membership.map_or_else(Clients::default, |_| Clients::of_cluster_node()));
-        let (broker, durability) = (Arc::<Broker>::default(), Arc::<Durability>::default());
-        let scripting = scripting(&config, &registry)?;
-        broker.set_subscriptions_max(config.network.max_subscriptions);
-        let authenticator = Arc::new(authenticator(&config, &registry).map_err(NodeError::Users)?);
-        let notifier = Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone()));
-
-        let router = membership.map(|membership| membership.router(&registry));
-        let names = renamed::names(&config).map_err(NodeError::Users)?;
-        let dependencies = redis_replication::Dependencies {
-            names: names.clone(),
-            registry: Arc::clone(&registry),
-            durability: Arc::clone(&durability),
-            waiters: Arc::default(),
-            scripting: Arc::clone(&scripting),
-            telemetry: telemetry.clone(),
-            cluster: membership.and_then(|membership| membership.cluster.clone()),
-        };
-        let accounting = accounting(&dependencies, &clients, &notifier, &broker, router.as_ref());
-        let (profiler, pause) = (profiler(&config, &names), Arc::<Pause>::default());
-        let redis_replication = RedisReplication::new(&config, dependencies.clone());
-        let local = &redis_replication.local;
+        let services = services(&config, telemetry, seed, tls, membership)?;
+        let waiters = Arc::<Waiters>::default();
+        let accounting = accounting(&services);
+        let redis_replication = redis_replication(&config, &services, &waiters);
+        let local = Arc::clone(&redis_replication.local);
         let state = Arc::new(NodeState {
-            bulk_jobs: bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause),
-            backups: scheduler::Status::new(dependencies.cluster.clone()),
-            diagnosis: diagnosis(&dependencies, &clients, &profiler, (&config, &accounting)),
-            io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
+            bulk_jobs: BulkJobs::new(config.node.id.clone(), services.clone(), local),
+            backups: scheduler::Status::new(services.cluster.clone()),
+            diagnosis: diagnosis(&config, &services, &accounting),
             accounting,
             config_file,
             run_id: run_id(),
             started: Instant::now(),
             started_unix: unix_millis() / 1000,
-            notifier,
-            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
-            registry,
-            clients,
-            sentinel_port: SentinelPort::new(&names, &config),
-            names,
-            pause,
-            tls,
-            authenticator,
-            telemetry,
-            broker,
-            waiters: Arc::clone(&dependencies.waiters),
+            waiters,
             disposal: Disposal::start().map_err(NodeError::Thread)?,
-            scripting,
-            durability,
             stop,
-            router,
             statistics: Statistics::default(),
             ignored_parameters: IgnoredValues::default(),
             rdb_file: std::sync::OnceLock::new(),
             shared_settings: SharedSettings::default(),
-            profiler,
-            cluster: dependencies.cluster,
             redis_replication,
+            services,
             config,
         });
         state.configure();
@@ -141,6 +104,43 @@ impl Parts {
         surveys::start(&state, &http);
         Ok(Self { state, shared, http, handler, replication })
     }
+}
+
+fn services(
+    config: &Config,
+    telemetry: Telemetry,
+    seed: HashSeed,
+    tls: Arc<Tls>,
+    membership: Option<&Membership>,
+) -> Result<Services, NodeError> {
+    let registry = Arc::new(registry(config, seed, membership));
+    let clients = Arc::new(membership.map_or_else(Clients::default, |_| Clients::of_cluster_node()));
+    let broker = Arc::<Broker>::default();
+    broker.set_subscriptions_max(config.network.max_subscriptions);
+    let scripting = scripting(config, &registry)?;
+    let authenticator = Arc::new(authenticator(config, &registry).map_err(NodeError::Users)?);
+    let names = renamed::names(config).map_err(NodeError::Users)?;
+    Ok(Services {
+        redis_version: config.node.redis_version,
+        debug_command: config.security.enable_debug_command,
+        io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
+        settings: Arc::new(Settings::new(config, Arc::clone(&registry))),
+        pause: Arc::default(),
+        sentinel_port: SentinelPort::new(&names, config),
+        notifier: Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone())),
+        durability: Arc::default(),
+        router: membership.map(|membership| membership.router(&registry)),
+        profiler: profiler(config, &names),
+        cluster: membership.and_then(|membership| membership.cluster.clone()),
+        registry,
+        clients,
+        tls,
+        authenticator,
+        telemetry,
+        broker,
+        names,
+        scripting,
+    })
 }
 
 fn registry(config: &Config, seed: HashSeed, membership: Option<&Membership>) -> Registry {
@@ -162,12 +162,7 @@ fn profiler(config: &Config, names: &Names) -> Arc<Profiler> {
     })
 }
 
-fn diagnosis(
-    node: &redis_replication::Dependencies,
-    clients: &Arc<Clients>,
-    profiler: &Arc<Profiler>,
-    (config, accounting): (&Config, &Accounting),
-) -> Arc<Diagnoser> {
+fn diagnosis(config: &Config, node: &Services, accounting: &Accounting) -> Arc<Diagnoser> {
     let recording = Recording::new(&config.node.id, &config.telemetry);
     let counted = Arc::clone(&recording);
     accounting.count_history(move || counted.history.held_bytes() as u64);
@@ -175,32 +170,21 @@ fn diagnosis(
         password_variable: config.security.password_variable.clone(),
         recording,
         registry: Arc::clone(&node.registry),
-        clients: Arc::clone(clients),
-        profiler: Arc::clone(profiler),
+        clients: Arc::clone(&node.clients),
+        profiler: Arc::clone(&node.profiler),
         durability: Arc::clone(&node.durability),
         telemetry: node.telemetry.clone(),
         cluster: node.cluster.clone(),
     })
 }
 
-fn bulk_jobs(
-    config: &Config,
-    (node, local): (&redis_replication::Dependencies, &Arc<LocalClients>),
-    clients: &Arc<Clients>,
-    authenticator: &Arc<Authenticator>,
-    pause: &Arc<Pause>,
-) -> Arc<BulkJobs> {
-    BulkJobs::new(bulk_jobs::Dependencies {
-        name: config.node.id.clone(),
-        registry: Arc::clone(&node.registry),
-        clients: Arc::clone(clients),
-        local: Arc::clone(local),
-        authenticator: Arc::clone(authenticator),
-        pause: Arc::clone(pause),
-        durability: Arc::clone(&node.durability),
-        telemetry: node.telemetry.clone(),
-        cluster: node.cluster.clone(),
-    })
+fn redis_replication(config: &Config, node: &Services, waiters: &Arc<Waiters>) -> RedisReplication {
+    let Services { names, registry, durability, scripting, telemetry, cluster, .. } = node.clone();
+    let waiters = Arc::clone(waiters);
+    RedisReplication::new(
+        config,
+        Dependencies { names, registry, durability, waiters, scripting, telemetry, cluster },
+    )
 }
 
 /// The users of the configuration and of the ACL file.
@@ -222,43 +206,24 @@ fn http_state(
     stopping: &watch::Receiver<bool>,
 ) -> HttpState {
     HttpState {
+        services: state.services.clone(),
         has_joined_raft: false.into(),
         node: state.config.node.id.clone(),
-        redis_version: state.config.node.redis_version,
         executor: Arc::clone(executor),
-        names: state.names.clone(),
-        registry: Arc::clone(&state.registry),
-        clients: Arc::clone(&state.clients),
-        authenticator: Arc::clone(&state.authenticator),
-        settings: Arc::clone(&state.settings),
-        pause: Arc::clone(&state.pause),
-        durability: Arc::clone(&state.durability),
         accounting: Arc::clone(&state.accounting),
         bulk_jobs: Arc::<BulkJobs>::clone(&state.bulk_jobs),
-        profiler: Arc::clone(&state.profiler),
         diagnosis: Arc::clone(&state.diagnosis),
-        tls: Arc::clone(&state.tls),
-        telemetry: state.telemetry.clone(),
         data_dir: state.config.node.data_dir.clone(),
         max_body: state.config.network.http_max_body,
         started: state.started,
         stopping: stopping.clone(),
         load: Load::default(),
-        cluster: state.cluster.clone(),
-        router: state.router.clone(),
     }
 }
 
-fn accounting(
-    node: &redis_replication::Dependencies,
-    clients: &Arc<Clients>,
-    notifier: &Arc<Notifier>,
-    broker: &Arc<Broker>,
-    router: Option<&Arc<Router>>,
-) -> Arc<Accounting> {
-    let redis_replication::Dependencies { registry, durability, telemetry, scripting, .. } = node.clone();
-    let (clients, notifier, broker) = (Arc::clone(clients), Arc::clone(notifier), Arc::clone(broker));
-    let router = router.map_or_else(Weak::new, Arc::downgrade);
+fn accounting(node: &Services) -> Arc<Accounting> {
+    let Services { registry, clients, notifier, broker, durability, telemetry, scripting, .. } = node.clone();
+    let router = node.router.as_ref().map_or_else(Weak::new, Arc::downgrade);
     let sources = move || router.upgrade().map_or(0, |router| router.scripts().held_bytes() as u64);
     let scripts = move || scripting.census().held_bytes() + sources();
     Arc::new(Accounting::new(registry, clients, notifier, broker, durability, telemetry, scripts))

@@ -41,57 +41,30 @@ pub mod why;
 pub mod zsets;
 
 use std::any::Any;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hypercache_cluster::Cluster;
-use hypercache_cluster_routing::Router;
-use hypercache_command::Names;
+use hypercache_command_dispatch::Services;
 use hypercache_command_engine::Executor;
-use hypercache_command_engine::profiler::Profiler;
-use hypercache_config::RedisVersion;
 use hypercache_diagnosis::Diagnoser;
 use hypercache_diagnosis::accounting::Accounting;
-use hypercache_persistence::durability::Durability;
-use hypercache_security::Authenticator;
-use hypercache_session::Clients;
-use hypercache_session::pause::Pause;
-use hypercache_session::settings::Settings;
-use hypercache_store::Registry;
-use hypercache_telemetry::Telemetry;
-use hypercache_tls::Tls;
 pub use server::HttpServer;
 use server::Load;
 use tokio::sync::watch;
 
-/// The state that all requests share.
+/// The state that all requests share. It dereferences to its `services`.
 pub struct HttpState {
+    pub services: Services,
     /// The node's name.
     pub node: String,
-    /// The Redis version that the node reports.
-    pub redis_version: RedisVersion,
     pub executor: Arc<dyn Executor>,
-    /// The names by which clients know the commands.
-    pub names: Names,
-    pub registry: Arc<Registry>,
-    /// The RESP clients. HTTP connections get their IDs here too.
-    pub clients: Arc<Clients>,
-    pub authenticator: Arc<Authenticator>,
-    /// Limits that may change while the node runs.
-    pub settings: Arc<Settings>,
-    /// Holds commands back while `CLIENT PAUSE` is in force.
-    pub pause: Arc<Pause>,
-    /// Holds responses until their writes are persisted and replicated.
-    pub durability: Arc<Durability>,
     pub accounting: Arc<Accounting>,
     /// The `BULK` jobs, whose type and routes belong to a higher crate.
     pub bulk_jobs: Arc<dyn Any + Send + Sync>,
-    pub profiler: Arc<Profiler>,
     /// The reports by key pattern and by client, and the diagnosis.
     pub diagnosis: Arc<Diagnoser>,
-    pub tls: Arc<Tls>,
-    pub telemetry: Telemetry,
     /// `node.data_dir`, where backups spool.
     pub data_dir: PathBuf,
     /// Set once this node is in the Raft group and no identity that it replaces is still a voter.
@@ -102,10 +75,15 @@ pub struct HttpState {
     /// Becomes true when the node begins to stop, which fails the readiness probe.
     pub stopping: watch::Receiver<bool>,
     pub load: Load,
-    /// None on a standalone node.
-    pub cluster: Option<Arc<Cluster>>,
-    /// Forwards commands in a cluster.
-    pub router: Option<Arc<Router>>,
+}
+
+impl Deref for HttpState {
+    type Target = Services;
+
+    #[inline]
+    fn deref(&self) -> &Services {
+        &self.services
+    }
 }
 
 // The tests need the admin commands in the table.

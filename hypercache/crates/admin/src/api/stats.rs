@@ -141,7 +141,8 @@ fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Stats {
     }
 }
 
-fn memory(HttpState { registry, accounting, .. }: &HttpState) -> Memory {
+fn memory(HttpState { services, accounting, .. }: &HttpState) -> Memory {
+    let registry = &services.registry;
     let (areas, reading) = accounting.read_recent();
     let pressure = registry.pressure();
     Memory {

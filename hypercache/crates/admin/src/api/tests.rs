@@ -24,8 +24,10 @@ use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use hypercache_command::Names;
 use hypercache_command::table::table;
+use hypercache_command_dispatch::{SentinelPort, Services};
 use hypercache_command_engine::profiler::Profiler;
 use hypercache_command_engine::{Disposal, Engine, Executor, Observed};
+use hypercache_command_script::Scripting;
 use hypercache_config::{Config, RedisVersion, Secret, Store as StoreRules};
 use hypercache_data::keyspace::key::HashSeed;
 use hypercache_diagnosis::accounting::Accounting;
@@ -34,6 +36,7 @@ use hypercache_security::{Authenticator, Guarded};
 use hypercache_server_http::run::{Caller, Runner};
 use hypercache_server_http::server::Load;
 use hypercache_server_http::{HttpServer, envelope};
+use hypercache_session::io_threads::IoThreads;
 use hypercache_session::pubsub::Notifier;
 use hypercache_session::settings::Settings;
 use hypercache_store::Registry;
@@ -103,41 +106,51 @@ impl Fixture {
         );
         let (stores, profiler) = (Arc::clone(&registry), Arc::new(Profiler::new(Duration::MAX)));
         let observed = Arc::clone(&profiler);
-        let engine = Engine::new(stores, disposal, telemetry.clone(), notifier, Arc::default(), observed);
+        let engine =
+            Engine::new(stores, disposal, telemetry.clone(), Arc::clone(&notifier), Arc::default(), observed);
         let guarded = Guarded::new(engine, Arc::clone(&authenticator), Arc::default());
         let (stopping, seen) = watch::channel(false);
+        let services = Services {
+            debug_command: config.security.enable_debug_command,
+            io_threads: Arc::new(IoThreads::new(1)),
+            broker: Arc::default(),
+            sentinel_port: SentinelPort::new(&Names::default(), &config),
+            notifier,
+            scripting: Arc::new(Scripting::new(Arc::clone(&registry), RedisVersion::IMPLEMENTED).unwrap()),
+            registry: Arc::clone(&registry),
+            clients: Arc::default(),
+            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
+            pause: Arc::default(),
+            tls: Arc::default(),
+            authenticator,
+            telemetry: telemetry.clone(),
+            names: Names::default(),
+            durability: Arc::default(),
+            router: None,
+            profiler: Arc::clone(&profiler),
+            cluster: None,
+            redis_version: RedisVersion::IMPLEMENTED,
+        };
         let state = HttpState {
             has_joined_raft: false.into(),
-            bulk_jobs: hypercache_fixtures::node::bulk_jobs(&registry, &telemetry),
+            bulk_jobs: hypercache_fixtures::node::bulk_jobs(&services),
             diagnosis: hypercache_fixtures::node::diagnoser(
                 &registry,
                 &Arc::default(),
                 &profiler,
                 &telemetry,
             ),
-            tls: Arc::default(),
-            names: Names::default(),
             node: "node-1".to_owned(),
-            redis_version: RedisVersion::IMPLEMENTED,
             executor: executor.unwrap_or_else(|| {
                 Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&profiler)))
             }),
-            registry: Arc::clone(&registry),
-            clients: Arc::default(),
-            authenticator,
-            settings: Arc::new(Settings::new(&config, Arc::clone(&registry))),
-            pause: Arc::default(),
-            durability: Arc::default(),
             accounting: Arc::new(accounting),
-            profiler,
-            telemetry,
             data_dir: std::env::temp_dir(),
             max_body: 1 << 20,
             started: Instant::now(),
             stopping: seen,
             load: Load::default(),
-            cluster: None,
-            router: None,
+            services,
         };
         let state = Arc::new(state);
         Self { router: routes::router(Arc::clone(&state)), state, stopping }

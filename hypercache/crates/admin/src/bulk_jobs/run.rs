@@ -99,7 +99,7 @@ impl Task {
             // job.
             let (client, user) = ((node.clients.next_id(), self.address), (Some(Arc::clone(&self.user)), 0));
             let mut runtime = None;
-            let ran = node.local.with_client(client, user, |client| {
+            let ran = self.jobs.local.with_client(client, user, |client| {
                 client.act_in(self.store, &self.client_name);
                 let result = panic::catch_unwind(AssertUnwindSafe(|| Run::new(&self, client).all_ranges()));
                 runtime = Some(Handle::current());
@@ -176,7 +176,7 @@ async fn announce(jobs: Arc<BulkJobs>, job: Job) {
     let id = job.id.clone();
     let survey = jobs.all_nodes().ask(Announcement(job), Arc::clone(&jobs)).await;
     if survey.replies.iter().any(|(_, is_accepted)| !is_accepted) {
-        let reason = format!("interrupted: {} was marked down, so matching keys may be left", jobs.node.name);
+        let reason = format!("interrupted: {} was marked down, so matching keys may be left", jobs.name);
         jobs.table.stop(&id, failed(reason), Duration::ZERO);
     }
 }

@@ -123,7 +123,7 @@ impl Query for Scan {
         let deadline = request.action.seconds().map(|seconds| now + seconds * 1000);
         let room = deadline
             .filter(|_| next.is_none())
-            .and_then(|_| Room::if_short(&jobs.node.name, registry, store, self.reclaims));
+            .and_then(|_| Room::if_short(&jobs.name, registry, store, self.reclaims));
         let mut page = Page { epoch, size, room, next, ..Page::default() };
         let (mut yielder, mut key_bytes) = (Yielder::begin(), 0);
         while let Some(cursor) = page.next

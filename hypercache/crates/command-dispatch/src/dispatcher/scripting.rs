@@ -193,7 +193,7 @@ impl Dispatch {
         locks: Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> (Locks<'a>, Result<Execution, ReplyError>) {
-        if command.changes_libraries() && self.node.admin.shares_libraries() {
+        if command.changes_libraries() && self.admin.shares_libraries() {
             return (locks, Err(NOT_LOCAL));
         }
         let selected = session.selected();
@@ -467,9 +467,9 @@ impl<'a> ScriptHost<'a, '_, '_> {
         if !call.command.spec.flags.has(Flags::NAMES_DATABASE) {
             return Ok(());
         }
-        let (node, registry) = (&self.dispatch.node, self.dispatch.engine.registry());
+        let registry = self.dispatch.engine.registry();
         for index in unused_databases(call.command, call.args, registry) {
-            node.admin.create_database(index, self.session)?;
+            self.dispatch.admin.create_database(index, self.session)?;
             if let Some(locks) = self.locks.as_mut().filter(|locks| locks.are_whole()) {
                 locks.escalate_to_store(registry, index);
             }
