@@ -204,7 +204,7 @@ impl<'a> Apply<'a> {
             return Ok(false);
         }
         let Some(hash) = context.only_hash() else { return Ok(false) };
-        context.require_selected(store.selected());
+        context.selected = store.selected();
         self.replication.stream(at.0).inspect(|stream| stream.reads.note_write(hash, at.1.index));
         self.run(step, store, &mut context)?;
         context.locks().admit_next(self.registry, Arrival::Replicated);

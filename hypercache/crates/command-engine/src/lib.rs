@@ -402,7 +402,7 @@ impl Engine {
         let (store, seed, mark) = (context.store(), context.stamp().seed, reply.len());
         // A write must not lose its reply after it has changed data, so its handler guards the reply itself.
         reply.guard(!call.command.spec.flags.has(Flags::WRITE));
-        context.apply_budget();
+        context.budgeted = true;
         let mut outcome = handler(context, call.args, reply);
         let bytes = call.args.extent() + reply.len().saturating_sub(mark);
         let (counts_key, counts_pattern) = choose_samples(bytes);
@@ -513,29 +513,29 @@ fn prepare_context<'c>(
     blocking_mode: BlockingMode,
 ) {
     let Caller { client, store, unrestricted, .. } = caller();
-    context.require_selected(store);
+    context.selected = store;
     if client.no_touch() && !command.spec.flags.has(Flags::TOUCHES) {
         cold_path();
-        context.skip_access_stats();
+        context.touches = false;
     }
     if command.spec.flags.has(Flags::WRITE) {
         let caller = caller();
-        context.on_behalf_of(caller.author());
+        context.author = Some(caller.author());
         if caller.is_primary {
             cold_path();
-            context.serve_primary();
+            context.is_from_primary = true;
         }
         if let Some(arrival) = caller.arrival {
             cold_path();
             context.keep_in(arrival);
         }
     } else if unrestricted {
-        context.show_authors();
+        context.shows_authors = true;
     }
     match blocking_mode {
         BlockingMode::Immediate => {}
-        BlockingMode::MayWait => context.allow_blocking(),
-        BlockingMode::Script => context.serve_script(),
+        BlockingMode::MayWait => context.may_wait = true,
+        BlockingMode::Script => context.in_script = true,
     }
 }
 

@@ -82,16 +82,22 @@ pub struct Context<'a> {
     stamp: Stamp,
     registry: &'a Registry,
     store: &'a Store,
-    selected: Selected,
+    /// The command fails if, once it holds locks, the store is no longer this one.
+    pub selected: Selected,
     locks: Locks<'a>,
-    touches: bool,
-    may_wait: bool,
-    in_script: bool,
-    is_from_primary: bool,
+    /// Whether reads update access statistics. False for `CLIENT NO-TOUCH`.
+    pub touches: bool,
+    /// Whether the command may block. Otherwise a blocking command replies immediately.
+    pub may_wait: bool,
+    pub in_script: bool,
+    /// Whether the command comes from a Redis primary. The store's default TTL does not apply to it.
+    pub is_from_primary: bool,
     /// Whether the memory budget may refuse the command.
-    budgeted: bool,
-    author: Option<Author>,
-    shows_authors: bool,
+    pub budgeted: bool,
+    /// The client that the journal records as the author of the command's changes.
+    pub author: Option<Author>,
+    /// Whether the command may reveal the authors of changes.
+    pub shows_authors: bool,
     effects: Effects,
     recorded: Recorded,
     replayed_ttl_ms: Option<u64>,
@@ -192,38 +198,6 @@ impl<'a> Context<'a> {
     #[inline]
     pub fn locks(&mut self) -> &mut Locks<'a> {
         &mut self.locks
-    }
-
-    /// Makes the command fail if, once it holds locks, the store is no longer the one that the client
-    /// selected.
-    pub fn require_selected(&mut self, selected: Selected) {
-        self.selected = selected;
-    }
-
-    /// Keeps reads from updating access statistics, for `CLIENT NO-TOUCH`.
-    pub fn skip_access_stats(&mut self) {
-        self.touches = false;
-    }
-
-    /// Allows the command to block. Otherwise a blocking command replies immediately.
-    #[inline]
-    pub fn allow_blocking(&mut self) {
-        self.may_wait = true;
-    }
-
-    /// Marks the command as called by a script.
-    pub fn serve_script(&mut self) {
-        self.in_script = true;
-    }
-
-    /// Whether a script has called the command.
-    pub fn in_script(&self) -> bool {
-        self.in_script
-    }
-
-    /// Whether the command may block.
-    pub fn may_wait(&self) -> bool {
-        self.may_wait
     }
 
     /// The time of the request.

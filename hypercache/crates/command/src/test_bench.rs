@@ -366,8 +366,8 @@ impl Bench {
         } else {
             Context::lock(self.stamp, &self.registry, store, keys).expect("no script is running")
         };
-        cx.on_behalf_of(Author::new(7, SocketAddr::from(([127, 0, 0, 1], 50_000)), Via::Resp, 0xabc));
-        cx.show_authors();
+        cx.author = Some(Author::new(7, SocketAddr::from(([127, 0, 0, 1], 50_000)), Via::Resp, 0xabc));
+        cx.shows_authors = true;
         let outcome = handler(&mut cx, args, reply);
         let (effects, aside) = (*cx.effects(), cx.take_aside().unwrap_or_default());
         Ok((Done { effects, garbage: aside.garbage, notices: aside.notices }, outcome))

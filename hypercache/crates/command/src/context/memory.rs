@@ -127,12 +127,6 @@ impl Memory<'_> {
 }
 
 impl<'a> Context<'a> {
-    /// Lets the memory budget refuse the command.
-    #[inline]
-    pub fn apply_budget(&mut self) {
-        self.budgeted = true;
-    }
-
     /// The memory budget.
     #[inline]
     pub fn memory(&self) -> Memory<'a> {

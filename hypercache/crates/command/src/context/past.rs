@@ -23,21 +23,6 @@ pub struct Past {
 }
 
 impl Context<'_> {
-    /// Sets the client that the journal records as the author of this command's changes.
-    pub fn on_behalf_of(&mut self, author: Author) {
-        self.author = Some(author);
-    }
-
-    /// Allows the command to reveal the authors of changes.
-    pub fn show_authors(&mut self) {
-        self.shows_authors = true;
-    }
-
-    /// Whether the command may reveal the authors of changes.
-    pub fn shows_authors(&self) -> bool {
-        self.shows_authors
-    }
-
     /// The history of `key`. Counts no hit or miss, and does not record the access.
     pub fn past(&mut self, key: &[u8]) -> Past {
         let (hashed, at) = self.locate(self.store.index(), key);

@@ -7,16 +7,6 @@ use crate::Context;
 use crate::propagate::Propagation;
 
 impl<'a> Context<'a> {
-    /// Marks the command as coming from the primary. The store's default TTL does not apply to it.
-    pub fn serve_primary(&mut self) {
-        self.is_from_primary = true;
-    }
-
-    /// Whether the command comes from the primary.
-    pub fn is_from_primary(&self) -> bool {
-        self.is_from_primary
-    }
-
     /// The number of requests that are recorded instead of the command's own.
     pub(crate) fn replacement_count(&self) -> usize {
         self.recorded.instead.as_ref().map_or(0, Vec::len)

@@ -94,7 +94,7 @@ fn change<R>(
 
 fn pfadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, elements, narrow) = (&args[1], args.from(2), cx.limits().hll_sparse_bytes);
-    let was_accepted = cx.is_from_primary() || cx.replays();
+    let was_accepted = cx.is_from_primary || cx.replays();
     let (is_new, lacking) = match cx.peek_string(key)?.map(StrRef::bytes) {
         None => (true, true),
         Some(bytes) => {

@@ -84,7 +84,7 @@ fn move_element(
         return list_move::move_element(cx, args, reply, from, to);
     }
     // Redis replies with a null array on timeout, but with a null bulk string if blocking is not allowed.
-    let unserved = if cx.may_wait() { Unserved::NullArray } else { Unserved::Null };
+    let unserved = if cx.may_wait { Unserved::NullArray } else { Unserved::Null };
     cx.wait(Wait { keys: 1..2, awaited: Awaited::List, timeout, unserved, args: None }, reply);
     Ok(())
 }

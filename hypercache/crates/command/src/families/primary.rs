@@ -38,7 +38,7 @@ pub fn wrap(args: Args<'_>, keys: Keys, now: UnixMillis, dialect: Dialect) -> Ow
 }
 
 fn apply(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    if !cx.is_from_primary() && !cx.replays() {
+    if !cx.is_from_primary && !cx.replays() {
         return Err(INTERNAL);
     }
     let keys = args.from(2).first(KEYS.positions(args).count());

@@ -148,7 +148,7 @@ fn store(cx: &mut Context<'_>, destination: &[u8], list: List) {
 fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<Sorted>, ReplyError> {
     // A set has no defined order, so a stored result or a script's input would differ between nodes unless it
     // is sorted.
-    let order_matters = query.destination.is_some() || cx.in_script();
+    let order_matters = query.destination.is_some() || cx.in_script;
     let Some(entry) = cx.read(key) else { return Ok(Vec::new()) };
     Ok(match entry.plain().ok_or(error::WRONG_TYPE)? {
         ValueRef::List(list) if query.sorts => list.iter().map(Sorted::new).collect(),

@@ -55,7 +55,7 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
 
 fn report(cx: &mut Context<'_>, key: &[u8]) -> Life {
     let now = cx.now();
-    let shows_identity = cx.shows_authors();
+    let shows_identity = cx.shows_authors;
     let by = |by: Option<journal::Author>| by.map(|by| author(by, shows_identity));
     let deadline = cx.deadline(key);
     let Past { departure, facts, flush } = cx.past(key);

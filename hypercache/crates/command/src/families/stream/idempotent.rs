@@ -118,7 +118,7 @@ pub(super) fn xidmprecord(cx: &mut Context<'_>, args: Args<'_>, reply: &mut Repl
     }
     // Skip the checks for a replayed or replicated command. The source server may have expired a record that is still
     // valid here, and it retains the records of deleted entries.
-    let (now, is_checked) = (cx.now(), !cx.replays() && !cx.is_from_primary());
+    let (now, is_checked) = (cx.now(), !cx.replays() && !cx.is_from_primary);
     let stream: &Stream = cx.peek_collection(key)?.ok_or(error::NO_SUCH_KEY)?;
     if is_checked && !stream.log().contains(id) {
         return Err(ReplyError::err("No such message in stream"));

@@ -83,7 +83,7 @@ impl World {
             let (stamp, keys) = (Stamp { now: self.now(), seed: 1 }, call.keys().map(|key| (0, key)));
             let mut context = Context::lock(stamp, &self.registry, store, keys).unwrap();
             if script.is_some() {
-                context.serve_script();
+                context.in_script = true;
             }
             assert_eq!(handler(&mut context, args, &mut reply), Ok(()), "{line}");
             let writer = prefixes::Writer { name: 0, host: IpAddr::from([10, 0, 0, self.host]) };

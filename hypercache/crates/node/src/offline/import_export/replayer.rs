@@ -307,7 +307,7 @@ impl<'a> Replayer<'a> {
             Context::with_locks(Stamp { now: self.clock.frozen, seed: 0 }, self.registry, store, locks);
         // The store's default TTL does not apply.
         cx.replay_with(0);
-        cx.apply_budget();
+        cx.budgeted = true;
         self.reply.clear(REPLY_BYTES_KEPT);
         let spec = table().resolve(args).spec;
         if spec.group != Group::Stream {
