@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use hypercache_command::context::Swap;
 use hypercache_command::{Context, ReplyError, error};
 use hypercache_session::session::Frontend;
 use hypercache_session::{Client, Session};
@@ -22,7 +23,7 @@ impl Engine {
         let mut session = Session::new(Arc::new(Client::new(0, nowhere, nowhere)), Frontend::Resp, None, 0);
         let mut context = Context::unlocked(session.stamp(), &self.registry, store);
         context.begin();
-        while !context.swap_stores_in_cluster(left, right, self.registry.epoch())? {}
+        while !context.swap(left, right, self.registry.epoch(), Swap::Cluster)? {}
         if let Some(aside) = context.take_aside() {
             self.handle_side_effects(*aside, (&session.client, store), context.locks());
         }

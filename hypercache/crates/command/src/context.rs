@@ -56,6 +56,7 @@ pub use pending_writes::PendingWrites;
 pub use queues::QueueEvent;
 pub use recorded::Recorded;
 use smallvec::SmallVec;
+pub use stores::Swap;
 pub use wait::Wait;
 
 use crate::context::events::overwrite::Order;
@@ -468,7 +469,7 @@ impl<'a> Context<'a> {
 
     /// Sets shards aside to be dropped later, because dropping them is slow.
     pub fn discard(&mut self, shards: Vec<Shard>) {
-        self.aside().garbage.add_shards(shards);
+        self.aside().garbage.shards.extend(shards);
     }
 
     /// The deadline for a `key` that is written without one.

@@ -60,14 +60,14 @@ impl Context<'_> {
     #[inline]
     pub fn discard_value(&mut self, value: Value) {
         if value.view().takes_long_to_drop() {
-            self.aside().garbage.add(value);
+            self.aside().garbage.values.push(value);
         }
     }
 
     /// As `discard_value`, for the value of a removed entry.
     pub(super) fn discard_entry(&mut self, entry: Entry) {
         if let Some(value) = entry.into_garbage() {
-            self.aside().garbage.add(value);
+            self.aside().garbage.values.push(value);
         }
     }
 }

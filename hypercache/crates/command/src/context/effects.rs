@@ -66,55 +66,41 @@ impl Effects {
     }
 }
 
-/// Removed data that is slow to drop. Few commands produce any, so it is boxed.
+/// Removed data that is slow to drop.
 #[derive(Debug, Default)]
-pub struct Garbage(Option<Box<Heap>>);
-
-#[derive(Debug, Default)]
-struct Heap {
-    shards: Vec<Shard>,
-    values: Vec<Value>,
+pub struct Garbage {
+    pub(super) shards: Vec<Shard>,
+    pub(super) values: Vec<Value>,
 }
 
 impl Garbage {
     /// Wraps shards that were removed from a store.
     pub fn of_shards(shards: Vec<Shard>) -> Self {
-        Self(Some(Box::new(Heap { shards, values: Vec::new() })))
+        Self { shards, values: Vec::new() }
     }
 
     /// Wraps evicted values.
     pub fn of_values(values: Vec<Value>) -> Self {
-        Self(Some(Box::new(Heap { shards: Vec::new(), values })))
+        Self { shards: Vec::new(), values }
     }
 
     /// Whether there is nothing to drop.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.0.as_ref().is_none_or(|heap| heap.shards.is_empty() && heap.values.is_empty())
+        self.shards.is_empty() && self.values.is_empty()
     }
 
     /// The number of values in it, including those in its shards.
     pub fn objects(&self) -> usize {
-        self.0
-            .as_ref()
-            .map_or(0, |heap| heap.values.len() + heap.shards.iter().map(Shard::len).sum::<usize>())
+        self.values.len() + self.shards.iter().map(Shard::len).sum::<usize>()
     }
 
     /// Drops it in steps, and calls `between` after each.
     pub fn dispose(self, mut between: impl FnMut()) {
-        let Some(heap) = self.0 else { return };
-        heap.shards.into_iter().for_each(|shard| shard.dispose(&mut between));
-        for value in heap.values {
+        self.shards.into_iter().for_each(|shard| shard.dispose(&mut between));
+        for value in self.values {
             value.dispose(&mut between);
             between();
         }
-    }
-
-    pub(super) fn add(&mut self, value: Value) {
-        self.0.get_or_insert_default().values.push(value);
-    }
-
-    pub(super) fn add_shards(&mut self, shards: Vec<Shard>) {
-        self.0.get_or_insert_default().shards.extend(shards);
     }
 }

@@ -23,10 +23,10 @@ const PERSISTENT_IN_TRANSACTION: ReplyError =
 
 /// Where a swap was decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Swap {
+pub enum Swap {
     /// By a command on this node.
     Local,
-    /// In the cluster metadata.
+    /// In the cluster metadata. The stores also exchange their cluster-wide numbers.
     Cluster,
 }
 
@@ -112,22 +112,7 @@ impl Context<'_> {
     /// Swaps the contents of two stores atomically: their shards stay locked until the command ends. Each
     /// store keeps its name and settings. Counts one change. Does nothing and returns false if stores were
     /// created or dropped since `epoch`, in which the two were looked up.
-    pub fn swap_stores(&mut self, left: usize, right: usize, epoch: u64) -> Result<bool, ReplyError> {
-        self.swap(left, right, epoch, Swap::Local)
-    }
-
-    /// Like `swap_stores`, for a swap that the cluster has committed: the stores also exchange their
-    /// cluster-wide numbers.
-    pub fn swap_stores_in_cluster(
-        &mut self,
-        left: usize,
-        right: usize,
-        epoch: u64,
-    ) -> Result<bool, ReplyError> {
-        self.swap(left, right, epoch, Swap::Cluster)
-    }
-
-    fn swap(&mut self, left: usize, right: usize, epoch: u64, kind: Swap) -> Result<bool, ReplyError> {
+    pub fn swap(&mut self, left: usize, right: usize, epoch: u64, kind: Swap) -> Result<bool, ReplyError> {
         if left == right {
             self.record_nothing();
             self.changed(1);

@@ -7,7 +7,7 @@ use hypercache_resp::{Args, Cursor, ReplyWriter};
 use hypercache_store::Registry;
 use hypercache_store::streams::WHOLE_STORE;
 
-use crate::context::EventClass;
+use crate::context::{EventClass, Swap};
 use crate::spec::{
     Access, Flags, Group, Handler, Keys, Merge, Positions, Route, Spec, StoreAccess, Tip, argument,
 };
@@ -318,7 +318,7 @@ fn swapdb(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
             Err(second) if number::decimal(&args[1]).is_some() => return Err(second),
             right => (left?, right?),
         };
-        if cx.swap_stores(left, right, epoch)? {
+        if cx.swap(left, right, epoch, Swap::Local)? {
             reply.ok();
             return Ok(());
         }
