@@ -104,9 +104,7 @@ pub enum FrameError {
 /// The input is not valid RESP or exceeds `limits`.
 pub fn decode(buffer: &[u8], limits: &FrameLimits) -> Result<Option<(Frame, usize)>, FrameError> {
     let Some((end, _)) = skip(buffer, limits)? else { return Ok(None) };
-    let mut position = 0;
-    let frame = build(&buffer[..end], &mut position, limits)?;
-    Ok(frame.map(|frame| (frame, position)))
+    Ok(build(&buffer[..end], &mut 0, limits).map(|frame| (frame, end)))
 }
 
 /// Decodes a reply that this node has written, to which the size limits for untrusted input do not apply.
@@ -115,62 +113,31 @@ pub fn decode_own(reply: &[u8]) -> Option<Frame> {
     decode(reply, &limits).ok()?.map(|(frame, _)| frame)
 }
 
-/// Builds the frame at `position`. Recursion is bounded because `skip` has already checked the depth.
-fn build(buffer: &[u8], position: &mut usize, limits: &FrameLimits) -> Result<Option<Frame>, FrameError> {
+/// Builds the frame at `position`. `skip` has accepted it, so its tokens are valid and its depth is bounded.
+fn build(buffer: &[u8], position: &mut usize, limits: &FrameLimits) -> Option<Frame> {
     loop {
-        let Some(token) = token(buffer, position, limits)? else { return Ok(None) };
-        let frame = match token {
-            Token::Leaf(leaf) => Some(from_leaf(leaf)),
-            Token::Aggregate(Aggregate::Attribute, pairs) => {
-                if build_pairs(buffer, position, pairs, limits)?.is_none() {
-                    return Ok(None);
-                }
-                continue;
-            }
-            Token::Aggregate(Aggregate::Map, pairs) => {
-                build_pairs(buffer, position, pairs, limits)?.map(Frame::Map)
-            }
-            Token::Aggregate(Aggregate::Array, count) => {
-                build_items(buffer, position, count, limits)?.map(Frame::Array)
-            }
-            Token::Aggregate(Aggregate::Set, count) => {
-                build_items(buffer, position, count, limits)?.map(Frame::Set)
-            }
-            Token::Aggregate(Aggregate::Push, count) => {
-                build_items(buffer, position, count, limits)?.map(Frame::Push)
-            }
+        let (aggregate, count) = match token(buffer, position, limits).ok()?? {
+            Token::Leaf(leaf) => return Some(from_leaf(leaf)),
+            Token::Aggregate(aggregate, count) => (aggregate, count),
         };
-        return Ok(frame);
+        let mut item = || build(buffer, position, limits);
+        match aggregate {
+            Aggregate::Attribute => drop(repeat(2 * count, item)?),
+            Aggregate::Map => return repeat(count, || Some((item()?, item()?))).map(Frame::Map),
+            Aggregate::Array => return repeat(count, item).map(Frame::Array),
+            Aggregate::Set => return repeat(count, item).map(Frame::Set),
+            Aggregate::Push => return repeat(count, item).map(Frame::Push),
+        }
     }
 }
 
-fn build_items(
-    buffer: &[u8],
-    position: &mut usize,
-    count: usize,
-    limits: &FrameLimits,
-) -> Result<Option<Vec<Frame>>, FrameError> {
+/// Unlike `collect`, allocates once.
+fn repeat<T>(count: usize, mut next: impl FnMut() -> Option<T>) -> Option<Vec<T>> {
     let mut items = Vec::with_capacity(count);
     for _ in 0..count {
-        let Some(item) = build(buffer, position, limits)? else { return Ok(None) };
-        items.push(item);
+        items.push(next()?);
     }
-    Ok(Some(items))
-}
-
-fn build_pairs(
-    buffer: &[u8],
-    position: &mut usize,
-    count: usize,
-    limits: &FrameLimits,
-) -> Result<Option<Vec<(Frame, Frame)>>, FrameError> {
-    let mut pairs = Vec::with_capacity(count);
-    for _ in 0..count {
-        let Some(key) = build(buffer, position, limits)? else { return Ok(None) };
-        let Some(value) = build(buffer, position, limits)? else { return Ok(None) };
-        pairs.push((key, value));
-    }
-    Ok(Some(pairs))
+    Some(items)
 }
 
 fn from_leaf(leaf: Leaf<'_>) -> Frame {

@@ -135,18 +135,24 @@ fn stored_key(args: Args<'_>, from: usize) -> Option<usize> {
 /// Index of the first argument after `STREAMS`, skipping options as `XREAD` and `XREADGROUP` do. `None` if
 /// `STREAMS` is missing, or is not followed by as many IDs as keys.
 fn streams(args: Args<'_>) -> Option<usize> {
-    let mut at = 1;
+    let (at, _) = stream_options(args)?;
+    let after = args.from(at + 1).len();
+    (args[at].eq_ignore_ascii_case(b"STREAMS") && after > 0 && after.is_multiple_of(2)).then_some(at + 1)
+}
+
+/// The indexes of the first argument after the options of a stream read, and of the value of its last `BLOCK`.
+pub(super) fn stream_options(args: Args<'_>) -> Option<(usize, Option<usize>)> {
+    let (mut at, mut timeout) = (1, None);
     loop {
-        let word = args.get(at)?.to_ascii_uppercase();
-        at += match word.as_slice() {
-            b"STREAMS" => {
-                let after = args.from(at + 1).len();
-                return (after > 0 && after.is_multiple_of(2)).then_some(at + 1);
+        at += match &args.get(at)?.to_ascii_uppercase()[..] {
+            b"BLOCK" => {
+                timeout = Some(at + 1);
+                2
             }
-            b"BLOCK" | b"CLAIM" | b"COUNT" => 2,
+            b"CLAIM" | b"COUNT" => 2,
             b"GROUP" => 3,
             b"NOACK" => 1,
-            _ => return None,
+            _ => return Some((at, timeout)),
         };
     }
 }

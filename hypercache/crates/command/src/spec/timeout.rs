@@ -2,6 +2,8 @@
 
 use hypercache_resp::Args;
 
+use crate::spec::keys::stream_options;
+
 /// Where the timeout is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timeout {
@@ -19,21 +21,7 @@ impl Timeout {
         match self {
             Self::First => Some(1),
             Self::Last => Some(args.len() - 1),
-            Self::BlockOption => {
-                let (mut at, mut found) = (1, None);
-                loop {
-                    at += match &args.get(at)?.to_ascii_uppercase()[..] {
-                        b"BLOCK" => {
-                            found = Some(at + 1);
-                            2
-                        }
-                        b"COUNT" | b"CLAIM" => 2,
-                        b"GROUP" => 3,
-                        b"NOACK" => 1,
-                        _ => return found,
-                    };
-                }
-            }
+            Self::BlockOption => stream_options(args)?.1,
         }
     }
 }
