@@ -25,39 +25,29 @@ thread_local! {
 /// The budget of this process. It grants everything until it is given a limit.
 pub static BUDGET: Budget = Budget::new();
 
-/// What memory is reserved for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    /// Receiving, parsing, queueing or forwarding a request. The caller holds no lock, because this may evict keys.
-    Request,
-    /// New data, with its WAL and replication records.
-    Write,
-    /// Metadata of existing data, such as a TTL.
-    Bookkeeping,
-    /// An allocation by an operation that eventually frees memory, such as the pending entries of a queue's consumer.
-    Draining,
-    /// A reply, or the intermediate results that it is built from.
-    Reply,
-    /// The heap of a Lua script.
-    Script,
-    /// The further writes of a script that has already written, in a store that can evict keys afterwards.
-    Finishing,
-    /// State that a client leaves behind, such as subscriptions.
-    Table,
+crate::named_enum! {
+    /// What memory is reserved for.
+    pub enum Purpose as word {
+        /// Receiving, parsing, queueing or forwarding a request. The caller holds no lock, because this may evict keys.
+        Request = "request",
+        /// New data, with its WAL and replication records.
+        Write = "write",
+        /// Metadata of existing data, such as a TTL.
+        Bookkeeping = "write",
+        /// An allocation that eventually frees memory, such as the pending entries of a queue's consumer.
+        Draining = "write",
+        /// A reply, or the intermediate results that it is built from.
+        Reply = "reply",
+        /// The heap of a Lua script.
+        Script = "script",
+        /// The further writes of a script that has already written, in a store that can evict keys afterwards.
+        Finishing = "script",
+        /// State that a client leaves behind, such as subscriptions.
+        Table = "table",
+    }
 }
 
 impl Purpose {
-    /// The label value.
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Request => "request",
-            Self::Write | Self::Bookkeeping | Self::Draining => "write",
-            Self::Reply => "reply",
-            Self::Script | Self::Finishing => "script",
-            Self::Table => "table",
-        }
-    }
-
     /// The share of the limit that the process may reach. Writes stop first, so that a full node can still be
     /// read.
     const fn share(self) -> Share {

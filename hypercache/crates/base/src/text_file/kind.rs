@@ -1,22 +1,23 @@
 //! Recognizes the kind of a file that a user has given by mistake, so that an error can name that kind.
 
-/// A kind of text file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    Acl,
-    Aof,
-    Certificate,
-    CertificateRequest,
-    Json,
-    Markup,
-    Monitor,
-    PrivateKey,
-    PublicKey,
-    RedisConf,
-    RichText,
-    SshKey,
-    Variables,
-    Yaml,
+crate::named_enum! {
+    /// A kind of text file.
+    pub enum Kind as name {
+        Acl = "an ACL file",
+        Aof = "an append-only file (AOF)",
+        Certificate = "a certificate",
+        CertificateRequest = "a certificate signing request",
+        Json = "JSON",
+        Markup = "HTML or XML",
+        Monitor = "MONITOR output",
+        PrivateKey = "a private key",
+        PublicKey = "a public key",
+        RedisConf = "a redis.conf",
+        RichText = "rich text (RTF)",
+        SshKey = "an SSH key",
+        Variables = "a file of environment variables",
+        Yaml = "YAML",
+    }
 }
 
 /// The ends of the labels of PEM sections.
@@ -83,25 +84,6 @@ impl Kind {
     fn of_pem_header(line: &str) -> Option<Self> {
         let label = line.strip_prefix("-----BEGIN ")?.trim_end().strip_suffix("-----")?;
         PEM_LABELS.iter().find(|(end, _)| label.ends_with(end)).map(|(_, kind)| *kind)
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Acl => "an ACL file",
-            Self::Aof => "an append-only file (AOF)",
-            Self::Certificate => "a certificate",
-            Self::CertificateRequest => "a certificate signing request",
-            Self::Json => "JSON",
-            Self::Markup => "HTML or XML",
-            Self::Monitor => "MONITOR output",
-            Self::PrivateKey => "a private key",
-            Self::PublicKey => "a public key",
-            Self::RedisConf => "a redis.conf",
-            Self::RichText => "rich text (RTF)",
-            Self::SshKey => "an SSH key",
-            Self::Variables => "a file of environment variables",
-            Self::Yaml => "YAML",
-        }
     }
 }
 

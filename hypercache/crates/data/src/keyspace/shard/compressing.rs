@@ -19,7 +19,8 @@ use crate::value::Value;
 use crate::value::view::ValueRef;
 
 /// A shard's state of compression. The state follows the keys through a flush or a swap.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Compressing({figures:?})")]
 pub(in crate::keyspace) struct Compressing {
     queues: Queues,
     /// The dictionaries that values use. Each value stores its dictionary's index in this list.
@@ -47,12 +48,6 @@ struct Used {
 struct Opened {
     value: Value,
     next: OnceCell<Box<Opened>>,
-}
-
-impl std::fmt::Debug for Compressing {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Compressing").field("figures", &self.figures).finish_non_exhaustive()
-    }
 }
 
 impl Compressing {
