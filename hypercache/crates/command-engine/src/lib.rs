@@ -454,7 +454,7 @@ impl Engine {
         }
         if let Some(lags) = aside.lags {
             let meters = self.telemetry.meters();
-            meters.expiry_lags(store.index() as u16, lags.counts(), lags.sum_ms());
+            meters.expiry_lags(store.index() as u16, &lags.counts, lags.sum_ms);
         }
         aside.wait.map(Box::new)
     }

@@ -10,7 +10,6 @@ mod reporter;
 mod settings;
 mod tally;
 
-use std::cell::Cell;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -102,11 +101,9 @@ impl Evictions {
     fn stripe(&self) -> MutexGuard<'_, Stripe> {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         thread_local! {
-            static OWN: Cell<Option<usize>> = const { Cell::new(None) };
+            static OWN: usize = NEXT.fetch_add(1, Relaxed) % STRIPES;
         }
-        let own = OWN.get().unwrap_or_else(|| NEXT.fetch_add(1, Relaxed));
-        OWN.set(Some(own));
-        let number = own % STRIPES;
+        let number = OWN.with(|own| *own);
         let new = || Box::new(Mutex::new(Stripe { random_state: number as u64, ..Stripe::default() }));
         self.stripes[number].get_or_init(new).lock()
     }

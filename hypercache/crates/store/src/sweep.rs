@@ -209,7 +209,7 @@ impl Sweeper {
         if swept.keys + swept.fields > 0 {
             let (meters, index) = (self.telemetry.meters(), store.index() as u16);
             meters.expired(index, ExpiryMode::Active, swept.keys, swept.fields, swept.sessions);
-            meters.expiry_lags(index, swept.lags.counts(), swept.lags.sum_ms());
+            meters.expiry_lags(index, &swept.lags.counts, swept.lags.sum_ms);
             ExpirySwept {
                 store: &store.name(),
                 keys: swept.keys,
@@ -344,7 +344,7 @@ mod tests {
         for (bucket, bound) in bounds.iter().enumerate() {
             let mut lags = hypercache_data::keyspace::lag::Lags::default();
             lags.count((bound * 1000.0).round() as u64);
-            assert_eq!(lags.counts()[bucket], 1, "{bound} s");
+            assert_eq!(lags.counts[bucket], 1, "{bound} s");
         }
         guard.shutdown(Duration::from_secs(1));
     }

@@ -46,7 +46,7 @@ const NO_FILTER: ReplyError = ReplyError::new(
 );
 
 fn check(cx: &Context<'_>) -> Outcome {
-    cx.store().keyspace().filter_rate().map(|_| ()).ok_or(NO_FILTER)
+    cx.store().keyspace().setup().filter.map(|_| ()).ok_or(NO_FILTER)
 }
 
 /// If the filter cannot answer, the key may exist.

@@ -28,18 +28,12 @@ pub struct KeyHasher {
 
 impl KeyHasher {
     /// Creates a hasher whose leading `shard_bits` bits, fewer than 64, select the shard. In session mode
-    /// these bits come from the session.
+    /// these bits come from the session. The leading `partition_bits` of them are the partition number, which
+    /// follows from the slot of the key, or of its session's name.
     #[inline]
-    pub fn of_shards(seed: HashSeed, by_session: bool, shard_bits: u32) -> Self {
+    pub fn of_shards(seed: HashSeed, by_session: bool, shard_bits: u32, partition_bits: u32) -> Self {
         debug_assert!(shard_bits < 64, "some bits have to tell keys of a session apart");
-        Self { seed, session_bits: if by_session { shard_bits } else { 0 }, partition_bits: 0 }
-    }
-
-    /// Puts the partition number in the leading `partition_bits` bits, which must not exceed the shard bits.
-    /// The partition follows from the slot of the key, or of its session's name.
-    #[must_use]
-    pub fn in_partitions(self, partition_bits: u32) -> Self {
-        Self { partition_bits, ..self }
+        Self { seed, session_bits: if by_session { shard_bits } else { 0 }, partition_bits }
     }
 
     /// The 64-bit hash of a key.
@@ -137,7 +131,7 @@ mod tests {
 
     #[test]
     fn keys_of_a_session_share_only_the_shard_bits() {
-        let (hasher, plain) = (KeyHasher::of_shards(HashSeed(9), true, 4), KeyHasher::from(HashSeed(9)));
+        let (hasher, plain) = (KeyHasher::of_shards(HashSeed(9), true, 4, 0), KeyHasher::from(HashSeed(9)));
         let keys: Vec<String> = (0..200).map(|n| format!("u1:{n}")).collect();
         let mut hashes: Vec<u64> = keys.iter().map(|key| hasher.hash(key.as_bytes())).collect();
         assert!(hashes.iter().all(|hash| hash >> 60 == hasher.session(b"u1:0") >> 60));
@@ -154,7 +148,7 @@ mod tests {
     #[test]
     fn a_hash_begins_with_the_partition() {
         for (by_session, of_session) in [(false, None), (true, Some(&b"u1"[..]))] {
-            let hasher = KeyHasher::of_shards(HashSeed(9), by_session, 6).in_partitions(4);
+            let hasher = KeyHasher::of_shards(HashSeed(9), by_session, 6, 4);
             for number in 0..500 {
                 let key = format!("u1:{number}");
                 let slot = slot_of(of_session.unwrap_or(key.as_bytes()));

@@ -7,8 +7,9 @@ pub const BUCKETS: usize = 24;
 /// How long keys had been overdue when they were removed, counted in powers of two.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Lags {
-    counts: [u32; BUCKETS],
-    sum_ms: u64,
+    /// Keys per bucket. The exclusive upper bound of bucket `n` is `2^n` milliseconds.
+    pub counts: [u32; BUCKETS],
+    pub sum_ms: u64,
 }
 
 impl Lags {
@@ -26,16 +27,6 @@ impl Lags {
         }
         self.sum_ms = self.sum_ms.saturating_add(other.sum_ms);
     }
-
-    /// Keys per bucket. The exclusive upper bound of bucket `n` is `2^n` milliseconds.
-    pub fn counts(&self) -> &[u32; BUCKETS] {
-        &self.counts
-    }
-
-    /// The sum of all, in milliseconds.
-    pub fn sum_ms(&self) -> u64 {
-        self.sum_ms
-    }
 }
 
 #[cfg(test)]
@@ -52,9 +43,9 @@ mod tests {
         for (bucket, count) in [(0, 1), (1, 1), (2, 2), (3, 1), (10, 1), (11, 1), (22, 1), (23, 2)] {
             expected[bucket] = count;
         }
-        assert_eq!((lags.counts(), lags.sum_ms()), (&expected, u64::MAX));
+        assert_eq!((lags.counts, lags.sum_ms), (expected, u64::MAX));
         let mut twice = lags;
         twice.add(&lags);
-        assert_eq!(twice.counts()[2], 4);
+        assert_eq!(twice.counts[2], 4);
     }
 }

@@ -255,8 +255,7 @@ impl Keyspace {
     /// How its keys are hashed. It stays the same while a shard is locked.
     #[inline]
     pub fn hasher(&self) -> KeyHasher {
-        let hasher = KeyHasher::of_shards(self.seed, self.by_session(), self.shard_bits);
-        hasher.in_partitions(self.partition_bits)
+        KeyHasher::of_shards(self.seed, self.by_session(), self.shard_bits, self.partition_bits)
     }
 
     pub fn shards(&self) -> usize {

@@ -5,11 +5,6 @@ use crate::keyspace::filter::stats;
 use crate::keyspace::filter::stats::FilterStats;
 
 impl Keyspace {
-    /// The target false positive rate, or `None` if filters are disabled.
-    pub fn filter_rate(&self) -> Option<f64> {
-        self.setup().filter
-    }
-
     /// Locks a shard and builds up to `segments` filter segments of a few hundred keys each. Returns whether
     /// any remain.
     pub fn build_filter(&self, shard: usize, segments: usize) -> bool {
@@ -24,7 +19,7 @@ impl Keyspace {
 
     /// Filter statistics as of each shard's last unlock, or `None` if filters are disabled. Takes no lock.
     pub fn filter_stats(&self) -> Option<FilterStats> {
-        let rate = self.filter_rate()?;
+        let rate = self.setup().filter?;
         Some(stats::sum(rate, self.shards.iter().map(|slot| &slot.sizes.filter)))
     }
 }

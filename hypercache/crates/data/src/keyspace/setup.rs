@@ -39,6 +39,6 @@ impl Setup {
     /// The hasher for `shard_bits` shard bits. In session mode only those bits come from the session, so a
     /// session of any size spreads across its shard's table.
     pub fn hasher(&self, shard_bits: u32) -> KeyHasher {
-        KeyHasher::of_shards(self.seed, self.by_session, shard_bits).in_partitions(self.partition_bits)
+        KeyHasher::of_shards(self.seed, self.by_session, shard_bits, self.partition_bits)
     }
 }

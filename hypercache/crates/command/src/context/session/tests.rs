@@ -182,7 +182,7 @@ fn scans_sweeps_and_swaps_respect_session_expiry() {
     ]);
     bench.advance(150);
     let swept = bench.sweep();
-    assert_eq!((swept.keys, swept.sessions, swept.lag_max, swept.lags.sum_ms()), (2, 1, 50, 100));
+    assert_eq!((swept.keys, swept.sessions, swept.lag_max, swept.lags.sum_ms), (2, 1, 50, 100));
     bench.table(&[("DBSIZE", ":1"), ("DEBUG RELOAD", "+OK"), ("GET t:a", "$1 3"), ("TTL t:a", ":-1")]);
 }
 

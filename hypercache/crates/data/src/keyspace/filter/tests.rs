@@ -144,7 +144,7 @@ fn a_filter_is_built_during_inserts_and_removals() {
         assert_eq!((stats.items, stats.covered, stats.unbuilt), (55_000, 1.0, 0));
         assert!(stats.tally.built > 0);
         assert!(!found(&keyspace, 0) && found(&keyspace, 5000));
-        assert_eq!(keyspace.filter_rate(), after);
+        assert_eq!(keyspace.setup().filter, after);
         refilter(&keyspace, None);
         assert_eq!(keyspace.filter_stats(), None);
         assert!(found(&keyspace, 5000));
