@@ -73,11 +73,6 @@ impl Str {
         self.len() == 0
     }
 
-    /// The integer value, if the string is a canonical decimal.
-    pub fn integer(&self) -> Option<i64> {
-        self.view().integer()
-    }
-
     /// Converts the string to `Growing` and returns its buffer for in-place modification.
     pub fn make_growing(&mut self) -> &mut Vec<u8> {
         if !matches!(self, Self::Growing(_)) {
@@ -101,11 +96,6 @@ impl Str {
             bytes.reserve_exact(len - bytes.len() + bytes.len().min(SPARE_BYTES_MAX));
         }
         bytes
-    }
-
-    /// The encoding name that `OBJECT ENCODING` reports.
-    pub fn encoding(&self) -> &'static str {
-        self.view().encoding()
     }
 
     pub fn heap_bytes(&self) -> usize {
@@ -241,13 +231,13 @@ mod tests {
 
     #[test]
     fn encoding_names_match_redis() {
-        assert_eq!(Str::new(b"7").encoding(), "int");
-        assert_eq!(Str::new(&[b'x'; 44]).encoding(), "embstr");
-        assert_eq!(Str::new(&[b'x'; 45]).encoding(), "raw");
+        assert_eq!(Str::new(b"7").view().encoding(), "int");
+        assert_eq!(Str::new(&[b'x'; 44]).view().encoding(), "embstr");
+        assert_eq!(Str::new(&[b'x'; 45]).view().encoding(), "raw");
         let mut appended = Str::new(b"7");
         appended.make_growing().push(b'8');
         assert_eq!(
-            (appended.encoding(), appended.bytes().as_ref(), appended.integer()),
+            (appended.view().encoding(), appended.bytes().as_ref(), appended.view().integer()),
             ("raw", &b"78"[..], Some(78))
         );
     }

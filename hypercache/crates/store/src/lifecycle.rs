@@ -60,13 +60,8 @@ pub struct Dropped {
 }
 
 impl Registry {
-    /// Creates a store at the lowest free index and returns the index. `named` is called before the store becomes
-    /// visible.
-    pub fn create(&self, rules: config::Store, named: impl FnOnce(usize, &str)) -> Result<usize, Refusal> {
-        self.create_at(None, None, rules, named)
-    }
-
-    /// As `create`, with an optional index and cluster-wide id.
+    /// Creates a store at `index`, or else at the lowest free index, and returns the index. `shared_as` is its
+    /// cluster-wide id. `named` is called before the store becomes visible.
     pub fn create_at(
         &self,
         index: Option<usize>,

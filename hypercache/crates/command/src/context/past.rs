@@ -2,7 +2,7 @@
 
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::entry::Entry;
-use hypercache_data::keyspace::journal::{Author, Flush, KeyEvent};
+use hypercache_data::keyspace::journal::{Flush, KeyEvent};
 use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::seen::Seen;
 

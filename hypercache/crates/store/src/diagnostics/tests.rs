@@ -16,7 +16,7 @@ fn registry(limit: u64) -> Registry {
 
 fn grow_to(registry: &Registry, stores: usize) {
     for number in registry.count()..stores {
-        registry.create(config::Store::named(format!("s{number}")), |_, _| {}).unwrap();
+        registry.create_at(None, None, config::Store::named(format!("s{number}")), |_, _| {}).unwrap();
     }
 }
 

@@ -13,7 +13,7 @@ fn registry() -> Registry {
 }
 
 fn make(registry: &Registry, name: &str) -> Result<usize, Refusal> {
-    registry.create(config::Store::named(name.to_owned()), |_, _| {})
+    registry.create_at(None, None, config::Store::named(name.to_owned()), |_, _| {})
 }
 
 fn write(store: &Store, key: &str) {
@@ -37,7 +37,7 @@ fn stores_are_created_and_dropped_and_slots_are_reused() {
     assert!(registry.selected(selected).is_none());
     let mut named = None;
     let rules = config::Store { max_memory: 1 << 20, ..config::Store::named("c".to_owned()) };
-    let index = registry.create(rules, |index, name| named = Some((index, name.to_owned())));
+    let index = registry.create_at(None, None, rules, |index, name| named = Some((index, name.to_owned())));
     assert_eq!((index, named), (Ok(1), Some((1, "c".to_owned()))));
     let store = registry.find(b"c").unwrap();
     assert_eq!((store.census().keys, store.limit_bytes()), (0, 1 << 20));
