@@ -9,10 +9,9 @@ const OTHER_JSON: &[&str] = &[
     "crates/server-http/src/openapi",
     "crates/admin/src/api/openapi.rs",
     "crates/admin/src/api/stores/settings.rs",
-    "crates/server-http/src/item.rs",
     "crates/server-http/src/parts.rs",
-    // The reply to any command.
-    "crates/server-http/src/command.rs",
+    // Schemas, and the reply to any command.
+    "crates/server-http/src/item.rs",
     // Log lines.
     "crates/node/src/offline/repair.rs",
     // The replies of a server of any version, which are RESP.

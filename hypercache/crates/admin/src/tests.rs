@@ -1,6 +1,5 @@
 //! Tests of lower crates that need the whole command table or executor stack.
 
-mod admission;
 mod names;
 mod secrets;
 mod stalls;

@@ -133,13 +133,8 @@ impl Fixture {
         };
         let state = HttpState {
             has_joined_raft: false.into(),
-            bulk_jobs: hypercache_fixtures::node::bulk_jobs(&services),
-            diagnosis: hypercache_fixtures::node::diagnoser(
-                &registry,
-                &Arc::default(),
-                &profiler,
-                &telemetry,
-            ),
+            bulk_jobs: crate::fixture::bulk_jobs(&services),
+            diagnosis: crate::fixture::diagnoser(&registry, &Arc::default(), &profiler, &telemetry),
             node: "node-1".to_owned(),
             executor: executor.unwrap_or_else(|| {
                 Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&profiler)))

@@ -39,7 +39,7 @@ settings! {
     /// The JSON log.
     Log, LogSection {
         /// Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`. Levels can be set per module:
-        /// `info,hypercache_server_resp=debug`.
+        /// `info,hypercache::server=debug`.
         level: String = "info".to_owned(), env("HYPERCACHE_LOG_LEVEL"),
             flag("LEVEL", "Log level: off, error, warn, info, debug or trace, or comma-separated target=level \
                 pairs"),

@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 
 use hypercache_config::{Compression, Fsync, PersistenceMode};
 use hypercache_fixtures::faulty_disk::{Fault, FaultyDisk};
+use hypercache_fixtures::node::Fixture;
 use hypercache_persistence_files::Log;
 use hypercache_persistence_files::log::{AppendOptions, LogOptions};
-
-use crate::fixture::Fixture;
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots";
 
