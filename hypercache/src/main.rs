@@ -233,7 +233,7 @@ struct Greeting {
 impl Greeting {
     fn print(self, node: &Node, id: &str, unix_socket: Option<&Path>) {
         if let Some(terminal) = self.terminal {
-            terminal.greet(node.banner());
+            terminal.greet(&node.banner);
         }
         if let Some(path) = unix_socket.filter(|_| !self.repeats) {
             eprintln!("listening on the Unix socket {}", path.display());

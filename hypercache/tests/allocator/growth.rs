@@ -321,9 +321,9 @@ fn writes_stop_at_the_limit_of_the_process_without_a_reading() {
         node.must("SET KEY PAYLOAD", 0);
         let resident = || hypercache_telemetry::process::footprint_bytes().unwrap();
         let (registry, limit) = (std::sync::Arc::clone(&node.fixture.node.registry), resident() + (64 << 20));
-        registry.pressure().set_limit(ProcessLimit { bytes: limit, source: LimitSource::Configured });
+        registry.pressure.set_limit(ProcessLimit { bytes: limit, source: LimitSource::Configured });
         let reading = Reading { resident_bytes: resident(), allocated_bytes: 0 };
-        registry.pressure().note(reading, node.used(), Level::Normal, None, 0);
+        registry.pressure.note(reading, node.used(), Level::Normal, None, 0);
         let mut unaccounted = Vec::new();
         let refusal = (1..100_000).find_map(|number| {
             unaccounted.push(vec![1_u8; 500]);

@@ -154,13 +154,13 @@ fn who_am_i(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn users(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let everyone = cx.node.authenticator.users().everyone();
+    let everyone = cx.node.authenticator.users.everyone();
     reply.strings(everyone.keys().map(|name| name.as_bytes()));
     Ok(Flow::Continue)
 }
 
 fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let everyone = cx.node.authenticator.users().everyone();
+    let everyone = cx.node.authenticator.users.everyone();
     reply.strings(everyone.iter().map(|(name, user)| file::line(name, &user.account)));
     Ok(Flow::Continue)
 }
@@ -187,7 +187,7 @@ fn set_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let (session, node) = (&*cx.session, cx.node);
     let name = user_name(&args[2])?;
     let rules: Vec<&[u8]> = args.from(3).iter().collect();
-    let changed = node.authenticator.users().change(name, &rules);
+    let changed = node.authenticator.users.change(name, &rules);
     let changed = changed.map_err(|error: RuleError| ReplyError::text(error.text()))?;
     UserChanged {
         target: name,
@@ -215,7 +215,7 @@ fn delete_users(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
     let names = deletable(args)?;
     let mut deleted: Vec<Arc<str>> = Vec::new();
     for name in names.iter() {
-        if node.authenticator.users().delete(name) {
+        if node.authenticator.users.delete(name) {
             let name = String::from_utf8_lossy(name);
             let user = session.user_name().unwrap_or(DEFAULT_USER);
             UserDeleted { target: &name, user, client: session.client.address }.emit();
@@ -246,7 +246,7 @@ fn generate_password(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrite
 fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (session, node) = (&*cx.session, cx.node);
     let shown = |at: usize| String::from_utf8_lossy(&args[at]).into_owned();
-    let user = node.authenticator.users().find(&args[2]);
+    let user = node.authenticator.users.find(&args[2]);
     let user = user.ok_or_else(|| ReplyError::text(format!("User '{}' not found", shown(2))))?;
     let inner = args.from(3);
     let command = node.names_for(session).resolve(inner);
@@ -285,7 +285,7 @@ fn load(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (session, node) = (&*cx.session, cx.node);
     let gone = with_file(&Editor::of(session), node, || node.authenticator.load())?;
     let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
-    UsersLoaded { count: node.authenticator.users().everyone().len(), user, client }.emit();
+    UsersLoaded { count: node.authenticator.users.everyone().len(), user, client }.emit();
     let names: Vec<Arc<str>> = gone.iter().map(|user| Arc::clone(user.identity.name())).collect();
     let flow = disconnect(&names, session, node);
     reply.ok();

@@ -197,8 +197,8 @@ impl<'a> Topology<'a> {
     /// Fails on a node that is standalone or has not joined its cluster, so every handler calls this function first.
     fn of(node: &'a NodeState) -> Result<Self, ReplyError> {
         let router = node.router.as_ref().ok_or(DISABLED)?;
-        let map = Arc::clone(&router.view().map());
-        Ok(Self { router, map, me: router.view().me().ok_or(NOT_JOINED)? })
+        let map = Arc::clone(&router.view.map());
+        Ok(Self { router, map, me: router.view.me().ok_or(NOT_JOINED)? })
     }
 
     /// The slot ranges of the default store. Commands on other stores are forwarded instead of redirected.
@@ -272,7 +272,7 @@ fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let topology = Topology::of(cx.node)?;
     // Without a quorum the map is stale, and the node serves no slot. A Raft election does not count as a lost quorum,
     // because commands wait for it to end.
-    let has_quorum = topology.router.view().had_lease_within(FAILOVER_WAIT);
+    let has_quorum = topology.router.view.had_lease_within(FAILOVER_WAIT);
     reply.verbatim("txt", &format_info(&topology.map, &topology.ranges(), has_quorum));
     Ok(Flow::Continue)
 }

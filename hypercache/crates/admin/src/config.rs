@@ -233,7 +233,7 @@ fn own(node: &NodeState) -> Vec<(String, String)> {
 
 /// The settings that a restart would reset to their configured values. `hypercache migrate` reads them.
 fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
-    let (users, saved) = (node.authenticator.users().everyone(), node.authenticator.configured());
+    let (users, saved) = (node.authenticator.users.everyone(), node.authenticator.configured());
     let unsaved =
         users.iter().filter(|(name, user)| saved.get(*name).is_none_or(|it| it.account != user.account));
     let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));

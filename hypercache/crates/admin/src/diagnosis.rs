@@ -86,7 +86,7 @@ fn diagnose(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         return run(cx, request, options, |report, _| report.lines(unix_millis()), reply);
     }
     let render = |report: &Diagnosis, missing: &[MissingNode]| report.lines(missing, unix_millis());
-    if let Some(refusal) = cx.node.authenticator.catch_up().refusal().filter(|_| options.node.is_none()) {
+    if let Some(refusal) = cx.node.authenticator.catch_up.refusal().filter(|_| options.node.is_none()) {
         let report = cx.node.diagnosis.cluster_findings(&cx.node.viewer(cx.session)).ok_or(refusal)?;
         write(&report, &[], options.as_text.then_some(render), reply);
         return Ok(Flow::Continue);

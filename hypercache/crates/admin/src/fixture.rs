@@ -81,6 +81,19 @@ fn replication_dependencies(
     }
 }
 
+/// The memory accounting of a node whose process has no size.
+pub fn accounting(services: &Services) -> Arc<Accounting> {
+    Arc::new(Accounting::new(
+        Arc::clone(&services.registry),
+        Arc::clone(&services.clients),
+        Arc::clone(&services.notifier),
+        Arc::clone(&services.broker),
+        Arc::clone(&services.durability),
+        services.telemetry.clone(),
+        || 0,
+    ))
+}
+
 /// The fixture cannot run local clients, so its jobs fail.
 pub fn bulk_jobs(node: &Services) -> Arc<BulkJobs> {
     let local = Arc::new(LocalClients::new(&Arc::default(), &node.telemetry));
@@ -165,15 +178,6 @@ impl Fixture {
         let ((stop_sender, stop), durability) = (mpsc::channel(1), Arc::<Durability>::default());
         let (broker, clients) = (Arc::<Broker>::default(), Arc::<Clients>::default());
         let notifier = Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone()));
-        let accounting = Accounting::new(
-            Arc::clone(&registry),
-            Arc::clone(&clients),
-            Arc::clone(&notifier),
-            Arc::clone(&broker),
-            Arc::clone(&durability),
-            telemetry.clone(),
-            || 0,
-        );
         let dependencies = replication_dependencies(&registry, &durability, &telemetry);
         let profiler = Arc::new(Profiler::new(config.telemetry.slow_command));
         let services = Services {
@@ -202,7 +206,7 @@ impl Fixture {
             bulk_jobs: bulk_jobs(&services),
             diagnosis: diagnoser(&registry, &services.clients, &services.profiler, &services.telemetry),
             waiters: Arc::clone(&dependencies.waiters),
-            accounting: Arc::new(accounting),
+            accounting: accounting(&services),
             config_file: None,
             run_id: "0123456789".repeat(4),
             started: Instant::now(),

@@ -121,7 +121,7 @@ fn doctor(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let peak = cx.node.statistics.memory_peak(memory.used);
     let clients = cx.node.clients.len().max(1) as u64;
     let held = cx.node.clients.pool.held_bytes() as u64;
-    let pressure = cx.node.registry.pressure();
+    let pressure = &cx.node.registry.pressure;
     let is_fragmented = cx.node.registry.fragmented_bytes().is_some();
     let mut text = diagnosis(&memory, peak, held / clients, pressure.level(), is_fragmented);
     if pressure.level() >= Level::High && !is_fragmented {

@@ -22,7 +22,7 @@ pub(super) fn mute(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mu
     let (kind, culprit) = (text()?.to_ascii_lowercase(), text()?);
     let duration = if args[1].eq_ignore_ascii_case(b"MUTE") { Some(duration(&text()?)?) } else { None };
     cursor.end()?;
-    let user = node.authenticator.users().find(editor.user.as_bytes());
+    let user = node.authenticator.users.find(editor.user.as_bytes());
     if !user.is_some_and(|user| user.account.is_unrestricted()) {
         return Err(ReplyError::new("NOPERM", RESTRICTED));
     }

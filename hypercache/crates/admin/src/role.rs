@@ -75,7 +75,7 @@ fn members(node: &NodeState) -> Vec<ShownReplica> {
     let (Some(replication), Some(router)) = (node.durability.replication(), &node.router) else {
         return Vec::new();
     };
-    let map = Arc::clone(&router.view().map());
+    let map = Arc::clone(&router.view.map());
     let live = replication.standing().into_iter().filter(|(id, _)| map.is_live(*id));
     let shown = live.filter_map(|(id, status)| {
         Some(ShownReplica::member(
@@ -100,7 +100,7 @@ pub(super) fn is_replica(session: &Session, node: &NodeState) -> bool {
 /// partitions, so the number is limited to the replicas that every write to the selected store reaches.
 pub(super) fn connected(node: &NodeState, store: usize, listed: usize) -> usize {
     let Some(router) = &node.router else { return listed };
-    let map = router.view().map();
+    let map = router.view.map();
     let followers = |partition: &Partition| {
         let in_sync = partition.in_sync.iter().filter(|id| partition.is_current(**id) && map.is_live(**id));
         in_sync.filter(|id| Some(**id) != partition.leader).count()

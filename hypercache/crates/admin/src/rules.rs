@@ -58,7 +58,7 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
         .conditions
         .user
         .as_ref()
-        .is_some_and(|user| node.authenticator.users().find(user.as_bytes()).is_none())
+        .is_some_and(|user| node.authenticator.users.find(user.as_bytes()).is_none())
     {
         return Err(NO_USER);
     }

@@ -187,7 +187,7 @@ fn check_quorum(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
 
 fn my_id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     match &cx.node.router {
-        Some(router) => reply.bulk(cluster::id(router.view().me().ok_or(cluster::NOT_JOINED)?)),
+        Some(router) => reply.bulk(cluster::id(router.view.me().ok_or(cluster::NOT_JOINED)?)),
         None => reply.bulk(&cx.node.run_id),
     }
     Ok(Flow::Continue)
@@ -223,8 +223,8 @@ fn topology_or_hold(cx: &mut Context<'_>) -> Option<Topology> {
     let topology = Topology::for_client(cx.node, cx.session);
     let may_hold = cx.session.may_wait() && !cx.session.in_transaction && cx.session.routing.outbox.is_none();
     match &cx.node.router {
-        Some(router) if !topology.is_current && may_hold && router.view().had_lease_within(FAILOVER_WAIT) => {
-            cx.session.hold = Some(Box::new(Hold::until(wait_for_lease(Arc::clone(router.view())))));
+        Some(router) if !topology.is_current && may_hold && router.view.had_lease_within(FAILOVER_WAIT) => {
+            cx.session.hold = Some(Box::new(Hold::until(wait_for_lease(Arc::clone(&router.view)))));
             None
         }
         _ => Some(topology),

@@ -77,7 +77,7 @@ pub fn cluster_of(node: &NodeState) -> Option<&Arc<Cluster>> {
 
 /// How far this node has applied a table.
 pub fn progress(node: &NodeState, kind: Kind) -> &watch::Sender<Progress> {
-    let catch_up = node.authenticator.catch_up();
+    let catch_up = &node.authenticator.catch_up;
     match kind {
         Kind::Users => &catch_up.users,
         Kind::Libraries => &catch_up.libraries,
@@ -109,7 +109,7 @@ pub(super) fn execute(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Outcome {
-    let editors = &node.authenticator.catch_up().editors;
+    let editors = &node.authenticator.catch_up.editors;
     editors.lock().insert(editor.id);
     let result = match call.command.spec.run {
         Run::Script(command) => edit_libraries(command, call.args, editor, node, reply),
@@ -173,7 +173,7 @@ fn commit<T>(
     if !wait_until(deadline, || progress(node, kind).borrow().is_shared) {
         return Err(CONTENDED);
     }
-    let _editing = node.authenticator.catch_up().editing.try_lock_until(deadline).ok_or(CONTENDED)?;
+    let _editing = node.authenticator.catch_up.editing.try_lock_until(deadline).ok_or(CONTENDED)?;
     while Instant::now() < deadline {
         let table = Arc::clone(cluster.metadata_updates().borrow().shared.table(kind));
         let (edit, result) = compute(&table)?;

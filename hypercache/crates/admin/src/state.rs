@@ -1,6 +1,5 @@
 //! The state that all parts of a node share.
 
-use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -34,7 +33,9 @@ use crate::statistics::Counts;
 
 /// The components of a running node, shared by admin commands, listeners and background tasks.
 /// It dereferences to its `services`.
+#[derive(derive_more::Deref)]
 pub struct NodeState {
+    #[deref]
     pub services: Services,
     /// The configuration that the node started with.
     pub config: Config,
@@ -64,15 +65,6 @@ pub struct NodeState {
     pub statistics: Statistics,
     pub accounting: Arc<Accounting>,
     pub diagnosis: Arc<Diagnoser>,
-}
-
-impl Deref for NodeState {
-    type Target = Services;
-
-    #[inline]
-    fn deref(&self) -> &Services {
-        &self.services
-    }
 }
 
 impl NodeState {
@@ -149,7 +141,7 @@ impl NodeState {
 
     pub fn reset_statistics(&self) {
         self.statistics.reset(self.counts().with_commands(&self.telemetry));
-        self.authenticator.log().reset_counts();
+        self.authenticator.log.reset_counts();
         self.profiler.slots.reset();
     }
 

@@ -275,7 +275,7 @@ fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWr
     let sessions = store.keyspace().by_session().then_some(census.sessions);
     reply.field("sessions").optional(sessions, ReplyWriter::count);
     reply.field("expired-keys").number(counts.expired_keys.iter().sum::<u64>());
-    reply.field("evicted-keys").number(store.evictions().evicted_keys());
+    reply.field("evicted-keys").number(store.evictions.evicted_keys());
     reply.field("hits").number(counts.hits);
     reply.field("misses").number(counts.misses());
     reply.field("misses-by-reason").map(MISS_REASONS.len());

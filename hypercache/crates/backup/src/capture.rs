@@ -52,7 +52,7 @@ impl Source {
         sender: &Sender,
     ) -> Result<(), ImageError> {
         // If the claim fails, the caller repeats the request. The backup keeps its place in the queue meanwhile.
-        let claim = self.registry.captures().try_claim(Work::Backup, self.scope_of(partition));
+        let claim = self.registry.captures.try_claim(Work::Backup, self.scope_of(partition));
         let (source, claim) = (self.clone(), claim.ok_or(ImageError::Busy)?);
         self.registry.note_backup();
         self.registry.note_held();
@@ -61,7 +61,7 @@ impl Source {
         // Like a reply, the image must not contain a write that a failover could undo.
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
         committed.map_err(ImageError::failed)?.map_err(ImageError::failed)?;
-        let mut outbox = Outbox::new(sender.clone(), self.registry.captures().clone(), self.data_dir.clone());
+        let mut outbox = Outbox::new(sender.clone(), self.registry.captures.clone(), self.data_dir.clone());
         capture.yielder = (priority == Priority::Background).then(Yielder::begin);
         let send = move || capture.send_to(&mut outbox).and_then(|()| outbox.finish());
         tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?
@@ -161,7 +161,7 @@ impl Capture {
         Self {
             buffer_limit: BUFFER_BYTES_MIN.max(registry.used_bytes() / 4),
             registry,
-            packing: ShardCapture::new(rand::random(), claim.control()),
+            packing: ShardCapture::new(rand::random(), &claim.control),
             claim,
             time: unix_millis(),
             shards: Vec::new(),
@@ -185,7 +185,7 @@ impl Capture {
     }
 
     fn page_bytes(&self) -> usize {
-        if self.registry.pressure().level() == Level::Normal { PAGE_BYTES } else { SMALL_PAGE_BYTES }
+        if self.registry.pressure.level() == Level::Normal { PAGE_BYTES } else { SMALL_PAGE_BYTES }
     }
 
     /// The next parcel that has entries, or none at the end. Blocks the thread.
@@ -277,7 +277,7 @@ impl Capture {
         let is_hurried = || {
             self.check()?;
             self.registry.note_backup();
-            Ok(self.claim.control().is_hurried() || self.packing.waiting_bytes() > self.buffer_limit / 2)
+            Ok(self.claim.control.is_hurried() || self.packing.waiting_bytes() > self.buffer_limit / 2)
         };
         let mut frames = Bytes::from(std::mem::take(frames));
         while !frames.is_empty() {

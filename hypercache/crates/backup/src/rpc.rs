@@ -92,7 +92,7 @@ impl Query for Report {
         let stores = registry.all().map(|store| (store.index(), measure_store(store)));
         Ok(NodeReport {
             max_memory: registry.limit_bytes(),
-            memory_limit: registry.pressure().limit().bytes,
+            memory_limit: registry.pressure.limit().bytes,
             evicted_keys: registry.evicted_keys(),
             stores: stores.collect(),
             process: measure_process(registry),
@@ -108,7 +108,7 @@ fn measure_store(store: &Store) -> StoreReport {
     let (census, compression) = (store.census(), store.keyspace().compression_figures());
     StoreReport {
         used_bytes: census.total_bytes() as u64,
-        evicted_keys: store.evictions().evicted_keys_ever(),
+        evicted_keys: store.evictions.evicted_keys_ever(),
         memory: search::are_built(store).then(|| StoreMemory {
             keys: census.keys as u64,
             entry_bytes: census.bytes as u64,

@@ -131,7 +131,7 @@ impl<'a> Apply<'a> {
         Self {
             replication,
             registry,
-            positions: replication.positions(),
+            positions: &replication.positions,
             disposal,
             telemetry,
             requests: Requests::default(),

@@ -91,7 +91,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
     let leads = || stream.is_open() && stream.term() == term;
     let claim = replication
         .registry()
-        .captures()
+        .captures
         .claim(Work::FullSync, Scope::Partition(partition), leads)
         .ok_or(Retry::Soon)?;
     let stores = replication.registry().names_where(|store| store.group() == partition.group);
@@ -101,7 +101,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         stream,
         term,
         to,
-        packing: ShardCapture::new(copy, claim.control()),
+        packing: ShardCapture::new(copy, &claim.control),
         claim: Some(claim),
         copy,
         time: unix_millis(),

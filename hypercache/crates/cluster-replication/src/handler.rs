@@ -38,7 +38,7 @@ impl Replication {
             Entry::Vacant(new) => {
                 let host = Host::start(std::thread::Builder::new().name("follower".to_owned())).ok()?;
                 let telemetry = self.deps.telemetry.clone();
-                host.runtime().spawn(async move { telemetry.adopt_thread() });
+                host.runtime.spawn(async move { telemetry.adopt_thread() });
                 new.insert(Arc::new(ReceiverThread {
                     host,
                     permits: Arc::new(Semaphore::new(WAITING_MAX)),
@@ -84,7 +84,7 @@ impl RespondShared for Replication {
         };
         let (replication, is_applying) = (Arc::clone(&self), Arc::clone(&thread.is_applying));
         // The tasks run in arrival order.
-        let working = thread.host.runtime().spawn(async move {
+        let working = thread.host.runtime.spawn(async move {
             let before = replication.registry().held_bytes();
             let (answer, due) = if let Message::SyncEnd(_) = message {
                 // Loading a staged image takes seconds, and this thread also serves the leader's other bulk requests.
@@ -110,6 +110,6 @@ impl RespondShared for Replication {
     }
 
     fn home(&self, from: NodeId, kind: Kind) -> Option<runtime::Handle> {
-        self.follower(from, kind).map(|thread| thread.host.runtime().clone())
+        self.follower(from, kind).map(|thread| thread.host.runtime.clone())
     }
 }

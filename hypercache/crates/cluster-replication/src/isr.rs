@@ -79,7 +79,7 @@ impl RoleManager {
         let (id, view) = (self.partition, replication.view());
         let Some(wanted) = map.get(id) else { return };
         let Some(&node) = wanted.replicas.first().filter(|node| Some(**node) != view.me()) else { return };
-        let is_healthy = view.reports().read(map).unwrap_or_default().phase(map, id, node).can_lead();
+        let is_healthy = view.reports.read(map).unwrap_or_default().phase(map, id, node).can_lead();
         let delay = self.failback.observe(node, is_healthy, wanted.leader == Some(node), Instant::now());
         if let Some(delay) = delay.filter(|_| wanted.leader == view.me()) {
             let (partition, duration_ns) = (&id.to_string(), nanoseconds(delay));
@@ -122,7 +122,7 @@ impl RoleManager {
         if is_preferred && !must_resign || map.is_losing_quorum() {
             return;
         }
-        let reports = replication.view().reports().read(map).unwrap_or_default();
+        let reports = replication.view().reports.read(map).unwrap_or_default();
         let is_unhealthy = |node: &NodeId| *node != me && reports.phase(map, id, *node).must_resign();
         if wanted.replicas.first().is_some_and(is_unhealthy) {
             // A disk that recovers only briefly must not move the partition back and forth.

@@ -123,7 +123,8 @@ pub struct Replication {
     /// Groups with this ID or higher have no streams. The bound matters because senders visit all streams for each
     /// message.
     groups_end: AtomicUsize,
-    positions: Arc<Positions>,
+    /// The position of each partition on this node.
+    pub positions: Arc<Positions>,
     memory: Arc<memory::Memory>,
     read_leases: read_lease::ReadLeases,
     /// The last WAL record that an acknowledgement required to be synced.
@@ -311,11 +312,6 @@ impl Replication {
 
     pub fn registry(&self) -> &Registry {
         &self.deps.registry
-    }
-
-    /// The position of each partition on this node.
-    pub fn positions(&self) -> &Arc<Positions> {
-        &self.positions
     }
 
     /// Extends `due` with the WAL records that earlier acknowledgements still wait for, because acknowledging a

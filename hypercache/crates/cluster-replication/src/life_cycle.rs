@@ -74,7 +74,7 @@ impl Replication {
         }
         let (view, map) = (self.view(), self.view().map());
         let Some(me) = view.me().filter(|_| self.has_begun.load(Acquire)) else { return false };
-        let admitted = view.reports().read(&map).unwrap_or_default().admitted(&map, me).partitions;
+        let admitted = view.reports.read(&map).unwrap_or_default().admitted(&map, me).partitions;
         let condition = self.condition(self.streams());
         let behind: BTreeSet<_> =
             admitted.iter().filter(|id| !Phase::of(&map, **id, me, &condition).is_in_sync()).collect();

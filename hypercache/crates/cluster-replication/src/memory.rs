@@ -148,7 +148,7 @@ impl Respond for MemoryHandler {
         let Self(replication) = self;
         let is_granted = match serde_json::from_slice(&request.body) {
             Ok(Message::Report(report)) => {
-                replication.view().reports().insert(from, Arc::from(report));
+                replication.view().reports.insert(from, Arc::from(report));
                 replication.memory.changed.notify_one();
                 Ok(false)
             }

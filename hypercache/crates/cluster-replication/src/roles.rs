@@ -174,7 +174,7 @@ impl RoleManager {
             Role::Alone(_) | Role::Unknown
                 if is_alone
                     && self.partition.group.factor() == 1
-                    && !replication.view().clock().offset().is_skewed =>
+                    && !replication.view().clock.offset().is_skewed =>
             {
                 replication.log_election(stream, wanted, me);
             }
@@ -209,7 +209,7 @@ impl RoleManager {
     /// Follows the leader, or drops data that this node no longer needs.
     async fn stand_by(&mut self, replication: &Arc<Replication>, wanted: &map::Partition, me: NodeId) {
         let (partition, is_replica) = (self.partition, holds(wanted, me));
-        let mark = replication.positions().mark(partition);
+        let mark = replication.positions.mark(partition);
         let has_anything = replication.has_data(partition) || mark.position != Position::default();
         if self.role == Role::Unknown && partition.group.factor() == 1 && !is_replica && !has_anything {
             // The partition is unreplicated and no request for it is routed here, so there is nothing to stop.

@@ -63,7 +63,7 @@ use crate::tracking::TrackingClients;
 /// Finds the leaders of keys, and sends requests to them.
 #[derive(Debug)]
 pub struct Router {
-    view: Arc<View>,
+    pub view: Arc<View>,
     peers: Arc<dyn Peers>,
     registry: Arc<Registry>,
     /// Serves this node's requests to itself, so that a cluster-wide command takes the same path on every node.
@@ -80,7 +80,8 @@ pub struct Router {
     clients: OnceLock<Arc<Clients>>,
     tracking: OnceLock<Arc<Tracking>>,
     tracking_clients: Arc<TrackingClients>,
-    scripts: ScriptSources,
+    /// The script sources that this node knows.
+    pub scripts: ScriptSources,
     busy: BusyNodes,
     monitors: RemoteMonitors,
     replica_reads: OnceLock<ReplicaReads>,
@@ -117,10 +118,6 @@ impl Router {
     /// Connects this node's client-side caching to the other nodes. Call it before `ForwardHandler::start`.
     pub fn set_tracking(&self, tracking: Arc<Tracking>) {
         self.tracking.get_or_init(|| tracking);
-    }
-
-    pub fn view(&self) -> &Arc<View> {
-        &self.view
     }
 
     /// A planner for this node's stores and the given map.

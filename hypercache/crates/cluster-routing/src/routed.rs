@@ -164,7 +164,7 @@ impl<E: Executor> Routed<E> {
                 reply.expect_copies(memory::COPIES);
                 Guard::from_inner(Arc::clone(outbox.map()))
             }
-            None => router.view().map(),
+            None => router.view.map(),
         };
         let plan = match router.plan(&map, call, session) {
             Err(refusal) if router.expects_leader(&map, &refusal) => return Ok(router.hold(&map, session)),
@@ -198,7 +198,7 @@ impl<E: Executor> Routed<E> {
             Plan::Here => match self.inner.execute(call, session, reply) {
                 // The command did not run because its partition is changing its leader. Forward it to the new leader.
                 Err(error) if is_leader_changing(&error) && session.may_forward(call) => {
-                    (vec![Part::new(router.view().me(), Anchor::Keys)], Join::One)
+                    (vec![Part::new(router.view.me(), Anchor::Keys)], Join::One)
                 }
                 Ok(done) if done.flow == Flow::Wait => {
                     allow_resend(router, call, session);
@@ -270,7 +270,7 @@ impl<E: Executor> Routed<E> {
         if parts.len() > 1 {
             catalogue::CLUSTER_SPLITS.of(&[]).increment(1);
         }
-        let (me, mut effects) = (router.view().me(), Effects::default());
+        let (me, mut effects) = (router.view.me(), Effects::default());
         let mut execution_ns = 0;
         let sent_on = matches!(join, Join::One | Join::Merge(Merge::Combined));
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
@@ -306,7 +306,7 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         router.check_leader_not_busy(call, session).inspect_err(|_| session.fail_transaction())?;
-        let map = router.view().map();
+        let map = router.view.map();
         match router.admit_queued(&map, call, session).map(|()| router.prepare_tracking(call, session)) {
             Ok(Some(held)) => Ok(held),
             Ok(None) => self.inner.execute(call, session, reply),
@@ -439,11 +439,11 @@ pub(super) fn forward_later(
         Some(outbox) => outbox,
         None => Box::new(Outbox::new(
             router,
-            Guard::into_inner(map.unwrap_or_else(|| router.view().map())),
+            Guard::into_inner(map.unwrap_or_else(|| router.view.map())),
             session,
         )),
     };
-    let me = router.view().me();
+    let me = router.view.me();
     outbox.note_own(forwarded.parts.iter().any(|part| part.to == me && part.reply.is_none()));
     outbox.push(forwarded);
     session.routing.outbox.set(outbox);

@@ -122,11 +122,6 @@ fn parse(text: &[u8]) -> Option<Digest> {
 }
 
 impl Router {
-    /// The script sources that this node knows.
-    pub fn scripts(&self) -> &ScriptSources {
-        &self.scripts
-    }
-
     /// Makes the other nodes forget their sources, for a `SCRIPT FLUSH` that runs only on this node.
     pub fn forget_scripts_elsewhere(&self) {
         if let Some(relay) = self.relay.get() {

@@ -44,7 +44,7 @@ pub fn exec_later(
     let map = match session.routing.outbox.get::<Outbox>() {
         Some(outbox) if outbox.is_full() => return None,
         Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
-        None => router.view().map(),
+        None => router.view.map(),
     };
     let planner = router.planner(&map);
     let leader = planner.remote_leader(session.store)?;
@@ -84,7 +84,7 @@ pub fn exec(
         // The node that runs the transaction must first count the subscriptions made in the same pipeline.
         return Ok(Some(held()));
     }
-    let map = Arc::clone(&router.view().map());
+    let map = Arc::clone(&router.view.map());
     let planner = router.planner(&map);
     if has_lost_watch(&planner, session) {
         session.end_transaction();
@@ -107,7 +107,7 @@ pub fn exec(
         owners = owners.and(planner.me);
     }
     let owners = planner.owners_of_all(requests(&transaction.queued), session.store, owners);
-    let may_serve = router.view().may_serve_at(call.received);
+    let may_serve = router.view.may_serve_at(call.received);
     let lacks_leader = || {
         let mut requests = planner.with_stores(requests(&transaction.queued), session.store);
         requests.any(|(command, args, store)| planner.lacks_leader(command, args, store))
@@ -183,7 +183,7 @@ pub fn watch(
     session: &mut Session,
     reply: &mut ReplyWriter,
 ) -> Result<Option<Execution>, ReplyError> {
-    let map = Arc::clone(&router.view().map());
+    let map = Arc::clone(&router.view.map());
     let planner = router.planner(&map);
     common_group(watched_groups(&planner, session).chain(planner.group(session.store)))?;
     let redirected = session.redirected().then(|| router.redirect(&map, call, session.store)).flatten();

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 /// A thread with its own runtime, which runs tasks in the order in which they were spawned. Dropping it cancels them.
 #[derive(Debug)]
 pub struct Host {
-    runtime: Handle,
+    pub runtime: Handle,
     ends: CancellationToken,
     /// Disconnects when the thread exits, because the thread drops the sender last.
     from_thread: Mutex<mpsc::Receiver<io::Result<Handle>>>,
@@ -38,10 +38,6 @@ impl Host {
         })?;
         let runtime = from_thread.recv().map_err(io::Error::other)??;
         Ok(Self { runtime, ends, from_thread: Mutex::new(from_thread) })
-    }
-
-    pub fn runtime(&self) -> &Handle {
-        &self.runtime
     }
 
     /// Cancels the tasks and waits for the running one until `deadline`. Returns whether the thread has exited.
@@ -69,8 +65,8 @@ mod tests {
     fn stop_waits_for_the_running_task_until_the_deadline() {
         let host = Host::start(std::thread::Builder::new()).unwrap();
         let ((begin, begun), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
-        let waiting = host.runtime().spawn(std::future::pending::<()>());
-        host.runtime().spawn(async move {
+        let waiting = host.runtime.spawn(std::future::pending::<()>());
+        host.runtime.spawn(async move {
             begin.send(()).unwrap();
             released.recv().unwrap_err();
         });

@@ -194,8 +194,8 @@ impl Cluster {
     /// `offset_max`, the node only answers the others. This must precede `ready`.
     pub fn check_clocks(&self, offset_max: Duration, publish: fn(Instant, i64)) {
         let (shared, bound) = (Arc::clone(&self.shared), micros(offset_max));
-        shared.view.clock().is_pending.send_replace(true);
-        shared.view.clock().state.lock().bound = bound;
+        shared.view.clock.is_pending.send_replace(true);
+        shared.view.clock.state.lock().bound = bound;
         let checker = Arc::new(Checker { shared, bound, publish, verifying: tokio::sync::Mutex::default() });
         self.answer(Kind::Clock, Arc::new(TimeHandler(Arc::downgrade(&checker))));
         self.spawn(checker.run());
@@ -225,7 +225,7 @@ struct Comparison {
 
 impl Checker {
     fn check(&self) -> &ClockCheck {
-        self.shared.view.clock()
+        &self.shared.view.clock
     }
 
     fn metadata(&self) -> Arc<ClusterMetadata> {

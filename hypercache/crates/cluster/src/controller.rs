@@ -205,7 +205,7 @@ impl Controller {
         }
         let is_gone = |(_, since): &(&NodeId, &Instant)| since.elapsed() >= GONE_AFTER;
         let gone = self.state.down.iter().filter(is_gone).map(|(node, _)| *node).collect();
-        let reports = self.view.reports().read(map);
+        let reports = self.view.reports.read(map);
         let plan = placement::next(map, &gone, reports.as_ref());
         if plan.missing_bytes > 0 && !self.state.lacks_memory {
             MemoryMissing { bytes: plan.missing_bytes }.emit();

@@ -108,7 +108,8 @@ pub struct Gossip {
     /// See `Own::seeded`.
     seeded_lineages: Mutex<BTreeSet<u64>>,
     live_nodes: watch::Receiver<Arc<LiveNodes>>,
-    heartbeats: Heartbeats,
+    /// The heartbeat statistics of the other nodes.
+    pub heartbeats: Heartbeats,
 }
 
 impl Gossip {
@@ -204,11 +205,6 @@ impl Gossip {
 
     pub fn counts(&self) -> &Counts {
         &self.socket.counts
-    }
-
-    /// The heartbeat statistics of the other nodes.
-    pub fn heartbeats(&self) -> &Heartbeats {
-        &self.heartbeats
     }
 
     /// Records the other nodes' heartbeats until this node stops.

@@ -348,7 +348,7 @@ impl Cluster {
 
     /// Another node's failure-detector phi, or none for an unknown node.
     pub fn phi(&self, node: NodeId) -> Option<f64> {
-        self.shared.gossip.get()?.heartbeats().phi(node)
+        self.shared.gossip.get()?.heartbeats.phi(node)
     }
 
     /// The gossip datagrams sent, received, and dropped as invalid.

@@ -36,8 +36,10 @@ pub struct View {
     me: AtomicU32,
     map: ArcSwap<ClusterMap>,
     changed: Notify,
-    reports: Inbox,
-    clock: ClockCheck,
+    /// The nodes' memory reports.
+    pub reports: Inbox,
+    /// How this node's clock compares with the others.
+    pub clock: ClockCheck,
     observer: OnceLock<Observer>,
     began: Instant,
     /// The start and the end of the lease, in nanoseconds after `began`.
@@ -163,16 +165,6 @@ impl View {
     #[inline]
     pub fn map(&self) -> Guard<Arc<ClusterMap>> {
         self.map.load()
-    }
-
-    /// The nodes' memory reports.
-    pub fn reports(&self) -> &Inbox {
-        &self.reports
-    }
-
-    /// How this node's clock compares with the others.
-    pub fn clock(&self) -> &ClockCheck {
-        &self.clock
     }
 
     /// Calls `observer` with each later map, before `map` returns that map. Only the first observer is registered.

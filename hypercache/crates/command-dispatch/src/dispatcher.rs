@@ -68,7 +68,7 @@ impl Executor for Dispatch {
             session.fail_transaction();
             return Err(NO_DEBUG);
         }
-        if let Some(overdue) = self.engine.registry().script_gate.overdue()
+        if let Some(overdue) = self.engine.registry.script_gate.overdue()
             && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
         {
             return Err(reject(call, session, ReplyError::busy(overdue)));
@@ -195,7 +195,7 @@ impl Dispatch {
             return self.admit_all(transaction, call, session);
         }
         // `EXEC` checks the queued commands again, on the node that runs them.
-        match read_only::admit(self.engine.registry(), call, session) {
+        match read_only::admit(&self.engine.registry, call, session) {
             Ok(()) => self.admit_to_disk(call, session),
             Err(_) if self.may_have_missed_cut_over() => Ok(()),
             Err(refusal) => Err(refusal),
@@ -224,7 +224,7 @@ impl Dispatch {
             anywhere |= matches!(queued.command.spec.run, Run::Session(SessionCommand::Select));
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
             if anywhere && queued.command.spec.flags.has(Flags::WRITE) {
-                self.node.durability.admit_to_any(self.engine.registry())?;
+                self.node.durability.admit_to_any(&self.engine.registry)?;
             }
             self.admit(&inner, session)?;
         }
@@ -234,14 +234,14 @@ impl Dispatch {
     /// Rejects a command that cannot run because the node follows a Redis primary or its disk is failing.
     #[inline(always)]
     fn admit(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
-        read_only::admit(self.engine.registry(), call, session)?;
+        read_only::admit(&self.engine.registry, call, session)?;
         self.admit_to_disk(call, session)
     }
 
     /// Rejects a write if it could not be persisted. As in Redis, `PING` also fails then.
     #[inline(always)]
     fn admit_to_disk(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
-        let (spec, durability, registry) = (call.command.spec, &self.node.durability, self.engine.registry());
+        let (spec, durability, registry) = (call.command.spec, &self.node.durability, &self.engine.registry);
         let pings = matches!(spec.run, Run::Session(SessionCommand::Ping));
         if !spec.flags.has(Flags::WRITE) && !pings {
             return Ok(());
@@ -259,7 +259,7 @@ impl Dispatch {
     #[inline(always)]
     fn note_read(&self, session: &mut Session) {
         if self.node.durability.log().is_some()
-            && let Some(store) = self.engine.registry().selected(session.selected())
+            && let Some(store) = self.engine.registry.selected(session.selected())
         {
             self.node.durability.note_read(store, session);
         }

@@ -88,7 +88,7 @@ pub fn queue(
         full("too many bytes in one transaction")
     } else if let Some(Err(refused)) = session.transaction.as_ref().map(|all| all.check_memory(call.args)) {
         Err(refused.into())
-    } else if evicts_elsewhere(engine.registry(), session.store) {
+    } else if evicts_elsewhere(&engine.registry, session.store) {
         // Only the leader can evict, so the leader checks the memory limit when it receives the transaction.
         Ok(None)
     } else {

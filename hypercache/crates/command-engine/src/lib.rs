@@ -145,7 +145,7 @@ const CHANGES_MAX: usize = 1024;
 
 /// Runs data commands on the stores of this node.
 pub struct Engine {
-    registry: Arc<Registry>,
+    pub registry: Arc<Registry>,
     disposal: Disposal,
     telemetry: Telemetry,
     waiters: Arc<Waiters>,
@@ -175,10 +175,6 @@ impl Engine {
     ) -> Self {
         let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&notifier) as Arc<dyn Listener>);
         Self { registry, disposal, telemetry, waiters, notifier, evictor, profiler }
-    }
-
-    pub fn registry(&self) -> &Arc<Registry> {
-        &self.registry
     }
 
     pub fn reach(&self, call: &Call<'_>, session: &Session) -> Result<Reach, ReplyError> {

@@ -40,7 +40,7 @@ pub(super) fn look_for_refill(context: &Context<'_>, call: &Call<'_>, client: &C
 #[cold]
 #[inline(never)]
 pub(super) fn count(context: &Context<'_>, call: &Call<'_>, (client, costs): (&Client, &Costs), bytes: u64) {
-    let (settings, now) = (context.registry().prefix_settings(), context.now());
+    let (settings, now) = (&context.registry().prefix_settings, context.now());
     let budget = (settings.samples(), &settings.accesses);
     let Some(weight) = ACCESSES.with(|sampler| sampler.weigh(bytes, budget, now)) else { return };
     let writer = Writer { name: client.name_number(), host: client.address.ip() };

@@ -114,7 +114,7 @@ impl Engine {
         used.sort_unstable();
         let is_used = |store, shard, hash| used.binary_search(&Place { store, shard, hash }).is_ok();
         let allowance =
-            SCRIPT_EVICTION.of(self.registry.pressure().limit().bytes).saturating_sub(effects.evicted_bytes);
+            SCRIPT_EVICTION.of(self.registry.pressure.limit().bytes).saturating_sub(effects.evicted_bytes);
         let (began, mut freed) = (Instant::now(), Freed::default());
         let shards = (&mut locks.shards(), &is_used as _);
         self.evictor.make_room_in_script((bytes as u64, allowance), shards, now, &mut freed);

@@ -48,7 +48,8 @@ pub trait Stage: Host {
 /// A node's scripts and functions.
 pub struct Scripting {
     registry: Arc<Registry>,
-    running: Arc<Running>,
+    /// The state of the running script, if there is one.
+    pub running: Arc<Running>,
     interpreters: Turns<Interpreters>,
     /// The sizes after the last command. They can be read without the lock.
     sizes: Sizes<AtomicUsize>,
@@ -146,11 +147,6 @@ impl Scripting {
         let scripting = Self { registry, running, interpreters, sizes, keep, usage: Usage::default() };
         scripting.measure(&*scripting.enter()?);
         Ok(scripting)
-    }
-
-    /// The state of the running script, if there is one.
-    pub fn running(&self) -> &Arc<Running> {
-        &self.running
     }
 
     /// The sizes after the last command. Never blocks.

@@ -92,16 +92,16 @@ fn is_name(name: &[u8]) -> bool {
 impl State {
     fn new(running: &Arc<Running>) -> mlua::Result<Self> {
         let machine = Machine::new(running, |_: &Lua, _: &Table| Ok(()))?;
-        let lua = machine.sandbox().lua();
+        let lua = machine.sandbox.lua();
         let loading = Loading::default();
         let (globals, redis, callbacks) = (lua.create_table()?, lua.create_table()?, lua.create_table()?);
         register::add(lua, &redis, &loading, &callbacks)?;
         api::log_and_version(lua, &redis, running.version)?;
-        machine.sandbox().refuse_missing(&redis)?;
-        let redis = machine.sandbox().freeze(&redis)?;
+        machine.sandbox.refuse_missing(&redis)?;
+        let redis = machine.sandbox.freeze(&redis)?;
         globals.raw_set("server", &redis)?;
         globals.raw_set("redis", redis)?;
-        machine.sandbox().refuse_missing(&globals)?;
+        machine.sandbox.refuse_missing(&globals)?;
         Ok(Self { loading_globals: globals, loading, callbacks, machine })
     }
 
@@ -278,7 +278,7 @@ impl Functions {
 
     fn register(&self, code: &[u8]) -> Result<BTreeMap<String, Registered>, ReplyError> {
         let State { machine, loading_globals, loading, .. } = &self.state;
-        let sandbox = machine.sandbox();
+        let sandbox = &machine.sandbox;
         let function = sandbox.compile(code, "@user_function", self.is_for_client).map_err(|error| {
             let text = format!("Error compiling function: {}", sandbox::message(&error));
             heap::explain(sandbox.lua(), ReplyError::text(text))

@@ -44,7 +44,7 @@ const PREFIXES: &[&str] = &[
 
 /// A Lua state and its connection to the server.
 pub struct Machine {
-    sandbox: Sandbox,
+    pub sandbox: Sandbox,
     exchange: Rc<RefCell<Exchange>>,
 }
 
@@ -69,10 +69,6 @@ impl Machine {
             Err(fault) => Err(mlua::Error::external(fault)),
         })?;
         Ok(Self { sandbox, exchange })
-    }
-
-    pub fn sandbox(&self) -> &Sandbox {
-        &self.sandbox
     }
 
     /// Bytes used by the Lua state.

@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn a_script_is_either_killed_or_writes() {
         let scripting = scripting();
-        let running = scripting.running();
+        let running = &scripting.running;
         let run = begin(running);
         assert!(running.kill(Overdue::Script).is_ok());
         assert_eq!(running.note_command(Flags::WRITE), Err(Fault::Killed));
@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn closing_kills_only_later_scripts() {
         let scripting = scripting();
-        let running = scripting.running();
+        let running = &scripting.running;
         let run = begin(running);
         running.close();
         assert_eq!(running.note_command(Flags::WRITE), Ok(()));

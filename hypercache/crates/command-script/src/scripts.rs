@@ -68,7 +68,7 @@ impl Scripts {
     /// Starts with an empty cache.
     pub fn new(running: Arc<Running>) -> mlua::Result<Self> {
         let machine = Machine::new(&running, api::debugging)?;
-        let functions = machine.sandbox().lua().create_table()?;
+        let functions = machine.sandbox.lua().create_table()?;
         Ok(Self {
             functions,
             machine,
@@ -125,7 +125,7 @@ impl Scripts {
     fn compile(&mut self, source: &[u8]) -> Result<Arc<Script>, ReplyError> {
         let (flags, code) = shebang::of_script(source)?;
         let function = self.vacant.last().copied().unwrap_or(self.cache.count() as u64 + 1);
-        let (sandbox, before) = (self.machine.sandbox(), self.used_bytes());
+        let (sandbox, before) = (&self.machine.sandbox, self.used_bytes());
         let compiled = sandbox.compile(code, "@user_script", self.is_bounded);
         compiled.and_then(|compiled| self.functions.raw_set(function, compiled)).map_err(|error| {
             let text = format!("Error compiling script (new function): {}", sandbox::message(&error));
@@ -155,7 +155,7 @@ impl Scripts {
         // Lua itself collects only when its memory has doubled.
         if self.garbage_bytes > BYTES_MIN + self.used_bytes() / 8 {
             self.garbage_bytes = 0;
-            self.machine.sandbox().lua().gc_collect().ok();
+            self.machine.sandbox.lua().gc_collect().ok();
         }
     }
 

@@ -595,7 +595,7 @@ impl<'a> Context<'a> {
     fn count_expiry(&mut self, store: usize, entry: &Entry) {
         self.count_lag(entry.deadline());
         if let Some(store) = self.registry().get(store) {
-            store.prefixes().expired(self.registry().prefix_settings(), entry.key(), self.stamp.now);
+            store.prefixes.expired(&self.registry().prefix_settings, entry.key(), self.stamp.now);
         }
     }
 

@@ -88,7 +88,7 @@ pub fn count(context: &Context<'_>, call: &Call<'_>, sampled: Sampled) {
         access.writer = is_writer.then_some((sampled.writer, [1.0, without_ttl, f64::from(is_odd)]));
         let (weight, group) = (sampled.weight * stride as f64, count.div_ceil(stride));
         let sample = Sample { key, amounts: &amounts, weight, group, now, access };
-        context.store().prefixes().add(context.registry().prefix_settings(), sample);
+        context.store().prefixes.add(&context.registry().prefix_settings, sample);
     }
 }
 

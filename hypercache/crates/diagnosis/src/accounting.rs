@@ -216,7 +216,7 @@ impl Accounting {
             Area::SyncBuffers => replication.map_or(0, |it| it.buffers().bytes() as u64),
             Area::WalBuffers => self.durability.log().map_or(0, |wal| wal.buffer_bytes()),
             Area::Captures => {
-                self.registry.captures().retained_bytes() + self.uploads.get().map_or(0, |bytes| bytes())
+                self.registry.captures.retained_bytes() + self.uploads.get().map_or(0, |bytes| bytes())
             }
             Area::Telemetry => {
                 self.telemetry.held_bytes() as u64 + self.history.get().map_or(0, |bytes| bytes())

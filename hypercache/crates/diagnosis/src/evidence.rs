@@ -167,7 +167,7 @@ impl Evidence {
 impl Diagnoser {
     pub(super) fn evidence(&self) -> Evidence {
         let (sources, now) = (&self.sources, unix_millis());
-        let level = sources.registry.pressure().level();
+        let level = sources.registry.pressure.level();
         let mut evidence = Evidence {
             outlooks: sources.recording.outlooks(),
             open_problems: sources.recording.open_problems(),
@@ -176,7 +176,7 @@ impl Diagnoser {
             vitals: self.vitals(),
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
             fragmented_bytes: sources.registry.fragmented_bytes(),
-            memory_remedy: sources.registry.pressure().limit().remedy(),
+            memory_remedy: sources.registry.pressure.limit().remedy(),
             queues: self.queue_summary().evidence.clone(),
             traces: self.traces(now),
             changes: self.changes(),
@@ -185,13 +185,10 @@ impl Diagnoser {
             recent: Some(sources.recording.recent.lock().clone()),
             ..self.cluster_evidence()
         };
-        let (readings, settings) = (self.readings.lock().clone(), sources.registry.prefix_settings());
+        let (readings, settings) = (self.readings.lock().clone(), &sources.registry.prefix_settings);
         for store in self.stores() {
-            let snapshot = if settings.samples() > 0 {
-                store.prefixes().snapshot(settings)
-            } else {
-                Snapshot::default()
-            };
+            let snapshot =
+                if settings.samples() > 0 { store.prefixes.snapshot(settings) } else { Snapshot::default() };
             evidence.patterns.extend(self.patterns(store, &snapshot, now));
             evidence.stores.push(self.store_evidence(store, snapshot, &readings, now));
         }

@@ -51,10 +51,9 @@ pub(super) fn export(diagnosis: &Arc<Diagnoser>) {
 
 impl Diagnoser {
     fn series(&self) -> Series {
-        let (settings, now) = (self.sources.registry.prefix_settings(), unix_millis());
+        let (settings, now) = (&self.sources.registry.prefix_settings, unix_millis());
         let stores = self.stores().filter(|_| settings.samples() > 0);
-        let patterns =
-            stores.flat_map(|store| self.patterns(store, &store.prefixes().snapshot(settings), now));
+        let patterns = stores.flat_map(|store| self.patterns(store, &store.prefixes.snapshot(settings), now));
         let ledger = &self.sources.clients.ledger;
         Series {
             patterns: patterns.collect(),

@@ -244,7 +244,7 @@ pub struct Part {
 impl Diagnoser {
     /// A store's patterns on this node.
     pub(super) fn patterns(&self, store: &Store, snapshot: &Snapshot, now: UnixMillis) -> Vec<Pattern> {
-        let mut patterns = Pattern::all_of(store, snapshot, self.sources.registry.prefix_settings(), now);
+        let mut patterns = Pattern::all_of(store, snapshot, &self.sources.registry.prefix_settings, now);
         let queues = self.queue_summary();
         for Pattern { store, text, label, .. } in &mut patterns {
             *label =
@@ -261,7 +261,7 @@ impl Query for Request {
 
     fn answer(&self, diagnosis: &Diagnoser) -> Result<Part, String> {
         let (registry, now) = (&diagnosis.sources.registry, unix_millis());
-        let settings = registry.prefix_settings();
+        let settings = &registry.prefix_settings;
         if settings.samples() == 0 {
             return Err("statistics by prefix are disabled; set prefix-samples above 0".to_owned());
         }
@@ -273,7 +273,7 @@ impl Query for Request {
             if unix_millis() < now + 500 {
                 registry.refresh_patterns_if_small(store, now);
             }
-            let snapshot = store.prefixes().snapshot(settings);
+            let snapshot = store.prefixes.snapshot(settings);
             let age = snapshot.measured.map_or(0, |measured| now.saturating_sub(measured));
             part.age_seconds = part.age_seconds.max(age as f64 / 1e3);
             part.patterns.extend(diagnosis.patterns(store, &snapshot, now));

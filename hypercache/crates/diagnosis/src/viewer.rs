@@ -30,7 +30,7 @@ impl Viewer {
         user: Option<&Arc<Identity>>,
         registry: &Arc<Registry>,
     ) -> Self {
-        Self { user: authenticator.users().of(user), registry: Arc::clone(registry) }
+        Self { user: authenticator.users.of(user), registry: Arc::clone(registry) }
     }
 
     pub(super) fn is_unrestricted(&self) -> bool {

@@ -217,7 +217,7 @@ impl Diagnoser {
     pub(super) fn vitals(&self) -> Vitals {
         let (sources, reading, now) = (&self.sources, self.reading(), Instant::now());
         let ago = |seconds: u64| Lasting { since: unix_millis().saturating_sub(seconds * 1000), seconds };
-        let offset = sources.cluster.as_ref().map(|cluster| cluster.view().clock().offset());
+        let offset = sources.cluster.as_ref().map(|cluster| cluster.view().clock.offset());
         let running = sources.profiler.costs.script_running_for(RUNNING_MAX);
         let mut watch = self.watch.lock();
         let connections = watch.hosts.connections(&sources.clients, reading.connections_limit, now);

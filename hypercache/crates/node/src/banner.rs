@@ -69,7 +69,7 @@ fn persistence(state: &NodeState) -> String {
 
 fn memory(state: &NodeState) -> String {
     let size = |limit: u64| bytes(limit as f64);
-    match (state.registry.limit_bytes(), state.registry.pressure().limit().bytes) {
+    match (state.registry.limit_bytes(), state.registry.pressure.limit().bytes) {
         (0, 0) => "no limit (set one with --max-memory)".to_owned(),
         (0, process) => {
             format!("limit of {} for the process (limit the data with --max-memory)", size(process))
@@ -95,7 +95,7 @@ fn command(state: &NodeState, address: Option<SocketAddr>, requires_tls: bool) -
         None => line += &format!(" -s {}", shell_word(state.config.network.unix_socket.as_deref()?)),
     }
     if state.authenticator.required() {
-        let users = state.authenticator.users();
+        let users = &state.authenticator.users;
         if !users.default_user().account.is_enabled() {
             let everyone = users.everyone();
             let enabled = everyone.iter().filter(|(_, user)| user.account.is_enabled());

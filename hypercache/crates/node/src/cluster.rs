@@ -62,7 +62,7 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
     };
     let cluster = Cluster::start(setup, rpc, gossip)?;
     let view = Arc::clone(cluster.view());
-    clock::limit_offset(config.cluster.max_clock_offset, move || view.clock().await_step());
+    clock::limit_offset(config.cluster.max_clock_offset, move || view.clock.await_step());
     cluster.check_clocks(config.cluster.max_clock_offset, clock::set_cluster_time);
     Ok(Some(Membership {
         view: Arc::clone(cluster.view()),

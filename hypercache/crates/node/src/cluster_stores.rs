@@ -47,7 +47,7 @@ pub async fn follow(
     rewind::take_part(&state, &cluster, is_member).await;
     let groups = PersistentGroups::read(&state.config.node.data_dir);
     if let Some((replication, groups)) = replication.as_ref().zip(groups.groups.as_deref()) {
-        replication.positions().note_persistent_groups(groups);
+        replication.positions.note_persistent_groups(groups);
     }
     let records = Arc::new(Mutex::new((Catalogs::of(&state.config.node.data_dir), groups)));
     reshardings::start(&state, &cluster);

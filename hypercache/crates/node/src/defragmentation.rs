@@ -51,7 +51,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
         // The compressed keys and the written bytes of the stores that compress.
         let mut compressed = (0, 0);
         while stop.sleep(INTERVAL) {
-            let pressure = state.registry.pressure();
+            let pressure = &state.registry.pressure;
             let active = state.registry.all().filter(|it| it.keyspace().compression().goal().compresses());
             let figures = active.map(|store| store.keyspace().compression_figures());
             let now = figures.fold((0, 0), |sum, it| (sum.0 + it.keys, sum.1 + it.written_bytes));

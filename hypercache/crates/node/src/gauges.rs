@@ -125,7 +125,7 @@ fn memory(state: &NodeState) {
     for (area, bytes) in state.accounting.read().labelled() {
         catalogue::MEMORY_AREA.of(&[area]).set(bytes as f64);
     }
-    let pressure = state.registry.pressure();
+    let pressure = &state.registry.pressure;
     let limit = pressure.limit();
     // The source changes when a container gains or loses its limit.
     for source in LimitSource::ALL {

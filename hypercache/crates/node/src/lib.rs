@@ -131,7 +131,8 @@ pub fn router(config: Config, telemetry: Telemetry) -> Result<axum::Router, Node
 /// A running node.
 pub struct Node {
     state: Arc<NodeState>,
-    banner: String,
+    /// What a person who has just started the node needs to know.
+    pub banner: String,
     stopping: watch::Sender<bool>,
     shutdown_requested: mpsc::Receiver<&'static str>,
     resp: JoinHandle<Vec<Worker>>,
@@ -234,7 +235,7 @@ impl Opened {
         let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());
         let stored = stored.filter(|stored| me.is_some_and(|me| stored.map.members.contains_key(&me)));
         descriptors::limit_connections(&parts.state, descriptors);
-        memory_budget::limit(parts.state.registry.pressure().limit().bytes, Arc::downgrade(&parts.state));
+        memory_budget::limit(parts.state.registry.pressure.limit().bytes, Arc::downgrade(&parts.state));
         memory_watch::log_limit(&parts.state);
         let network = &parts.state.config.network;
         let listener = Listener::new(network, Arc::clone(&parts.shared))
@@ -332,11 +333,6 @@ impl Node {
 
     pub fn http_address(&self) -> SocketAddr {
         self.state.config.network.http_addr
-    }
-
-    /// What a person who has just started the node needs to know.
-    pub fn banner(&self) -> &str {
-        &self.banner
     }
 
     /// Reloads the certificate files. If they are invalid, the current certificates stay in use.

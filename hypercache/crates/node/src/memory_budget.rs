@@ -31,7 +31,7 @@ impl Process for ThisProcess {
     }
 
     fn restore_ceiling_bytes(&self) -> Option<usize> {
-        Some(self.node.upgrade()?.registry.pressure().restore_ceiling_bytes()? as usize)
+        Some(self.node.upgrade()?.registry.pressure.restore_ceiling_bytes()? as usize)
     }
 
     fn reclaim(&self, missing_bytes: usize) {

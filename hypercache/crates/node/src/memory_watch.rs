@@ -58,7 +58,7 @@ const fn changed(level: Level) -> &'static str {
 
 /// Logs the process's memory limit, and warns if the data limit leaves too little for overhead.
 pub fn log_limit(state: &NodeState) {
-    let limit = state.registry.pressure().limit();
+    let limit = state.registry.pressure.limit();
     let data_limit_bytes = state.registry.limit_bytes();
     MemoryLimitFound { limit_bytes: limit.bytes, source: limit.source.word(), data_limit_bytes }.emit();
     if limit.bytes != 0 && data_limit_bytes >= Level::Critical.mark(limit.bytes) {
@@ -71,7 +71,7 @@ pub fn log_limit(state: &NodeState) {
 }
 
 pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
-    let limit = state.registry.pressure().limit().bytes;
+    let limit = state.registry.pressure.limit().bytes;
     let (ladder, target) = (Ladder::new(limit, Duration::ZERO), ResidentTarget::new(limit));
     let watch = Watch {
         container: ContainerLimit::find(state.config.node.memory_limit).filter(|_| limit != 0),
@@ -125,10 +125,10 @@ impl Watch {
         self.limit_read = Some(Instant::now());
         let (registry, limits) =
             (&self.state.registry, self.container.as_ref().and_then(ContainerLimit::read));
-        let before = registry.pressure().limit();
+        let before = registry.pressure.limit();
         let Some(limits) = limits.filter(|limits| limits.process != before) else { return };
         let (limit_bytes, source) = (limits.process.bytes, limits.process.source.word());
-        registry.pressure().set_limit(limits.process);
+        registry.pressure.set_limit(limits.process);
         BUDGET.change_limit(usize::try_from(limit_bytes).unwrap_or(usize::MAX));
         self.ladder.set_limit(limit_bytes);
         self.target = ResidentTarget::new(limit_bytes);
@@ -146,14 +146,14 @@ impl Watch {
     fn check(&mut self) {
         self.follow_container();
         BUDGET.expire();
-        let limit = self.state.registry.pressure().limit().bytes;
+        let limit = self.state.registry.pressure.limit().bytes;
         let Some(mut usage) = self.usage(limit) else { return };
         self.is_ample = limit == 0 || !self.is_near(usage.resident_bytes + AMPLE_BYTES, limit);
         if limit != 0 && self.wants_purge(&usage, limit) {
             usage = self.purge(usage);
         }
         // A capture is cancelled if that avoids evicting keys or refusing writes.
-        let released = self.state.registry.captures().relieve(usage.resident_bytes, limit);
+        let released = self.state.registry.captures.relieve(usage.resident_bytes, limit);
         if limit != 0 && released >= memory_policy::PURGE.of(limit) {
             usage = self.purge(usage);
         }
@@ -174,7 +174,7 @@ impl Watch {
             return;
         };
         let is_reclaiming = is_unfinished && usage.resident_bytes < Level::Critical.mark(limit);
-        let (now, pressure) = (self.began.elapsed(), self.state.registry.pressure());
+        let (now, pressure) = (self.began.elapsed(), &self.state.registry.pressure);
         // Writes are rejected before the process reaches the critical mark, so the level would otherwise never become
         // critical.
         let refuses = pressure.refuses(|| data_bytes).is_some();
@@ -248,7 +248,7 @@ impl Watch {
 
     /// Applies the level's limit on client memory, and evicts clients to meet it.
     fn shed(&mut self) {
-        let limit = self.state.registry.pressure().client_limit_bytes();
+        let limit = self.state.registry.pressure.client_limit_bytes();
         let clients = &self.state.clients;
         clients.pool.set_pressure_limit(limit);
         if limit.is_some() {

@@ -196,7 +196,7 @@ fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authentica
         .over(Arc::clone(registry))
         .with_users(configured::accounts(config)?, configured::all_channels(config))
         .with_file(config.security.users_file.clone())?;
-    authenticator.attempts().set_most(config.security.max_auth_failures);
+    authenticator.attempts.set_most(config.security.max_auth_failures);
     Ok(authenticator)
 }
 
@@ -224,7 +224,7 @@ fn http_state(
 fn accounting(node: &Services) -> Arc<Accounting> {
     let Services { registry, clients, notifier, broker, durability, telemetry, scripting, .. } = node.clone();
     let router = node.router.as_ref().map_or_else(Weak::new, Arc::downgrade);
-    let sources = move || router.upgrade().map_or(0, |router| router.scripts().held_bytes() as u64);
+    let sources = move || router.upgrade().map_or(0, |router| router.scripts.held_bytes() as u64);
     let scripts = move || scripting.census().held_bytes() + sources();
     Arc::new(Accounting::new(registry, clients, notifier, broker, durability, telemetry, scripts))
 }

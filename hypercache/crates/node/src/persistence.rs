@@ -66,7 +66,7 @@ pub struct SnapshotThread {
 impl SnapshotThread {
     pub fn start(state: &Arc<NodeState>) -> Result<Self, NodeError> {
         let (stop, stopped) = mpsc::channel();
-        let (state, captures) = (Arc::clone(state), state.registry.captures().clone());
+        let (state, captures) = (Arc::clone(state), state.registry.captures.clone());
         let run = move || {
             let positions = loop {
                 match wait(&state, &stopped) {

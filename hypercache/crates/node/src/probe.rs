@@ -30,7 +30,7 @@ fn start_advisor(state: &Arc<NodeState>) {
     let node = Arc::downgrade(state);
     cluster.advise(Box::new(move |map| {
         let Some(state) = node.upgrade() else { return LocalState::default() };
-        let is_behind = state.authenticator.catch_up().metadata.borrow().is_behind;
+        let is_behind = state.authenticator.catch_up.metadata.borrow().is_behind;
         LocalState {
             is_https: state.config.security.tls.require.http(),
             data_dir: data_dir.clone(),

@@ -48,7 +48,7 @@ impl Membership {
         state.durability.set_replication(Arc::clone(&replication));
         state.router.as_ref().inspect(|router| router.set_replication(&replication));
         if let Some(cluster) = &self.cluster {
-            self.view.reports().open();
+            self.view.reports.open();
             cluster.answer(Kind::Memory, Arc::new(MemoryHandler(Arc::clone(&replication))));
             for kind in [Kind::Replicate, Kind::Copy] {
                 cluster.answer(kind, Arc::clone(&replication) as _);

@@ -62,7 +62,7 @@ impl Node {
         if let Some(replication) = &self.replication {
             replication.announce_stop().await;
         }
-        let scripts = self.state.scripting.running();
+        let scripts = &self.state.scripting.running;
         // Meanwhile clients are served, and one of them may send `SHUTDOWN NOSAVE`.
         wait_for_script(scripts).await;
         let bulk_jobs = Arc::clone(&self.state.bulk_jobs);
@@ -101,7 +101,7 @@ impl Node {
         }
         if let Some(file) = self.state.rdb_file.get().cloned() {
             // The last save must not wait for a backup or a Redis replica.
-            self.state.registry.captures().close();
+            self.state.registry.captures.close();
             run_blocking(move || file.stop()).await;
         }
         self.housekeeping.abort();
@@ -126,7 +126,7 @@ async fn watch_scripts(state: &NodeState) {
     let mut reported = None;
     loop {
         let grace = state.registry.script_gate.overdue().map_or(SCRIPT_GRACE, |_| Duration::ZERO);
-        if let Some((name, began)) = state.scripting.running().kill_after(grace) {
+        if let Some((name, began)) = state.scripting.running.kill_after(grace) {
             let (script, duration_ns) = (name.as_str(), nanoseconds(began.elapsed()));
             if state.durability.ending() == ShutdownSnapshots::Nothing {
                 ScriptAbandoned { script, duration_ns }.emit();

@@ -103,7 +103,7 @@ impl Start {
     }
 
     async fn publish_progress(self, start: u64, storage: &Arc<Storage>) {
-        let (cluster, saved, log) = (Arc::clone(&self.cluster), Arc::clone(storage), storage.log());
+        let (cluster, saved, log) = (Arc::clone(&self.cluster), Arc::clone(storage), &storage.log);
         // A voter that was down at the start may have recorded more progress than the other voters.
         let mut publisher = cluster.progress_publisher(move |witnessed| {
             if self.loaded.lacks(witnessed) && !self.is_rolled_back.swap(true, Relaxed) {

@@ -3,7 +3,6 @@
 //! A record is appended while the changed shards are locked, so records are in execution order. It is written to the
 //! file before the client gets its reply.
 
-use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -86,8 +85,9 @@ pub struct Sealed {
 }
 
 /// Owns the background thread, and stops it when dropped. Dereferences to the operations on the WAL.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Deref)]
 pub struct Log {
+    #[deref(forward)]
     inner: Arc<Inner>,
     thread_handle: Mutex<Option<JoinHandle<()>>>,
 }
@@ -143,15 +143,6 @@ impl Log {
             // A panic of the thread adds nothing to the WAL's own state.
             thread_handle.join().ok();
         }
-    }
-}
-
-impl Deref for Log {
-    type Target = Inner;
-
-    #[inline]
-    fn deref(&self) -> &Inner {
-        &self.inner
     }
 }
 

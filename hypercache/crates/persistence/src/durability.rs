@@ -115,9 +115,9 @@ impl Durability {
     pub fn open(&self, opening: OpenParams<'_>, manifest: Option<Manifest>) -> Result<(), RecoveryError> {
         let _turn = self.opening.lock();
         if self.storage().is_none() {
-            let positions = self.replication().map(|replication| Arc::clone(replication.positions()));
+            let positions = self.replication().map(|replication| Arc::clone(&replication.positions));
             let storage = opening.open_with(manifest, positions)?;
-            self.set_log(Arc::clone(storage.log()));
+            self.set_log(Arc::clone(&storage.log));
             self.storage.get_or_init(|| storage);
         }
         Ok(())

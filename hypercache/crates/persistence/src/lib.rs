@@ -16,7 +16,7 @@ pub mod wal_telemetry;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -56,9 +56,9 @@ const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(15);
 #[debug("Storage(directory: {directory:?})")]
 pub struct Storage {
     disk: Arc<dyn Disk>,
-    directory: PathBuf,
+    pub directory: PathBuf,
     registry: Arc<Registry>,
-    log: Arc<Log>,
+    pub log: Arc<Log>,
     telemetry: Telemetry,
     /// The settings at startup. `rewrite_size` reads those that can change.
     settings: config::NodePersistence,
@@ -93,14 +93,6 @@ pub fn departure(store: &Store, key: &[u8], now: UnixMillis) -> Vec<u8> {
 }
 
 impl Storage {
-    pub fn log(&self) -> &Arc<Log> {
-        &self.log
-    }
-
-    pub fn directory(&self) -> &Path {
-        &self.directory
-    }
-
     pub fn loaded_keys(&self) -> u64 {
         self.loaded_keys
     }

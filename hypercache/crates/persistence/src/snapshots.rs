@@ -223,7 +223,7 @@ impl Storage {
         keep_waiting: impl Fn() -> bool,
     ) -> Result<(), SnapshotError> {
         loop {
-            let claim = self.registry.captures().claim(work, self.scope_of(stores), &keep_waiting);
+            let claim = self.registry.captures.claim(work, self.scope_of(stores), &keep_waiting);
             match self.take_round(claim, stores, (reason, work)) {
                 Err(SnapshotError::Running) if keep_waiting() => thread::sleep(PAUSE),
                 outcome => return outcome,
@@ -233,7 +233,7 @@ impl Storage {
 
     /// Like `take_snapshots`, but returns `SnapshotError::Running` instead of waiting or starting over.
     pub fn try_snapshots(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
-        let claim = self.registry.captures().try_claim(reason.work(), self.scope_of(stores));
+        let claim = self.registry.captures.try_claim(reason.work(), self.scope_of(stores));
         self.take_round(claim, stores, (reason, reason.work()))
     }
 
@@ -251,7 +251,7 @@ impl Storage {
         let claim = claim.ok_or(SnapshotError::Running)?;
         self.registry.note_backup();
         if work == Work::UrgentSnapshot {
-            claim.control().hurry();
+            claim.control.hurry();
         }
         let began = Instant::now();
         let outcome = self.take_claimed(&claim, stores, reason);
@@ -396,7 +396,7 @@ impl Storage {
             let path = snapshot_directory(&self.directory).join(&file);
             let compression = store.rules().persistence.compression;
             let mut taking = SnapshotTask::new(Arc::clone(&self.disk), path, head, compression)
-                .controlled_by(claim.control());
+                .controlled_by(&claim.control);
             for (number, shard) in (0..).zip(locks.shards_of(store.index())) {
                 taking.begin(number, shard).map_err(|_| SnapshotError::Running)?;
             }

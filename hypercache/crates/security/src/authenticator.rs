@@ -44,18 +44,22 @@ type Describe = Box<dyn Fn(&Client) -> String + Send + Sync>;
 
 /// Holds the users, and checks logins and commands against them.
 pub struct Authenticator {
-    users: Users,
-    log: AclLog,
+    /// The current users.
+    pub users: Users,
+    /// The log of denials.
+    pub log: AclLog,
     file: Option<PathBuf>,
     /// The default user's account if the ACL file does not define it.
     default: Account,
     /// The users from the configuration and the ACL file, as of the last time that the file was read or written.
     configured: ArcSwap<Everyone>,
-    catch_up: CatchUp,
+    /// How far a cluster node has caught up with the cluster's users.
+    pub catch_up: CatchUp,
     describe: Describe,
     /// `security.allowed_hosts`.
-    allowed_hosts: Vec<String>,
-    attempts: Attempts,
+    pub allowed_hosts: Vec<String>,
+    /// The limit on failed attempts per address.
+    pub attempts: Attempts,
     registry: Option<Arc<Registry>>,
 }
 
@@ -217,11 +221,6 @@ impl Authenticator {
         self
     }
 
-    /// The additional host names by which a browser may reach a node that has no password.
-    pub fn allowed_hosts(&self) -> &[String] {
-        &self.allowed_hosts
-    }
-
     /// Sets the registry, which has the current settings and in which store rules are resolved.
     pub fn over(mut self, registry: Arc<Registry>) -> Self {
         self.registry = Some(registry);
@@ -246,16 +245,6 @@ impl Authenticator {
             self.load()?;
         }
         Ok(self)
-    }
-
-    /// The current users.
-    pub fn users(&self) -> &Users {
-        &self.users
-    }
-
-    /// The log of denials.
-    pub fn log(&self) -> &AclLog {
-        &self.log
     }
 
     /// The path of the ACL file, if there is one.
@@ -297,12 +286,6 @@ impl Authenticator {
         self.configured.load_full()
     }
 
-    /// How far a cluster node has caught up with the cluster's users.
-    #[inline(always)]
-    pub fn catch_up(&self) -> &CatchUp {
-        &self.catch_up
-    }
-
     /// Whether a user may see a store's keys and statistics.
     pub fn may_see(&self, user: Option<&Arc<Identity>>, store: &Store) -> bool {
         !store.is_shadow()
@@ -312,11 +295,6 @@ impl Authenticator {
     /// Whether a user may see the keys and statistics of every store.
     pub fn may_see_all(&self, user: Option<&Arc<Identity>>) -> bool {
         self.users.of(user).account.selectors().iter().any(Selector::allows_all_stores)
-    }
-
-    /// The limit on failed attempts per address.
-    pub fn attempts(&self) -> &Attempts {
-        &self.attempts
     }
 
     /// Whether protected mode refuses a client from this address.
@@ -530,11 +508,11 @@ mod tests {
     #[test]
     fn a_disabled_user_cannot_log_in() {
         let open = Authenticator::default();
-        open.users().change("eve", &[b">pw"]).unwrap();
+        open.users.change("eve", &[b">pw"]).unwrap();
         assert_eq!(open.authenticate(HERE, Some(b"eve"), b"pw").unwrap_err(), Refusal::UserDisabled);
-        open.users().change("eve", &[b"on"]).unwrap();
+        open.users.change("eve", &[b"on"]).unwrap();
         assert_eq!(name(open.authenticate(HERE, Some(b"eve"), b"pw").ok()).as_deref(), Some("eve"));
-        open.users().change(DEFAULT_USER, &[b"off"]).unwrap();
+        open.users.change(DEFAULT_USER, &[b"off"]).unwrap();
         assert!(open.required() && open.anonymous().is_none());
     }
 
@@ -567,16 +545,16 @@ mod tests {
         {
             let mut all: Vec<&[u8]> = vec![b"on"];
             all.extend(passwords.iter().map(Vec::as_slice));
-            closed.users().change(user, &all).unwrap();
+            closed.users.change(user, &all).unwrap();
         }
-        closed.users().change("anybody", &[b"on", b"nopass"]).unwrap();
+        closed.users.change("anybody", &[b"on", b"nopass"]).unwrap();
         let owner = |token: &str| name(closed.authenticate_token(HERE, token.as_bytes()).ok());
         assert_eq!(owner("s3cret").as_deref(), Some("default"));
         assert_eq!(owner(&long).as_deref(), Some("scraper"));
         for nobodys in ["short", &twice, &"x".repeat(TOKEN_BYTES_MIN), ""] {
             assert_eq!(owner(nobodys), None, "{nobodys}");
         }
-        closed.users().change("scraper", &[b"off"]).unwrap();
+        closed.users.change("scraper", &[b"off"]).unwrap();
         assert_eq!(owner(&long), None);
     }
 

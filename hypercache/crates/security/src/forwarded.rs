@@ -22,7 +22,7 @@ pub fn identify(authenticator: &Authenticator, name: &str, unrestricted: bool) -
     if name.is_empty() {
         return None;
     }
-    let known = authenticator.users().find(name.as_bytes()).map(|user| Arc::clone(&user.identity));
+    let known = authenticator.users.find(name.as_bytes()).map(|user| Arc::clone(&user.identity));
     Some(match known {
         Some(known) if unrestricted || !known.is_unrestricted() => known,
         // The user has limits that this node does not know.
@@ -50,7 +50,7 @@ impl<E> Forwarded<E> {
     #[cold]
     fn check(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
         if let Some(identity) = session.user.clone() {
-            let here = self.authenticator.users().find(identity.name().as_bytes());
+            let here = self.authenticator.users.find(identity.name().as_bytes());
             let Some(here) = here else { return Err(refuse(call, session, "does not exist")) };
             let is_script = matches!(call.command.spec.run, Run::Script(command) if command.is_call());
             if identity.is_gone() {
@@ -83,7 +83,7 @@ impl<E: Executor> Executor for Forwarded<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        if !self.authenticator.catch_up().is_complete_for(call.command) {
+        if !self.authenticator.catch_up.is_complete_for(call.command) {
             // The client's node sends the command again.
             return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
         }
@@ -109,8 +109,8 @@ mod tests {
     #[test]
     fn a_user_that_differs_between_nodes_gets_the_stricter_rules() {
         let authenticator = Arc::new(Authenticator::default());
-        authenticator.users().change("app", &[b"on", b"+@all", b"~app:*"]).unwrap();
-        authenticator.users().change("admin", &[b"on", b"+@all", b"~*", b"&*"]).unwrap();
+        authenticator.users.change("app", &[b"on", b"+@all", b"~app:*"]).unwrap();
+        authenticator.users.change("admin", &[b"on", b"+@all", b"~*", b"&*"]).unwrap();
         let (forwarded, here) =
             (Forwarded::new((), Arc::clone(&authenticator)), SocketAddr::from(([127, 0, 0, 1], 1)));
         for (user, unrestricted, line, refusal) in [

@@ -50,7 +50,7 @@ impl<E: Executor> Executor for Guarded<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        let catch_up = self.authenticator.catch_up();
+        let catch_up = &self.authenticator.catch_up;
         if !catch_up.is_done() && !catch_up.admit(call, session)? {
             return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
         }

@@ -31,7 +31,7 @@ pub fn check(
     if !is_browser(headers) || PROBES.contains(&path) || authenticator.required() {
         return Ok(());
     }
-    let allowed = authenticator.allowed_hosts();
+    let allowed = &authenticator.allowed_hosts;
     let host = host_of(text(headers, header::HOST));
     let (code, reason, detail) = if headers.contains_key(header::HOST) && !is_allowed(&host, allowed) {
         let detail = format!(

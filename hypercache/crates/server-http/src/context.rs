@@ -1,7 +1,6 @@
 //! Extracts a request's caller, and the store, key and element that its path names.
 
 use std::marker::PhantomData;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, Query};
@@ -39,21 +38,14 @@ pub struct StoreQuery {
 pub struct NoQuery {}
 
 /// A `RequestContext` for a route whose query string is a `Q`.
-pub struct Context<Q = NoQuery>(RequestContext, PhantomData<fn() -> Q>);
+#[derive(derive_more::Deref)]
+pub struct Context<Q = NoQuery>(#[deref] RequestContext, PhantomData<fn() -> Q>);
 
 impl<Q: DeserializeOwned> Context<Q> {
     /// Parses the query string. Unknown parameters and invalid values are a 400 error.
     pub fn query(&self) -> Result<Q, Problem> {
         let parsed = Query::try_from_uri(&self.uri);
         parsed.map(|Query(query)| query).map_err(|error| Problem::bad_request(error.body_text()))
-    }
-}
-
-impl<Q> Deref for Context<Q> {
-    type Target = RequestContext;
-
-    fn deref(&self) -> &RequestContext {
-        &self.0
     }
 }
 

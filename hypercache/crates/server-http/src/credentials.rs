@@ -46,7 +46,7 @@ pub fn is_open(path: &str) -> bool {
 
 /// Gives a cluster node a moment to learn the cluster's users.
 pub async fn wait_for_users(path: &str, state: &HttpState) {
-    let catch_up = state.authenticator.catch_up();
+    let catch_up = &state.authenticator.catch_up;
     if !catch_up.is_done() && !is_open(path) {
         catch_up.wait_for_users(DIAGNOSTIC_PATHS.contains(&path)).await;
     }
@@ -59,7 +59,7 @@ pub fn check(
     peer: &Peer,
     state: &HttpState,
 ) -> Result<Option<Arc<Identity>>, Problem> {
-    let (authenticator, catch_up) = (&state.authenticator, state.authenticator.catch_up());
+    let (authenticator, catch_up) = (&state.authenticator, &state.authenticator.catch_up);
     if is_open(path) {
         return Ok(authenticator.anonymous());
     }

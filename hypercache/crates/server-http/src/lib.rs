@@ -41,7 +41,6 @@ pub mod why;
 pub mod zsets;
 
 use std::any::Any;
-use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -55,7 +54,9 @@ use server::Load;
 use tokio::sync::watch;
 
 /// The state that all requests share. It dereferences to its `services`.
+#[derive(derive_more::Deref)]
 pub struct HttpState {
+    #[deref]
     pub services: Services,
     /// The node's name.
     pub node: String,
@@ -75,15 +76,6 @@ pub struct HttpState {
     /// Becomes true when the node begins to stop, which fails the readiness probe.
     pub stopping: watch::Receiver<bool>,
     pub load: Load,
-}
-
-impl Deref for HttpState {
-    type Target = Services;
-
-    #[inline]
-    fn deref(&self) -> &Services {
-        &self.services
-    }
 }
 
 // The tests need the admin commands in the table.

@@ -59,12 +59,12 @@ pub async fn keys(context: Context<KeysQuery>, headers: HeaderMap, body: Body) -
     let state = &context.state;
     let reserved = parse_reserved(reserve.as_deref().unwrap_or_default())
         .ok_or_else(|| Problem::bad_request("reserve must be index:bytes pairs, separated by commas"))?;
-    if (!merge || reserve.is_some()) && state.registry.pressure().is_announcement_due(&reserved) {
+    if (!merge || reserve.is_some()) && state.registry.pressure.is_announcement_due(&reserved) {
         // A node that misses this announcement applies its usual limits.
         Scope::all(&state.node, state.cluster.as_deref())
             .ask(rpc::Restoring(reserved), Arc::clone(&state.registry))
             .await;
-        state.registry.pressure().note_announcement();
+        state.registry.pressure.note_announcement();
     }
     let allowed = if merge { &MERGE_COMMANDS[..] } else { &["RESTORE"] };
     let commands = parse(&body::read(body, BODY_BYTES_MAX).await?, allowed);

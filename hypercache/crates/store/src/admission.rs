@@ -93,12 +93,12 @@ impl Registry {
             self.compress_loaded(arrival, Step::Existing, 2 * changed);
         } else {
             self.written.note();
-            self.pressure().end_protection();
+            self.pressure.end_protection();
         }
         if arrival != Arrival::Write {
             self.fit(arrival, arrival.effort(changed), &mut HeldShards::default());
         }
-        let limit = self.pressure().limit().bytes;
+        let limit = self.pressure.limit().bytes;
         let time = if arrival == Arrival::Recovered { Duration::MAX } else { RECLAIM_TIME };
         if limit == 0 {
             return true;
@@ -116,7 +116,7 @@ impl Registry {
             self.reclaim(Level::Critical.mark(limit), Urgency::Full, time);
         }
         let (resident_bytes, data_bytes) = self.measure_process();
-        self.pressure().note_resident(resident_bytes, data_bytes, 0);
+        self.pressure.note_resident(resident_bytes, data_bytes, 0);
         true
     }
 
@@ -134,7 +134,7 @@ impl Registry {
 
     /// Returns false if the process has no room to load `bytes` more, whatever it compresses and reclaims.
     pub fn reclaim_for_recovery(&self, bytes: u64) -> bool {
-        let (pressure, limit) = (self.pressure(), self.pressure().limit().bytes);
+        let (pressure, limit) = (&self.pressure, self.pressure.limit().bytes);
         let goal = recovery_ceiling(limit).saturating_sub(bytes);
         let can_evict = || self.all().any(|store| store.policy().is_some() && store.may_evict());
         limit == 0
@@ -267,7 +267,7 @@ impl Registry {
 
     /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict.
     pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
-        let is_restore = self.pressure().transfers.is_as_restored.load(Relaxed);
+        let is_restore = self.pressure.transfers.is_as_restored.load(Relaxed);
         if self.is_as_loaded.load(Relaxed) && over > self.tolerance_bytes(limit, is_restore) {
             self.end_tolerance();
         }
@@ -276,18 +276,18 @@ impl Registry {
 
     /// Whether a command that takes the data `over` bytes beyond a limit may do so, because it restores a key.
     pub fn tolerates_write(&self, arrival: Arrival, over: u64, limit: u64) -> bool {
-        arrival == Arrival::Copied && over <= self.tolerance_bytes(limit, self.pressure().is_restoring())
+        arrival == Arrival::Copied && over <= self.tolerance_bytes(limit, self.pressure.is_restoring())
     }
 
     /// Whether a command belongs to a restore, for which no key is evicted.
     pub(crate) fn is_restore(&self, arrival: Arrival) -> bool {
-        arrival == Arrival::Copied && self.pressure().is_restoring()
+        arrival == Arrival::Copied && self.pressure.is_restoring()
     }
 
     /// Admits a client's `RESTORE`, before it takes its locks.
     pub fn admit_restore(&self, store: &Store) {
         store.note_restore();
-        self.pressure().transfers.restored_key.note();
+        self.pressure.transfers.restored_key.note();
         self.is_as_loaded.store(true, Relaxed);
         self.admit(Arrival::Copied);
     }
@@ -295,7 +295,7 @@ impl Registry {
     pub(crate) fn end_tolerance(&self) {
         if self.is_as_loaded.load(Relaxed) {
             self.is_as_loaded.store(false, Relaxed);
-            self.pressure().transfers.is_as_restored.store(false, Relaxed);
+            self.pressure.transfers.is_as_restored.store(false, Relaxed);
         }
     }
 

@@ -35,7 +35,8 @@ struct Shared {
 pub struct Claim {
     captures: Captures,
     id: u64,
-    control: Arc<Control>,
+    /// The control to give to the job's capture.
+    pub control: Arc<Control>,
 }
 
 /// The capture work of a node, for `INFO`.
@@ -113,11 +114,6 @@ impl Captures {
 }
 
 impl Claim {
-    /// The control to give to the job's capture.
-    pub fn control(&self) -> &Arc<Control> {
-        &self.control
-    }
-
     /// Why the job was cancelled, if it was: `flush`, `memory`, `shutdown`, or the word of the work that needed its keys.
     pub fn cancellation(&self) -> Option<&'static str> {
         self.control.cancellation()

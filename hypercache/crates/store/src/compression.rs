@@ -233,7 +233,7 @@ impl Registry {
     /// The most data that this node can hold; `u64::MAX` without a limit.
     #[inline]
     pub fn data_limit_bytes(&self) -> u64 {
-        let of_process = match self.pressure().limit().bytes {
+        let of_process = match self.pressure.limit().bytes {
             0 => u64::MAX,
             limit => Fill::CAPACITY.data_within(limit),
         };

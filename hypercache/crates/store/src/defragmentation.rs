@@ -130,7 +130,7 @@ impl Pass {
 impl Registry {
     /// The free bytes in partly used pages, if they are why the process is near its memory limit.
     pub fn fragmented_bytes(&self) -> Option<u64> {
-        let pressure = self.pressure();
+        let pressure = &self.pressure;
         if pressure.level() < Level::High && self.pressure_limit().is_none() {
             return None;
         }

@@ -21,7 +21,7 @@ const UNAPPLIED: u32 = u32::MAX;
 impl Registry {
     /// How many times the default sizes are halved.
     fn halvings(&self) -> u32 {
-        let budget = memory_policy::DIAGNOSTICS.of(self.pressure().limit().bytes);
+        let budget = memory_policy::DIAGNOSTICS.of(self.pressure.limit().bytes);
         if budget == 0 {
             return 0;
         }

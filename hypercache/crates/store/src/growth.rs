@@ -58,8 +58,8 @@ impl Registry {
         }
         BUDGET.charge(purpose, bytes).inspect(|_| HELD.set(held)).map_err(|_| LimitReached {
             reason: LimitKind::Process,
-            used_bytes: self.pressure().reading().resident_bytes,
-            limit_bytes: self.pressure().limit().bytes,
+            used_bytes: self.pressure.reading().resident_bytes,
+            limit_bytes: self.pressure.limit().bytes,
         })
     }
 
@@ -115,7 +115,7 @@ impl Registry {
         let evictable: i128 =
             self.all().filter(|it| it.may_evict()).map(|it| i128::from(it.unprotected_bytes())).sum();
         // An entry that gets a TTL may move, and its old memory is reclaimed only once `FULL_RECLAIM` has accumulated.
-        let limit = self.pressure().limit().bytes;
+        let limit = self.pressure.limit().bytes;
         let taken =
             self.measure_process().0 + (BUDGET.reserved_bytes() + BYTES_MIN) as u64 + FULL_RECLAIM.of(limit);
         let ceiling = if limit == 0 { u64::MAX } else { BOOKKEEPING.of(limit) };
@@ -145,7 +145,7 @@ impl Registry {
     pub fn prepare_for_growth(&self, store: &Store) -> bool {
         self.admit_expanding_write(store);
         // A value that shrinks moves to another size class, so it can enlarge the process too.
-        if self.pressure().level() >= Level::High {
+        if self.pressure.level() >= Level::High {
             self.admit(Arrival::Write);
         }
         HAS_GROWN.take() && self.all().any(Store::evicts)

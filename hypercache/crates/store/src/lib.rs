@@ -85,12 +85,12 @@ pub struct Store {
     /// The only id that commands may run on in this slot; see `Registry::restrict`.
     serves: AtomicU64,
     is_shadow: AtomicBool,
-    evictions: Evictions,
+    pub evictions: Evictions,
     compression: compression::Compression,
     keyspace: OnceLock<Keyspace>,
     /// The hot key statistics.
     pub traffic: Traffic,
-    prefixes: Prefixes,
+    pub prefixes: Prefixes,
     /// The keys that many clients have missed at the same time.
     pub stampedes: Stampedes,
     /// The watched keys that abort transactions.
@@ -261,14 +261,6 @@ impl Store {
     /// Returns `None` if the slot has never held a store.
     pub(crate) fn try_keyspace(&self) -> Option<&Keyspace> {
         self.keyspace.get()
-    }
-
-    pub fn prefixes(&self) -> &Prefixes {
-        &self.prefixes
-    }
-
-    pub fn evictions(&self) -> &Evictions {
-        &self.evictions
     }
 
     /// The memory used, including hash tables, precise enough to compare with `limit`. A small limit needs the exact

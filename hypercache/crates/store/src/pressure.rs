@@ -309,12 +309,12 @@ mod tests {
         let limit = ProcessLimit { bytes: 100 * MB, source: LimitSource::Configured };
         let registry = crate::Registry::new(&config.stores, &config.cache, seed).with_process_limit(limit);
         assert_eq!(registry.eviction_target_bytes(), 0);
-        note(registry.pressure(), 90, 90, 50, Level::High);
+        note(&registry.pressure, 90, 90, 50, Level::High);
         assert_eq!(registry.eviction_target_bytes(), 40 * MB);
         registry.set_limit_bytes(30 * MB);
         assert_eq!(registry.eviction_target_bytes(), 30 * MB);
         registry.set_limit_bytes(0);
-        note(registry.pressure(), 99, 99, 0, Level::Critical);
+        note(&registry.pressure, 99, 99, 0, Level::Critical);
         assert_eq!(registry.eviction_target_bytes(), 1, "0 would mean no limit");
         assert_eq!(
             registry.limit_reached(registry.get(0).unwrap()).unwrap().reason,

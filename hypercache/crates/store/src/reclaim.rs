@@ -60,7 +60,7 @@ impl Registry {
         let excess = || process::footprint_bytes()?.checked_sub(goal_bytes).filter(|bytes| *bytes > 0);
         let packs = urgency != Urgency::Early;
         let share = if packs { FULL_RECLAIM } else { EARLY_RECLAIM };
-        let worthwhile = share.of(self.pressure().limit().bytes);
+        let worthwhile = share.of(self.pressure.limit().bytes);
         let mut began = None;
         while excess().is_some() {
             let began = *began.get_or_insert_with(thread_time);

@@ -73,7 +73,7 @@ pub struct Registry {
     /// The current values of the settings that are declared `changeable`.
     pub settings: Live,
     pub script_gate: ScriptGate,
-    pressure: Pressure,
+    pub pressure: Pressure,
     pub(super) reclaim: Reclaim,
     pub defragmentation: defragmentation::Totals,
     /// The memory of the nodes that hold this node's partitions.
@@ -92,9 +92,11 @@ pub struct Registry {
     pub following: Following,
     /// The stream for Redis replicas.
     pub feed: Feed,
-    captures: Captures,
+    /// The owner of snapshots, full syncs and other capture work.
+    pub captures: Captures,
     pub(crate) is_recovering: AtomicBool,
-    prefix_settings: prefixes::Settings,
+    /// The settings of the statistics by key pattern.
+    pub prefix_settings: prefixes::Settings,
     #[cfg(debug_assertions)]
     pub(super) pause_points: crate::pause_points::PausePoints,
 }
@@ -183,11 +185,6 @@ impl Registry {
         }
     }
 
-    /// The owner of snapshots, full syncs and other capture work.
-    pub fn captures(&self) -> &Captures {
-        &self.captures
-    }
-
     /// Installs the recorder. Call it once, before clients connect.
     pub fn set_recorder(&self, recorder: Arc<dyn Recorder>) {
         self.recorder.get_or_init(|| recorder);
@@ -216,10 +213,6 @@ impl Registry {
         1 << self.partition_bits
     }
 
-    pub fn pressure(&self) -> &Pressure {
-        &self.pressure
-    }
-
     /// Notifies the other nodes if this node's data size or limits have changed significantly.
     pub fn note_memory_change(&self) {
         if let Some(streams) = self.streams() {
@@ -231,12 +224,6 @@ impl Registry {
     #[inline]
     pub fn held_bytes(&self) -> u64 {
         self.held.get() as u64
-    }
-
-    /// The settings of the statistics by key pattern.
-    #[inline]
-    pub fn prefix_settings(&self) -> &prefixes::Settings {
-        &self.prefix_settings
     }
 
     /// The names of some stores, separated by commas.
@@ -461,7 +448,7 @@ impl Registry {
 
     /// The keys evicted since startup, including those of dropped stores.
     pub fn evicted_keys(&self) -> u64 {
-        self.slots.iter().map(|slot| slot.evictions().evicted_keys_ever()).sum()
+        self.slots.iter().map(|slot| slot.evictions.evicted_keys_ever()).sum()
     }
 
     /// As `used_bytes`, precise enough to compare with `limit`; see `Store::approximate_bytes`.

@@ -14,9 +14,9 @@ impl Registry {
         }
         let share = if store.evicts() { RESIDENT_GOAL } else { WRITES };
         let (resident_bytes, data_bytes) = self.measure_process();
-        let of_process = match self.pressure().eviction_limit_bytes().filter(|_| store.evicts()) {
+        let of_process = match self.pressure.eviction_limit_bytes().filter(|_| store.evicts()) {
             Some(target) => (target.max(1), data_bytes),
-            None => (share.of(self.pressure().limit().bytes), resident_bytes),
+            None => (share.of(self.pressure.limit().bytes), resident_bytes),
         };
         let limits = [
             (LimitKind::Store, (store.limit_bytes(), store.census().total_bytes() as u64)),
@@ -30,7 +30,7 @@ impl Registry {
 
     /// How an operator raises a limit of a store, as a sentence without its period.
     pub fn remedy(&self, store: &Store, kind: LimitKind) -> String {
-        let (process, size) = (self.pressure().limit(), |bytes: u64| human::bytes(bytes as f64));
+        let (process, size) = (self.pressure.limit(), |bytes: u64| human::bytes(bytes as f64));
         let (step, bytes) = match kind {
             LimitKind::Process | LimitKind::Replica => return process.remedy(),
             LimitKind::Node => {

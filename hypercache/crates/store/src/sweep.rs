@@ -109,7 +109,7 @@ impl Sweeper {
             return Sweep::default();
         }
         let running = operation::EXPIRY_CYCLE.start();
-        let (mut pace, mut left) = (Pace::new(registry.pressure().sweep_quarters()), false);
+        let (mut pace, mut left) = (Pace::new(registry.pressure.sweep_quarters()), false);
         for store in registry.all().filter(due) {
             left |= self.sweep_store(store, now, &mut pace);
         }
@@ -196,7 +196,7 @@ impl Sweeper {
         let awaited = !data.waits().changed().is_empty();
         drop(data);
         for entry in &garbage {
-            store.prefixes().expired(self.registry.prefix_settings(), entry.key(), now);
+            store.prefixes.expired(&self.registry.prefix_settings, entry.key(), now);
         }
         if awaited && !self.unblocker.serve_blocked(store.index(), shard) {
             self.unserved.push((store.index(), shard));

@@ -44,12 +44,12 @@ impl Measurable for Measured<'_> {
 impl Registry {
     /// See `Prefixes::tick`.
     pub fn tick_patterns(&self, store: &Store, now: UnixMillis) {
-        store.prefixes().tick(&Measured { registry: self, store }, self.prefix_settings(), now);
+        store.prefixes.tick(&Measured { registry: self, store }, &self.prefix_settings, now);
     }
 
     /// See `Prefixes::refresh_if_small`.
     pub fn refresh_patterns_if_small(&self, store: &Store, now: UnixMillis) {
-        store.prefixes().refresh_if_small(&Measured { registry: self, store }, self.prefix_settings(), now);
+        store.prefixes.refresh_if_small(&Measured { registry: self, store }, &self.prefix_settings, now);
     }
 
     /// What counts as a store's current size, and that size in bytes, including hash tables. Takes no lock.

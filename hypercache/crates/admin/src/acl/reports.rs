@@ -12,7 +12,7 @@ use crate::{Context, Outcome};
 const LOG_COUNT_DEFAULT: usize = 10;
 
 pub(super) fn get_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let Some(user) = cx.node.authenticator.users().find(&args[2]) else {
+    let Some(user) = cx.node.authenticator.users.find(&args[2]) else {
         reply.null();
         return Ok(Flow::Continue);
     };
@@ -51,7 +51,7 @@ pub(super) fn log(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter)
     if args.len() > 3 {
         return Err(ReplyError::misused_subcommand(args));
     }
-    let log = cx.node.authenticator.log();
+    let log = &cx.node.authenticator.log;
     let count = match args.get(2) {
         None => LOG_COUNT_DEFAULT,
         Some(word) if word.eq_ignore_ascii_case(b"RESET") => {

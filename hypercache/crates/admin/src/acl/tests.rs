@@ -42,7 +42,7 @@ fn users_authenticate_and_their_rules_are_enforced() {
             ("AUTH eve pw", "-WRONGPASS"),
         ],
     );
-    let log = fixture.node.authenticator.log().newest(99);
+    let log = fixture.node.authenticator.log.newest(99);
     let newest = log.first().unwrap();
     assert_eq!((newest.reason.word(), &*newest.object, &*newest.user), ("auth", &b"AUTH"[..], &b"eve"[..]));
     let info = fixture.text("INFO stats");
@@ -69,7 +69,7 @@ fn rules_are_enforced_in_transactions_and_scripts() {
             ("INCR a", "+QUEUED"),
         ],
     );
-    fixture.node.authenticator.users().change("eve", &[b"-incr"]).unwrap();
+    fixture.node.authenticator.users.change("eve", &[b"-incr"]).unwrap();
     let reply = fixture.raw("EXEC");
     assert_eq!(
         reply,
@@ -88,7 +88,7 @@ fn rules_are_enforced_in_transactions_and_scripts() {
     let asked = "return {tostring(redis.acl_check_cmd('set', 'a', '1')), tostring(redis.acl_check_cmd('set', 'b', '1'))}";
     assert_eq!(script(&mut fixture, asked), "*2\r\n$4\r\ntrue\r\n$5\r\nfalse\r\n");
     let scenes: Vec<_> =
-        fixture.node.authenticator.log().newest(9).iter().map(|entry| entry.scene.word()).collect();
+        fixture.node.authenticator.log.newest(9).iter().map(|entry| entry.scene.word()).collect();
     assert_eq!(scenes, ["lua", "lua", "multi", "multi"]);
 }
 
@@ -96,7 +96,7 @@ fn rules_are_enforced_in_transactions_and_scripts() {
 fn a_deleted_user_must_authenticate_again() {
     let mut fixture = Fixture::new();
     lines(&mut fixture, &[("ACL SETUSER eve on nopass +@all ~* &*", "+OK"), ("AUTH eve x", "+OK")]);
-    fixture.node.authenticator.users().delete(b"eve");
+    fixture.node.authenticator.users.delete(b"eve");
     lines(&mut fixture, &[("GET a", "-NOAUTH"), ("AUTH default x", "+OK"), ("GET a", "$-1")]);
 }
 

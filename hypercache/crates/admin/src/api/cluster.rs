@@ -135,7 +135,7 @@ pub fn state_word(status: &Status) -> &'static str {
 fn describe(cluster: &Cluster) -> ClusterStatus {
     let status = cluster.status();
     let map = &status.metadata.map;
-    let reports = cluster.view().reports().read(map).unwrap_or_default();
+    let reports = cluster.view().reports.read(map).unwrap_or_default();
     ClusterStatus {
         id: status.me.0,
         cluster: status.join_promise.map(|join_promise| join_promise.cluster.to_string()),
@@ -242,7 +242,7 @@ fn migration(metadata: &ClusterMetadata, resharding: &Resharding) -> Migration {
         copied_keys,
         keys,
         copied_ranges: resharding.ranges_at(Stage::CaughtUp),
-        ranges: metadata.founded_on.partitions.into(),
+        ranges: metadata.founded_on.partitions,
         rate: resharding.rate,
     }
 }

@@ -160,7 +160,7 @@ impl Schema for Findings {
 pub async fn diagnose(context: Context<DiagnoseQuery>) -> Result<Json<Findings>, Problem> {
     let DiagnoseQuery { since, until, node } = context.query()?;
     context.permit("DIAGNOSE")?;
-    if let Some(refusal) = context.state.authenticator.catch_up().refusal() {
+    if let Some(refusal) = context.state.authenticator.catch_up.refusal() {
         let is_bare = since.is_none() && until.is_none() && node.is_none();
         let findings = context.state.diagnosis.cluster_findings(&context.viewer()).filter(|_| is_bare);
         let report = findings.ok_or_else(|| Problem::unavailable(refusal.prefix, refusal.text))?;

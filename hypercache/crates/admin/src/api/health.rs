@@ -166,8 +166,8 @@ fn unready_reason(state: &HttpState, cluster: Option<&Availability>) -> Option<&
     match () {
         () if *state.stopping.borrow() => Some("stopping"),
         () if state.durability.loading.progress().is_some() => Some("loading"),
-        () if state.authenticator.catch_up().metadata.borrow().is_behind => Some("behind the cluster"),
-        () if is_joining(state) || !state.authenticator.catch_up().is_done() => Some("joining the cluster"),
+        () if state.authenticator.catch_up.metadata.borrow().is_behind => Some("behind the cluster"),
+        () if is_joining(state) || !state.authenticator.catch_up.is_done() => Some("joining the cluster"),
         () if cluster.is_some_and(|it| !it.has_quorum) => Some("no quorum"),
         () if cluster.is_some_and(|it| it.has_no_leader(state)) => Some("no partition has a leader"),
         () if cluster.is_some_and(|it| !it.unreachable_leaders.is_empty()) => Some("a leader is unreachable"),

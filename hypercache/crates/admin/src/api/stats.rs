@@ -144,7 +144,7 @@ fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Stats {
 fn memory(HttpState { services, accounting, .. }: &HttpState) -> Memory {
     let registry = &services.registry;
     let (areas, reading) = accounting.read_recent();
-    let pressure = registry.pressure();
+    let pressure = &registry.pressure;
     Memory {
         allocated_bytes: areas.allocated,
         data_bytes: registry.used_bytes(),
@@ -238,7 +238,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> report::Store {
             compression: rules.persistence.compression.word().to_owned(),
         },
         expired: counts.map_or(0, |counts| counts.expired_keys.iter().sum()),
-        evicted: store.evictions().evicted_keys(),
+        evicted: store.evictions.evicted_keys(),
         cache: lookups(hits, misses),
         value_compression: rules.value_compression.word().to_owned(),
         value_compression_stats: Figures::of(&store.compression_stats()),

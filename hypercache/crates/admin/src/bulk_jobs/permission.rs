@@ -67,7 +67,7 @@ pub(super) fn check_start(
     request: &Request,
     store: &Store,
 ) -> Result<Arc<Identity>, ReplyError> {
-    let user = authenticator.users().of(session.user.as_ref());
+    let user = authenticator.users.of(session.user.as_ref());
     if may_run(&user.account, request, store) {
         return Ok(Arc::clone(session.user.as_ref().unwrap_or(&user.identity)));
     }

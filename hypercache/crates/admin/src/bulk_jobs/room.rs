@@ -41,7 +41,7 @@ impl Room {
         let room = Self {
             node: node.to_owned(),
             remedy: registry.remedy(store, kind),
-            step_bytes: if is_of_process { FULL_RECLAIM.of(registry.pressure().limit().bytes) } else { 0 },
+            step_bytes: if is_of_process { FULL_RECLAIM.of(registry.pressure.limit().bytes) } else { 0 },
             is_reclaiming,
             bytes,
             keys: census.keys as u64,

@@ -441,7 +441,7 @@ impl<'a> Run<'a> {
         if !job.request.dry_run && jobs.node.registry.following.is_active() {
             return Err(refused("the node became a read-only replica"));
         }
-        let account = &jobs.node.authenticator.users().of(Some(user)).account;
+        let account = &jobs.node.authenticator.users.of(Some(user)).account;
         if user.is_gone() || !account.is_enabled() || !permission::may_run(account, &job.request, store) {
             return Err(refused("the user was deleted or disabled, or lost a permission that the job needs"));
         }

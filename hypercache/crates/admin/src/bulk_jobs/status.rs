@@ -110,7 +110,7 @@ impl Query for Lookup {
 
     fn answer(&self, jobs: &BulkJobs) -> Result<Records, String> {
         fail_jobs_of_lost_nodes(jobs);
-        let user = jobs.node.authenticator.users().find(self.user.as_bytes());
+        let user = jobs.node.authenticator.users.find(self.user.as_bytes());
         let user = user.ok_or("does not have the user")?;
         let store = |job: &Job| jobs.node.registry.find_by_name(&job.store);
         let visible = || -> Vec<Job> {

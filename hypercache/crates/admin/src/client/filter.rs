@@ -101,7 +101,7 @@ fn condition<'a>(option: &str, value: &'a [u8], node: &NodeState) -> Result<Cond
         "NAME" => Box::new(move |client| is(client.labels().name.as_deref())),
         "LIB-NAME" => Box::new(move |client| is(client.labels().library.as_deref())),
         "LIB-VER" => Box::new(move |client| is(client.labels().library_version.as_deref())),
-        "USER" if node.authenticator.users().find(value).is_none() => {
+        "USER" if node.authenticator.users.find(value).is_none() => {
             return Err(ReplyError::text(format!("No such user '{}'", String::from_utf8_lossy(value))));
         }
         "USER" => Box::new(move |client| is(client.user().as_deref())),

@@ -83,7 +83,7 @@ const PARAMETERS: &[Parameter] = &[
     ),
     settable(
         "security.requirepass",
-        |node| format_secret(node.authenticator.users().default_user().account.has_passwords()),
+        |node| format_secret(node.authenticator.users.default_user().account.has_passwords()),
         setter!(owned, |node, password| node.authenticator.set_password(&password)),
     ),
     settable("telemetry.log.level", log_level, set_log_level),
@@ -91,17 +91,17 @@ const PARAMETERS: &[Parameter] = &[
     settable(
         "acl-pubsub-default",
         |node| {
-            if node.authenticator.users().all_channels() { "allchannels" } else { "resetchannels" }.to_owned()
+            if node.authenticator.users.all_channels() { "allchannels" } else { "resetchannels" }.to_owned()
         },
         |node, value| {
             let all = word(value, &["allchannels", "resetchannels"])? == "allchannels";
-            Ok(Box::new(move || node.authenticator.users().set_all_channels(all)))
+            Ok(Box::new(move || node.authenticator.users.set_all_channels(all)))
         },
     ),
     held(
         "acllog-max-len",
-        |node| node.authenticator.log().entries_max() as i64,
-        |node, entries| node.authenticator.log().set_entries_max(entries as usize),
+        |node| node.authenticator.log.entries_max() as i64,
+        |node, entries| node.authenticator.log.set_entries_max(entries as usize),
     ),
     settable("availability-zone", |node| node.settings.zone(), set_zone),
     held(

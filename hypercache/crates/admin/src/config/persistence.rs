@@ -186,9 +186,9 @@ mod tests {
         fixture.raw("SET before 1");
         assert_eq!(set(&mut fixture, &["appendonly", "yes"]), "+OK\r\n");
         let storage = std::sync::Arc::clone(fixture.node.durability.storage().unwrap());
-        let logged = storage.log().appended();
+        let logged = storage.log.appended();
         fixture.raw("SET after 1");
-        assert_eq!(storage.log().appended(), logged + 1);
+        assert_eq!(storage.log.appended(), logged + 1);
         assert!(fixture.text("INFO persistence").contains("aof_enabled:1\r\n"));
     }
 
@@ -239,11 +239,11 @@ mod tests {
         for number in 0..40 {
             fixture.raw(&format!("SET key {number:050}"));
         }
-        storage.log().sync().unwrap();
+        storage.log.sync().unwrap();
         for rounds in [1, 1] {
             storage.take_due_snapshots(hypercache_store::clock::unix_millis()).unwrap();
             assert_eq!(storage.rounds(), rounds, "the WAL is rewritten only once");
-            assert!(storage.log().size_bytes() < 100);
+            assert!(storage.log.size_bytes() < 100);
         }
     }
 

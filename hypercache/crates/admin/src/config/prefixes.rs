@@ -9,23 +9,23 @@ use crate::config::parameter::{Parameter, held, settable, setter};
 pub const PARAMETERS: &[Parameter] = &[
     held(
         "prefix-max-patterns",
-        |node| node.registry.prefix_settings().patterns_max() as i64,
-        |node, patterns| node.registry.prefix_settings().set_patterns_max(patterns as usize),
+        |node| node.registry.prefix_settings.patterns_max() as i64,
+        |node, patterns| node.registry.prefix_settings.set_patterns_max(patterns as usize),
     ),
     settable(
         "prefix-patterns",
-        |node| node.registry.prefix_settings().pinned().join(" "),
-        setter!(key_patterns, |node, patterns| node.registry.prefix_settings().pin(patterns)),
+        |node| node.registry.prefix_settings.pinned().join(" "),
+        setter!(key_patterns, |node, patterns| node.registry.prefix_settings.pin(patterns)),
     ),
     settable(
         "prefix-roles",
         roles,
-        setter!(pattern_roles, |node, roles| node.registry.prefix_settings().pin_roles(roles)),
+        setter!(pattern_roles, |node, roles| node.registry.prefix_settings.pin_roles(roles)),
     ),
     held(
         "prefix-samples",
-        |node| node.registry.prefix_settings().samples() as i64,
-        |node, samples| node.registry.prefix_settings().set_samples(samples.unsigned_abs()),
+        |node| node.registry.prefix_settings.samples() as i64,
+        |node, samples| node.registry.prefix_settings.set_samples(samples.unsigned_abs()),
     ),
 ];
 
@@ -44,6 +44,6 @@ pub(super) fn visible(name: &str, value: String, viewer: &Viewer) -> String {
 }
 
 fn roles(node: &NodeState) -> String {
-    let roles = node.registry.prefix_settings().roles();
+    let roles = node.registry.prefix_settings.roles();
     roles.iter().map(|(pattern, role)| format!("{pattern}={}", role.word())).collect::<Vec<_>>().join(" ")
 }

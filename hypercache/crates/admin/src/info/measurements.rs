@@ -136,7 +136,7 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
     page.line("mem_thread_caches", areas.of(Area::ThreadCaches));
     page.line("mem_program", areas.of(Area::Program));
     page.line("mem_unexplained", areas.unexplained());
-    let pressure = facts.node.registry.pressure();
+    let pressure = &facts.node.registry.pressure;
     size(page, "process_memory_limit", pressure.limit().bytes);
     page.line("process_memory_limit_source", pressure.limit().source.word());
     page.line("memory_pressure", pressure.level().word());
@@ -235,7 +235,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("unexpected_error_replies", 0);
     page.line("client_query_buffer_limit_disconnections", pool.query_buffer_count());
     page.line("client_output_buffer_limit_disconnections", pool.disconnect_count(CloseReason::OutputLimit));
-    let denied = facts.node.authenticator.log();
+    let denied = &facts.node.authenticator.log;
     page.line("acl_access_denied_auth", denied.count(Reason::Auth));
     page.line("acl_access_denied_cmd", denied.count(Reason::Command));
     page.line("acl_access_denied_key", denied.count(Reason::Key));

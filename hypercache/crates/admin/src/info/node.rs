@@ -161,7 +161,7 @@ fn described(store: &Store) -> String {
         census.total_bytes(),
         store.limit_bytes(),
         store.policy_word(),
-        store.evictions().evicted_keys(),
+        store.evictions.evicted_keys(),
         store.protected_bytes(),
     )
 }

@@ -69,7 +69,7 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     let scheduled = scheduled.contains(&Reason::Rewrite);
     let rewrite = storage.and_then(|storage| storage.last_rewrite());
     let logs = storage.filter(|_| node.registry.all().any(|store| store.wal_policy().is_some()));
-    let log = logs.map(|storage| storage.log());
+    let log = logs.map(|storage| &storage.log);
     let tally = log.map_or_else(Tally::default, |log| log.tally());
     // Redisson chooses `WAITAOF` by this field, and replicas cannot fsync a store that has no WAL.
     let has_wal = |store: &Store| node.router.is_none() || store.wal_policy().is_some();
@@ -157,7 +157,7 @@ fn scheduled_backups(facts: &Facts<'_>, page: &mut Page) {
 }
 
 fn captures(facts: &Facts<'_>, page: &mut Page) {
-    let status = facts.node.registry.captures().status();
+    let status = facts.node.registry.captures.status();
     let words = |jobs: &[Work]| match jobs {
         [] => "none".to_owned(),
         _ => jobs.iter().map(|work| work.word()).collect::<Vec<_>>().join(","),

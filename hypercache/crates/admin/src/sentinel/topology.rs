@@ -72,7 +72,7 @@ pub struct Topology {
 impl Topology {
     /// The topology of the node's cluster; none on a standalone node.
     pub fn of_cluster(node: &NodeState) -> Option<Self> {
-        let view = node.router.as_ref()?.view();
+        let view = &node.router.as_ref()?.view;
         // Check the lease first, because it guarantees only that a map read afterwards is current.
         let has_lease = view.may_serve_at(Instant::now());
         let map = Arc::clone(&view.map());

@@ -61,7 +61,7 @@ pub fn save_users(_: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut Re
 
 /// Applies rules to a user. Returns whether that created it.
 pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyError> {
-    let all_channels = node.authenticator.users().all_channels();
+    let all_channels = node.authenticator.users.all_channels();
     commit(node, Kind::Users, |table| {
         let before = match table.get(name) {
             Some(definition) => Some(decode(name, definition)),
@@ -86,7 +86,7 @@ fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyEr
 
 /// Replaces all users by those of this node's file. Returns their number.
 fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
-    let put = read_file(node, editor, node.authenticator.users().all_channels())?;
+    let put = read_file(node, editor, node.authenticator.users.all_channels())?;
     let source = Some(source(node, editor)?);
     commit(node, Kind::Users, |table| {
         let remove = table.entries.keys().cloned().collect();
@@ -128,7 +128,7 @@ fn decode(name: &str, definition: &Definition) -> Account {
 /// Makes this node's users match `wanted`, and treats their connections as the same change on a standalone node does.
 /// `recreated` says whether a user was deleted since this node last saw it.
 pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) -> bool) {
-    let (users, catch_up) = (node.authenticator.users(), node.authenticator.catch_up());
+    let (users, catch_up) = (&node.authenticator.users, &node.authenticator.catch_up);
     let (present, is_provisional) = (users.everyone(), catch_up.users.borrow().is_behind);
     let mut wanted = wanted.clone();
     wanted

@@ -118,7 +118,7 @@ impl Reporter {
             report.samples = samples.filter(|(_, sample)| sample.keys > 0).collect();
             (self.sampled_at, self.evicted_keys) = (Some(Instant::now()), Arc::default());
             (self.report, self.revision) = (Arc::new(report), self.revision + 1);
-            view.reports().insert(me, Arc::clone(&self.report));
+            view.reports.insert(me, Arc::clone(&self.report));
         }
         if is_periodic || is_new_map {
             self.deliveries.retain(|node, last| *last != Delivery::Failed && map.members.contains_key(node));
@@ -181,7 +181,7 @@ impl Reporter {
 
     /// Passes the limits that follow from the reports to the write path and the senders.
     fn apply(&mut self, replication: &Replication, map: &ClusterMap, me: NodeId) {
-        let reports = replication.view().reports().read(map).unwrap_or_default();
+        let reports = replication.view().reports.read(map).unwrap_or_default();
         let partitions = placed(replication.registry(), map, &reports, me);
         let (mut holders, mut peers) = (Vec::new(), Vec::new());
         for node in reports.0.keys().copied().filter(|node| map.is_live(*node)) {
@@ -238,7 +238,7 @@ impl Reporter {
 }
 
 fn measure(registry: &Registry, map: &ClusterMap) -> Report {
-    let (pressure, rounded) = (registry.pressure(), |bytes: u64| bytes - bytes % ROUNDING_BYTES);
+    let (pressure, rounded) = (&registry.pressure, |bytes: u64| bytes - bytes % ROUNDING_BYTES);
     let critical = Level::Critical.mark(pressure.limit().bytes);
     let for_restore = pressure.restore_ceiling_bytes().map_or(0, |ceiling| ceiling.saturating_sub(critical));
     let limits = Limits {
@@ -277,7 +277,7 @@ fn placed(registry: &Registry, map: &ClusterMap, reports: &Reports, me: NodeId) 
 
 /// Divides the memory for backlogs among the partitions that this node replicates.
 fn limit_backlogs(replication: &Replication, map: &ClusterMap, me: NodeId) {
-    let pressure = replication.registry().pressure();
+    let pressure = &replication.registry().pressure;
     let replicated = map.used_partitions().filter(|it| it.replicas.len() > 1 && it.replicas.contains(&me));
     let (bytes, partitions) = (pressure.limit().bytes, replicated.count());
     let mut limits = BacklogLimits::under(bytes, partitions);

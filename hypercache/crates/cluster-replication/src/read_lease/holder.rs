@@ -106,7 +106,7 @@ impl Replication {
             return Err(ForwardReason::NoLease);
         }
         // After a jump of the clock, a lease may still carry the leader's time from before the jump.
-        if view.clock().has_jumped_within(2 * LENGTH, now) {
+        if view.clock.has_jumped_within(2 * LENGTH, now) {
             return Err(ForwardReason::NoLease);
         }
         if !stream.reads.is_confirmed(hash) && !self.has_read_fault(ReadFault::Uncommitted) {

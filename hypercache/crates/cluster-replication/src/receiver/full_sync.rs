@@ -43,13 +43,13 @@ impl Receiver<'_> {
         }
         stream.set_staged(&mut turn, None);
         if self.has_data_to_protect(stream) {
-            let reports = self.replication.view().reports().read(&map).unwrap_or_default();
+            let reports = self.replication.view().reports.read(&map).unwrap_or_default();
             let staged = self.stage(mark, reports.size(&map, mark.partition).bytes);
             stream.set_staged(&mut turn, staged.inspect_err(|error| skip_staging(stream, error)).ok());
         }
         self.replication.memory.changed.notify_one();
         if turn.is_none() {
-            let captures = self.replication.registry().captures();
+            let captures = &self.replication.registry().captures;
             let Some(claim) = captures.try_claim(Work::Replace, Scope::Partition(mark.partition)) else {
                 return ReplicaState::Waits;
             };
@@ -169,7 +169,7 @@ impl Receiver<'_> {
     /// deleted, unless the node is stopping and needs the file at the next start.
     fn install(&mut self, stream: &Stream, image: CompleteImage) -> bool {
         let installed = self.load_image(stream, &image);
-        if installed.is_err() && (stream.is_sealed() || self.replication.registry().captures().is_closed()) {
+        if installed.is_err() && (stream.is_sealed() || self.replication.registry().captures.is_closed()) {
             return false;
         }
         image.remove();
@@ -187,7 +187,7 @@ impl Receiver<'_> {
         let Message::SyncStart(mark) = next()? else { return Err(io::ErrorKind::InvalidData.into()) };
         self.replication.registry().pause_at(Point::FullSyncStaged);
         // A snapshot of half the keys must not replace the old files, so the claim lasts until the end.
-        let captures = self.replication.registry().captures();
+        let captures = &self.replication.registry().captures;
         let claim = captures.claim(Work::Replace, Scope::Partition(mark.partition), || !stream.is_sealed());
         let turn = stream.turn.lock();
         let may_replace = !stream.leads() && !stream.is_open() && !stream.is_sealed();

@@ -83,7 +83,7 @@ impl ForwardHandler {
         let thread =
             |number| std::thread::Builder::new().name(format!("forwarded-{number}")).stack_size(STACK_BYTES);
         let hosts = (0..threads.max(1)).map(thread).map(Host::start).collect::<io::Result<Vec<_>>>()?;
-        let handle = hosts[0].runtime().clone();
+        let handle = hosts[0].runtime.clone();
         let relay = Arc::clone(router.relay.get_or_init(|| Relay::new(&router, handle.clone())));
         dependencies.broker.relay_to(Arc::clone(&relay) as _);
         dependencies.durability.relay_to(Arc::clone(&relay) as _);
@@ -91,7 +91,7 @@ impl ForwardHandler {
             tracking.relay_to(Arc::clone(&relay) as _);
         }
         let subscribers_host = Host::start(std::thread::Builder::new().name("subscribers".to_owned()))?;
-        let subscribers = router.mirror_subscribers(&dependencies.broker, &relay, subscribers_host.runtime());
+        let subscribers = router.mirror_subscribers(&dependencies.broker, &relay, &subscribers_host.runtime);
         router.share_busy_state();
         handle.spawn(follow_leaders(Arc::clone(&router.tracking_clients), Arc::downgrade(&router)));
         handle.spawn(Router::probe_leaders(Arc::downgrade(&router), dependencies.election_timeout));
@@ -111,7 +111,7 @@ impl ForwardHandler {
         // A router has one handler; the first one registered stays.
         handler.router.handler.get_or_init(|| Arc::downgrade(&handler));
         handle.spawn(maintain_sessions(Arc::downgrade(&handler)));
-        handle.spawn(report_leases(Arc::clone(handler.router.view()), Arc::downgrade(&handler.router)));
+        handle.spawn(report_leases(Arc::clone(&handler.router.view), Arc::downgrade(&handler.router)));
         Ok(handler)
     }
 
@@ -141,8 +141,8 @@ impl ForwardHandler {
     /// The runtime for a node's request: the handler thread that read it, or else a fixed thread for that node.
     fn runtime_for(&self, from: NodeId) -> &Handle {
         let here = Handle::try_current().ok().map(|runtime| runtime.id());
-        let own = self.hosts.iter().find(|host| Some(host.runtime().id()) == here);
-        own.unwrap_or(&self.hosts[from.0 as usize % self.hosts.len()]).runtime()
+        let own = self.hosts.iter().find(|host| Some(host.runtime.id()) == here);
+        &own.unwrap_or(&self.hosts[from.0 as usize % self.hosts.len()]).runtime
     }
 
     /// `withdrawn` is cancelled when the sender no longer waits for the answer.
@@ -258,7 +258,7 @@ impl RespondShared for ForwardHandler {
     }
 
     fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
-        Some(self.hosts[self.assigned_connections.fetch_add(1, Relaxed) % self.hosts.len()].runtime().clone())
+        Some(self.hosts[self.assigned_connections.fetch_add(1, Relaxed) % self.hosts.len()].runtime.clone())
     }
 }
 

@@ -195,7 +195,7 @@ impl Outbox {
                 break;
             }
             if self.head.begins {
-                self.head.lease = self.router.view().lease_left();
+                self.head.lease = self.router.view.lease_left();
             }
             let round = Instant::now();
             let blocked_at = (self.deadline == WAITING_DEADLINE).then(|| round + BLOCKED);
@@ -234,12 +234,12 @@ impl Outbox {
                 continue;
             }
             if failing_since.get_or_insert_with(Instant::now).elapsed() >= FAILOVER_WAIT
-                || self.router.view().is_stopping_without_quorum()
+                || self.router.view.is_stopping_without_quorum()
             {
                 self.commands.iter_mut().for_each(ForwardedCommand::give_up);
                 break;
             }
-            let view = Arc::clone(self.router.view());
+            let view = Arc::clone(&self.router.view);
             // A timeout means that there is no newer map, so the retry uses the old one.
             drop(tokio::time::timeout(PAUSE, view.newer_than(self.map.version)).await);
             self.plan_again(Arc::clone(&view.map()));

@@ -65,7 +65,7 @@ impl Query for UsageOf {
     type Reply = Usage;
 
     fn answer(&self, registry: &Registry) -> Result<Usage, String> {
-        let (limit, pressure) = (registry.limit_bytes(), registry.pressure());
+        let (limit, pressure) = (registry.limit_bytes(), &registry.pressure);
         self.compress_for_copies(registry);
         let of_data =
             (limit != 0).then(|| RESHARDING_PLANNED.of(limit).saturating_sub(registry.used_bytes()));
@@ -96,7 +96,7 @@ pub(super) fn is_exhausted(registry: &Registry) -> bool {
     let is_full = limit != 0
         && !registry.compress_to(RESHARDING_PLANNED.of(limit))
         && registry.used_bytes() > RESHARDING_EXHAUSTED.of(limit);
-    is_full || registry.pressure().level() >= Level::High
+    is_full || registry.pressure.level() >= Level::High
 }
 
 /// Checks that the store at `index`, and those that reshard with it, fit in `target`. `max_memory` is the store's new

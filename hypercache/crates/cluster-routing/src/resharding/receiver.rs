@@ -50,7 +50,7 @@ impl Receiver {
         let (batch, record) = match Call::read(&body).ok_or("malformed migration request")? {
             (Call::Write(batch), record) => (batch, record),
             (Call::Usage(stores), _) => {
-                let registry = Arc::clone(self.engine.registry());
+                let registry = Arc::clone(&self.engine.registry);
                 let answer = move || capacity::UsageOf(stores).encode_answer(&registry);
                 return tokio::task::spawn_blocking(answer).await.map_err(|error| error.to_string())?;
             }
@@ -63,7 +63,7 @@ impl Receiver {
     }
 
     fn apply(&self, batch: Batch, record: &[u8]) -> Result<PendingCommit, String> {
-        let registry = self.engine.registry();
+        let registry = &self.engine.registry;
         let mut writes = Vec::new();
         let read = Requests::default().read(record, |request| writes.push(request.args.to_owned()));
         if let Err(error) = read
@@ -101,7 +101,7 @@ impl Receiver {
 
     /// Removes the keys that earlier attempts left in the slot range.
     fn clear(&self, batch: Batch) -> Result<(), String> {
-        for shard in shards_of(self.engine.registry(), batch.range) {
+        for shard in shards_of(&self.engine.registry, batch.range) {
             loop {
                 let (store, mut locks) = self.lock(batch)?;
                 let mut removals = Vec::new();
@@ -123,7 +123,7 @@ impl Receiver {
     /// Locks the slot range, if it belongs to a shadow store that this node leads in the batch's generation.
     fn lock(&self, batch: Batch) -> Result<(&Store, Locks<'_>), String> {
         const NO_SHADOW: &str = "the target node does not have the shadow store";
-        let registry = &**self.engine.registry();
+        let registry = &**&self.engine.registry;
         let store = registry.shared(batch.shadow).ok_or(NO_SHADOW)?;
         if usize::from(batch.range) >= registry.partitions() {
             return Err("there is no such slot range".to_owned());

@@ -56,7 +56,7 @@ pub fn resend(ended: &Waiting, session: &mut Session) -> bool {
     if !ended.parked.error().is_some_and(|error| blocking::can_resend(&call, &error)) {
         return false;
     }
-    let mut part = Part::new(router.view().me(), Anchor::Keys);
+    let mut part = Part::new(router.view.me(), Anchor::Keys);
     part.requests.extend(blocking::with_remaining_timeout(call.command, call.args, call.received.elapsed()));
     // The command's memory was already admitted, so the limit is not checked again.
     let mut held = Held::new(Table::Sessions);
@@ -84,9 +84,9 @@ pub(super) fn wait(
     (parts, join): (Vec<Part>, Join),
     held: Held,
 ) -> Execution {
-    let outbox = Outbox::new(router, Arc::clone(&router.view().map()), session);
+    let outbox = Outbox::new(router, Arc::clone(&router.view.map()), session);
     // Without a leader, the remote session starts on this node and moves once a leader is elected.
-    let node = parts.first().and_then(|part| part.to).or(router.view().me());
+    let node = parts.first().and_then(|part| part.to).or(router.view.me());
     let Some(node) = node.filter(|_| call.command.spec.flags.has(Flags::BLOCKING)) else {
         let outbox = if is_wait(call.command) { outbox.blocking() } else { outbox };
         return park(call, session, outbox, ForwardedCommand::new(call, parts, join), None, None);

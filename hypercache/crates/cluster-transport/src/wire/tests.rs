@@ -220,7 +220,7 @@ struct Resident(Host);
 impl RespondShared for Resident {
     fn respond(self: Arc<Self>, _: NodeId, request: Request) -> Answer<Refusal> {
         let thread = std::thread::current().name().unwrap_or_default().to_owned();
-        let working = self.0.runtime().spawn(async move {
+        let working = self.0.runtime.spawn(async move {
             if request.body == "hold" {
                 std::thread::sleep(HELD_UP);
             }
@@ -231,7 +231,7 @@ impl RespondShared for Resident {
     }
 
     fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
-        Some(self.0.runtime().clone())
+        Some(self.0.runtime.clone())
     }
 }
 
@@ -260,7 +260,7 @@ async fn a_connection_moves_to_its_handler_thread_and_survives_its_stall() {
 async fn a_stalled_caller_does_not_consider_its_peer_lost() {
     let (one, two, caller) = (node(1, "s"), node(2, "s"), host("caller"));
     one.wire.learn(TWO, two.endpoint.clone());
-    let asking = caller.runtime().spawn(async move {
+    let asking = caller.runtime.spawn(async move {
         one.wire.call(TWO, request(b"first", SOON)).await.unwrap();
         let under_way = one.wire.call(TWO, request(b"late", 6 * SOON));
         tokio::task::yield_now().await;
@@ -273,7 +273,7 @@ async fn a_stalled_caller_does_not_consider_its_peer_lost() {
 /// Blocks a thread until the result is dropped.
 async fn block(host: &Host) -> std::sync::mpsc::Sender<()> {
     let ((begin, begun), (release, released)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel());
-    host.runtime().spawn(async move {
+    host.runtime.spawn(async move {
         begin.send(()).unwrap();
         released.recv().unwrap_err();
     });
@@ -284,7 +284,7 @@ async fn block(host: &Host) -> std::sync::mpsc::Sender<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_replication_connection_moves_to_its_caller_and_leaves_it_when_it_blocks() {
     let (one, two, base, caller) = (node(1, "s"), node(2, "s"), host("base"), host("caller"));
-    let tasks = RoamingTasks::start(base.runtime());
+    let tasks = RoamingTasks::start(&base.runtime);
     one.wire.replicate_on(&tasks);
     one.wire.learn(TWO, two.endpoint.clone());
     two.wire.answer(Kind::Replicate, Arc::new(Echo { calls: Arc::clone(&two.calls), stuck: Arc::default() }));
@@ -295,7 +295,7 @@ async fn the_replication_connection_moves_to_its_caller_and_leaves_it_when_it_bl
 
     let blocked_base = block(&base).await;
     let visiting = Arc::clone(&tasks);
-    caller.runtime().spawn(async move { visiting.visit() }).await.unwrap();
+    caller.runtime.spawn(async move { visiting.visit() }).await.unwrap();
     assert_eq!(ask(b"visit").await, Ok(Ok("visit".into())));
 
     let _blocked_caller = block(&caller).await;
@@ -312,7 +312,7 @@ async fn runtimes_have_lines_of_their_own_which_end_with_them() {
     one.wire.learn(TWO, two.endpoint.clone());
     let callers: Vec<Host> = (0..OWN_LINES_MAX + 3).map(|_| host("caller")).collect();
     let ask = |caller: &Host, body: &[u8]| {
-        let _there = caller.runtime().enter();
+        let _there = caller.runtime.enter();
         one.wire.call(TWO, request(body, 6 * SOON))
     };
     for caller in callers.iter().chain(&callers) {

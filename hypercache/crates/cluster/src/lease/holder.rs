@@ -92,7 +92,7 @@ impl Holder {
     /// Starts once the node has loaded its data. `was_member` is whether the node belonged to a cluster before this
     /// process started.
     pub async fn run(self: Arc<Self>, was_member: bool) {
-        self.view.clock().passed().await;
+        self.view.clock.passed().await;
         if was_member {
             self.report_restart().await;
         }

@@ -137,7 +137,7 @@ impl Shared {
             live,
             voters: self.raft_group.view().voters,
             has_lease,
-            reports: self.view.reports().read(map).unwrap_or_default(),
+            reports: self.view.reports.read(map).unwrap_or_default(),
             unreachable_leaders: local.unreachable_leaders,
             expect: advisor.expect,
             silent_seeds: silent.into_iter().map(str::to_owned).collect(),

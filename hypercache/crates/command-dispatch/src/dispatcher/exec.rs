@@ -34,7 +34,7 @@ impl Dispatch {
             return Err(EXEC_ABORTED);
         }
         let (eviction_effects, _reserved) = self.reserve_memory(&transaction, call, session)?;
-        let registry = self.engine.registry();
+        let registry = &self.engine.registry;
         // Take the script lock before any shard lock, in the same order as the script thread.
         let runs_scripts = transaction.queued.iter().any(|it| matches!(it.command.spec.run, Run::Script(_)));
         let mut interpreters = runs_scripts.then(|| self.node.scripting.enter()).transpose()?;
@@ -119,7 +119,7 @@ impl Dispatch {
         transaction: &Transaction,
         watched: Option<&WatchList>,
     ) -> Result<Locks<'_>, ReplyError> {
-        let registry = self.engine.registry();
+        let registry = &self.engine.registry;
         let mut epoch = registry.epoch();
         loop {
             let locks = match transaction::places(registry, store, &transaction.queued, watched) {

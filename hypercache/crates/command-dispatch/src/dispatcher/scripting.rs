@@ -168,7 +168,7 @@ impl Dispatch {
             call,
             (session, time_slice),
             &mut interpreters,
-            Locks::none(self.engine.registry()),
+            Locks::none(&self.engine.registry),
             reply,
         );
         if outcome.as_ref().is_err_and(|error| error.not_run().is_some()) {
@@ -177,7 +177,7 @@ impl Dispatch {
             self.engine.finish(locks, session);
         }
         drop(interpreters);
-        self.engine.registry().script_gate.do_deferred();
+        self.engine.registry.script_gate.do_deferred();
         self.finish_flushes(session);
         outcome
     }
@@ -232,12 +232,12 @@ impl Dispatch {
         if let Some(router) = &self.node.router {
             // An `EVAL` of a known script also counts as a use of the script's source.
             if is_new || outcome.is_ok() {
-                router.scripts().record(call.command, call.args);
+                router.scripts.record(call.command, call.args);
             }
             if command == ScriptCommand::ScriptLoad && outcome.is_ok() {
-                router.scripts().pin(&call.args[2]);
+                router.scripts.pin(&call.args[2]);
             } else if command == ScriptCommand::ScriptFlush && outcome.is_ok() {
-                router.scripts().clear();
+                router.scripts.clear();
                 if host.session.in_transaction {
                     router.forget_scripts_elsewhere();
                 }
@@ -264,7 +264,7 @@ impl Dispatch {
     fn load_shared_scripts(&self, call: &Call<'_>, interpreters: &mut Interpreters) {
         let Some(router) = &self.node.router else { return };
         for digest in scripts::digests(call.command, call.args) {
-            interpreters.load_script_if_missing(&digest, || router.scripts().get(&digest));
+            interpreters.load_script_if_missing(&digest, || router.scripts.get(&digest));
         }
     }
 }
@@ -308,7 +308,7 @@ impl Stage for ScriptHost<'_, '_, '_> {
             return Err(FULL);
         }
         self.rules = rules;
-        let registry = engine.registry();
+        let registry = &engine.registry;
         // The keys of a transaction's other commands are unknown here.
         let may_evict = !rules.read_only && !self.session.in_transaction && registry.all().any(Store::evicts);
         self.used = may_evict.then(Places::new);
@@ -361,7 +361,7 @@ impl Host for ScriptHost<'_, '_, '_> {
             }
             return Err(Fault::Reply(refusal.into_bytes()));
         }
-        let running = self.dispatch.node.scripting.running();
+        let running = &self.dispatch.node.scripting.running;
         if !command.spec.flags.has(Flags::READONLY) && !self.may_act_here() {
             running.defer();
             return Err(Fault::PutOff);
@@ -399,7 +399,7 @@ impl Host for ScriptHost<'_, '_, '_> {
         let command = self.dispatch.node.names.resolve(args);
         let known = !matches!(command.spec.run, Run::Unknown | Run::Container);
         known.then(|| {
-            let user = self.dispatch.node.authenticator.users().of(self.session.user.as_ref());
+            let user = self.dispatch.node.authenticator.users.of(self.session.user.as_ref());
             let scope = self.dispatch.node.authenticator.scope(self.session);
             access::check(&user.account, command, args, scope).err().is_none_or(|it| it == Denial::NoIndex)
         })
@@ -440,7 +440,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
         if self.rules.read_only && writes {
             return Err("ERR Write commands are not allowed from read-only scripts.".to_owned());
         }
-        let running = self.dispatch.node.scripting.running();
+        let running = &self.dispatch.node.scripting.running;
         // As in Redis, a disk failure does not stop a script halfway.
         if !running.has_written() {
             self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
@@ -455,7 +455,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
     /// Whether a memory limit refuses the script's write. Reports the refusal.
     fn refuses_write(&self) -> bool {
         let Some(reached) = self.full else { return false };
-        if let Some(store) = self.dispatch.engine.registry().get(self.home) {
+        if let Some(store) = self.dispatch.engine.registry.get(self.home) {
             reached.report_refusal(store);
         }
         true
@@ -467,7 +467,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
         if !call.command.spec.flags.has(Flags::NAMES_DATABASE) {
             return Ok(());
         }
-        let registry = self.dispatch.engine.registry();
+        let registry = &self.dispatch.engine.registry;
         for index in unused_databases(call.command, call.args, registry) {
             self.dispatch.admin.create_database(index, self.session)?;
             if let Some(locks) = self.locks.as_mut().filter(|locks| locks.are_whole()) {
@@ -479,7 +479,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
 
     fn run_data(&mut self, call: &Call<'_>, reply: &mut ReplyWriter) -> Result<Execution, ReplyError> {
         let engine = &self.dispatch.engine;
-        let registry = engine.registry();
+        let registry = &engine.registry;
         let epoch = registry.epoch();
         let reach = engine.reach(call, self.session)?;
         let mut locks = self.locks.take().expect("each command returns the locks");
@@ -529,7 +529,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
         places.iter().for_each(|place| note_place(used, *place));
         let engine = &self.dispatch.engine;
         if Engine::is_reservation_due(call, self.unchecked)
-            && let Some(store) = engine.registry().get(self.session.store)
+            && let Some(store) = engine.registry.get(self.session.store)
         {
             let write = (call, self.unchecked, self.session.now());
             engine.make_room_in_script(write, (store, used), locks, &mut self.effects);

@@ -72,7 +72,7 @@ impl Costs {
     #[inline(never)]
     fn count(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         let (registry, now, ns) = (self.registry.get(), session.now(), measured.execution_ns);
-        let (settings, unshared) = (registry.map(|registry| registry.prefix_settings()), 0.into());
+        let (settings, unshared) = (registry.map(|registry| &registry.prefix_settings), 0.into());
         let budget = settings.map_or((0, &unshared), |settings| (settings.samples(), &settings.executions));
         let weight = EXECUTIONS.with(|sampler| sampler.weigh(ns, budget, now));
         if CPU_MARK.get().0 != now && !session.in_script && !session.in_transaction {
@@ -93,7 +93,7 @@ impl Costs {
         for key in keys() {
             let amounts = &[(Figure::Cpu, ns as f64 / 1e9 / group as f64)];
             let sample = Sample { key, amounts, weight, group, now, access: Access::default() };
-            store.prefixes().add(registry.prefix_settings(), sample);
+            store.prefixes.add(&registry.prefix_settings, sample);
         }
     }
 
@@ -130,7 +130,7 @@ impl Costs {
 
     fn add_call(&self, call: &Call<'_>, session: &Session, event: Event<'_>) {
         if let Some((activity, registry)) = self.activity().zip(self.registry())
-            && registry.prefix_settings().samples() > 0
+            && registry.prefix_settings.samples() > 0
             && let Some(store) = registry.selected(session.selected())
         {
             add_call(activity, (&session.client, call), (registry, store), event);
@@ -142,7 +142,7 @@ impl Costs {
         let Some((activity, registry)) = self.activity().zip(self.registry()) else { return };
         match registry.get(store) {
             Some(store) => {
-                let key = key.filter(|_| registry.prefix_settings().samples() > 0);
+                let key = key.filter(|_| registry.prefix_settings.samples() > 0);
                 activity.add_keys(source, (key.into_iter(), key.iter().len()), place(registry, store), event);
             }
             None => activity.add(source, event),
@@ -232,7 +232,7 @@ pub fn add_call(
 }
 
 fn place<'a>(registry: &'a Registry, store: &'a Store) -> Place<'a> {
-    Place { store: store.index(), prefixes: store.prefixes(), settings: registry.prefix_settings() }
+    Place { store: store.index(), prefixes: &store.prefixes, settings: &registry.prefix_settings }
 }
 
 /// The digest of the script that a command calls, or the name of the function. None if the argument cannot be one.

@@ -84,7 +84,7 @@ impl Context<'_> {
             }
             taken.push(shard);
             lock.data.journal().flushed(self.stamp.now, self.author);
-            store.prefixes().flushed(self.stamp.now);
+            store.prefixes.flushed(self.stamp.now);
         }
         self.changed(taken.iter().map(Shard::len).sum());
         emptied.into_iter().for_each(|index| self.note_changed_store(index));

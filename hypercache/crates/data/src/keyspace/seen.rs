@@ -1,7 +1,5 @@
 //! The view of an entry that a lookup or a scan yields.
 
-use std::ops::Deref;
-
 use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::{Entry, UnixMillis};
 use crate::keyspace::shard::Shard;
@@ -9,8 +7,9 @@ use crate::keyspace::{expiry, sessions};
 use crate::value::view::ValueRef;
 
 /// An entry, whose deadline may be its session's deadline, and whose value may be compressed.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, derive_more::Deref)]
 pub struct Seen<'a> {
+    #[deref(forward)]
     pub(super) entry: &'a Entry,
     pub(super) shard: &'a Shard,
 }
@@ -62,13 +61,5 @@ impl<'a> Seen<'a> {
             Some(_) => is_first * sessions::NOTE_BYTES,
             None => is_first * expiry::BYTES_PER_KEY + self.entry.growth_with(deadline),
         }
-    }
-}
-
-impl Deref for Seen<'_> {
-    type Target = Entry;
-
-    fn deref(&self) -> &Entry {
-        self.entry
     }
 }

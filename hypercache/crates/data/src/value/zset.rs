@@ -8,6 +8,8 @@ mod packed;
 mod scores;
 pub(super) mod tree;
 
+use either::Either;
+
 use std::cmp::Ordering;
 
 use crate::value::DataType;
@@ -181,8 +183,8 @@ impl ZSet {
     /// The pairs of these ranks, which are below `len`, from either end.
     pub fn range(&self, ranks: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Pair<'_>> {
         match &self.0 {
-            Form::Packed(packed) => Pairs::Packed(packed.range(ranks).collect::<Vec<_>>().into_iter()),
-            Form::Large(large) => Pairs::Large(large.range(ranks)),
+            Form::Packed(packed) => Either::Left(packed.range(ranks).collect::<Vec<_>>().into_iter()),
+            Form::Large(large) => Either::Right(large.range(ranks)),
         }
     }
 
@@ -303,33 +305,6 @@ impl DataType for ZSet {
 impl PartialEq for ZSet {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
-    }
-}
-
-/// Pairs in order, from either end.
-enum Pairs<'a, L> {
-    /// The pairs of a small sorted set.
-    Packed(std::vec::IntoIter<Pair<'a>>),
-    Large(L),
-}
-
-impl<'a, L: Iterator<Item = Pair<'a>>> Iterator for Pairs<'a, L> {
-    type Item = Pair<'a>;
-
-    fn next(&mut self) -> Option<Pair<'a>> {
-        match self {
-            Self::Packed(pairs) => pairs.next(),
-            Self::Large(pairs) => pairs.next(),
-        }
-    }
-}
-
-impl<'a, L: DoubleEndedIterator<Item = Pair<'a>>> DoubleEndedIterator for Pairs<'a, L> {
-    fn next_back(&mut self) -> Option<Self::Item> {
-        match self {
-            Self::Packed(pairs) => pairs.next_back(),
-            Self::Large(pairs) => pairs.next_back(),
-        }
     }
 }
 

@@ -71,8 +71,8 @@ impl Diagnoser {
         let (recording, now) = (&self.sources.recording, unix_millis());
         let Some(storage) = self.sources.durability.storage() else { return };
         let is_persistent = self.stores().any(|store| store.persistence_mode() != PersistenceMode::Disabled);
-        let space = RealDisk.space(storage.directory()).ok().filter(|_| is_persistent);
-        let file = mirror.file.get_or_insert_with(|| HistoryFile::new(storage.directory()));
+        let space = RealDisk.space(&storage.directory).ok().filter(|_| is_persistent);
+        let file = mirror.file.get_or_insert_with(|| HistoryFile::new(&storage.directory));
         if !file.is_loaded() && recording.history.settings.is_enabled() {
             let loaded = file.load(&recording.history, now);
             mirror.is_in_use = !matches!(loaded, Ok(None));
@@ -109,7 +109,7 @@ impl Diagnoser {
         let compaction = (storage.rewrite_size(snapshot_bytes), interval);
         DiskReading {
             space,
-            wal_bytes: storage.log().size_bytes(),
+            wal_bytes: storage.log.size_bytes(),
             snapshot_bytes,
             is_snapshot_running: storage.running().is_some(),
             compaction: if storage.fails() { (None, None) } else { compaction },

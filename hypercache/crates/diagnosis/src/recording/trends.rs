@@ -179,7 +179,7 @@ fn room(store: &Store, registry: &Registry, all_fixed: f64) -> Option<Room> {
     let limits = [
         (store.limit_bytes() as f64, fixed_bytes(store)),
         (registry.limit_bytes() as f64, all_fixed),
-        (memory_policy::HIGH.of(registry.pressure().limit().bytes) as f64, all_fixed),
+        (memory_policy::HIGH.of(registry.pressure.limit().bytes) as f64, all_fixed),
     ];
     let limits = limits.into_iter().filter(|(limit, _)| *limit > 0.0);
     let (limit, used) = limits.min_by(|left, right| (left.0 - left.1).total_cmp(&(right.0 - right.1)))?;

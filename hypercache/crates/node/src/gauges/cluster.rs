@@ -43,7 +43,7 @@ pub fn set(state: &NodeState) {
     catalogue::CLUSTER_MAP_VERSION.of(&[]).set(map.version as f64);
     catalogue::CLUSTER_LEADS.of(&[]).set(f64::from(u8::from(status.view.leader == Some(status.me))));
     catalogue::CLUSTER_TERM.of(&[]).set(status.view.term as f64);
-    let offset = cluster.view().clock().offset();
+    let offset = cluster.view().clock.offset();
     catalogue::CLUSTER_CLOCK_OFFSET.of(&[]).set(offset.micros as f64 / 1e6);
     catalogue::CLUSTER_CLOCK_SKEWED.of(&[]).set(f64::from(u8::from(offset.is_skewed)));
     let others = || map.members.values().filter(|member| member.id != status.me);
@@ -80,7 +80,7 @@ pub fn set(state: &NodeState) {
 }
 
 fn set_memory(cluster: &Cluster, map: &ClusterMap) {
-    let reports = cluster.view().reports().read(map).unwrap_or_default();
+    let reports = cluster.view().reports.read(map).unwrap_or_default();
     let capacity = Some(reports.limits(cluster.me()).capacity()).filter(|bytes| *bytes != u64::MAX);
     // 0 would mean no limit.
     catalogue::CLUSTER_MEMORY_CAPACITY.of(&[]).set(capacity.map_or(0, |bytes| bytes.max(1)) as f64);

@@ -82,7 +82,7 @@ fn of_cluster(state: &NodeState) {
     catalogue::CLUSTER_LEADER_CHANGES.of(&[]).increment(0);
     each(&catalogue::CLUSTER_REDIRECTIONS, &["MOVED", "CROSSSLOT", "CLUSTERDOWN"]);
     // A node also forwards to itself while a partition changes its leader.
-    for member in router.view().map().members.values() {
+    for member in router.view.map().members.values() {
         for outcome in ["answered", "refused", "unreachable", "lost"] {
             catalogue::CLUSTER_FORWARDED_BATCHES.of(&[&member.name, outcome]).increment(0);
         }

@@ -52,7 +52,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         while !has_found_cluster(&cluster) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        state.authenticator.catch_up().note_cluster_exists();
+        state.authenticator.catch_up.note_cluster_exists();
         catch_up(&cluster).await;
         let metadata = cluster.metadata();
         state.diagnosis.adopt_rules(&metadata);
@@ -131,7 +131,7 @@ impl Follower {
 
     async fn run(mut self) {
         let (state, mut metadata_updates) = (Arc::clone(&self.state), self.cluster.metadata_updates());
-        let (catch_up, progress) = (state.authenticator.catch_up(), progress(&state, self.kind));
+        let (catch_up, progress) = (&state.authenticator.catch_up, progress(&state, self.kind));
         while let Err(message) = self.adopt().await {
             self.failed(message, self.table().revision).await;
         }

@@ -116,7 +116,7 @@ fn only_stores_with_a_wal_are_recovered_without_a_snapshot() {
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();
     world.fill(&DATA);
     world.fill(&["SELECT 3", "SET gone 1", "SELECT 0", "INCR a"]);
-    world.storage().log().sync().unwrap();
+    world.storage().log.sync().unwrap();
     let expected = with_stores(world.dump(), &[0, 1]);
     let disk = world.end(Tear::All);
     let mut again = World::start(&disk, NodePersistence::default()).unwrap();
@@ -136,7 +136,7 @@ fn records_that_span_shards_are_replayed_in_order() {
             world.fill(&[&format!("LMOVE list{} list{} LEFT RIGHT", number % 7, (number + 1) % 7)]);
         }
     }
-    world.storage().log().sync().unwrap();
+    world.storage().log.sync().unwrap();
     let expected = world.dump();
     let disk = world.end(Tear::All);
     assert_eq!(World::start(&disk, NodePersistence::default()).unwrap().dump(), expected);
@@ -150,7 +150,7 @@ fn a_snapshot_replaces_the_earlier_wal() {
     let storage = Arc::clone(world.storage());
     storage.take_snapshots(&storage.persistent_stores(), Reason::Rewrite).unwrap();
     world.fill(&["SELECT 0", "INCR a", "SELECT 1", "DEL ranks", "SELECT 2", "SET page 2"]);
-    storage.log().sync().unwrap();
+    storage.log.sync().unwrap();
     let mut expected = with_stores(world.dump(), &[0, 1, 2]);
     expected.get_mut(&(2, b"page".to_vec())).unwrap().1 = b"1".to_vec();
     let disk = world.end(Tear::All);
@@ -173,7 +173,7 @@ fn a_corrupt_snapshot_falls_back_to_the_previous_one() {
     world.fill(&["SELECT 0", "INCR a"]);
     storage.take_snapshots(&storage.persistent_stores(), Reason::Command).unwrap();
     world.fill(&["INCR a"]);
-    storage.log().sync().unwrap();
+    storage.log.sync().unwrap();
     let newest = world.manifest().stores[0].snapshots[0].file.clone();
     let expected = world.dump();
     let disk = world.end(Tear::All);
@@ -189,7 +189,7 @@ fn a_corrupt_wal_is_refused_or_repaired() {
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();
     for number in 0..5 {
         world.fill(&[&format!("SET key{number} {number}")]);
-        world.storage().log().sync().unwrap();
+        world.storage().log.sync().unwrap();
     }
     let directory = wal_directory(Path::new(DATA_DIR), world.manifest().log_id);
     let disk = world.end(Tear::Nothing);
@@ -214,15 +214,15 @@ fn a_node_continues_after_point_in_time_recovery() {
     let disk = FaultyDisk::default();
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();
     world.fill(&["SET a 1", "SET b 2"]);
-    let before = world.storage().log().appended();
+    let before = world.storage().log.appended();
     world.fill(&["FLUSHALL", "SET c 3"]);
-    world.storage().log().sync().unwrap();
+    world.storage().log.sync().unwrap();
     let disk = world.end(Tear::All);
     let back = NodePersistence { recover_to: Some(RecoverTo::Record(before)), ..NodePersistence::default() };
     let mut again = World::start(&disk, back).unwrap();
     assert_eq!(again.run("MGET a b c"), "*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n");
     again.fill(&["SET d 4"]);
-    again.storage().log().sync().unwrap();
+    again.storage().log.sync().unwrap();
     let disk = again.end(Tear::All);
     let mut later = World::start(&disk, NodePersistence::default()).unwrap();
     assert_eq!(later.run("MGET a b c d"), "*4\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n$1\r\n4\r\n");
@@ -252,7 +252,7 @@ fn creating_altering_and_dropping_stores_is_persisted() {
     // The store's earlier keys are in no file yet, so it needs a snapshot.
     let storage = Arc::clone(world.storage());
     storage.take_due_snapshots(unix_millis()).unwrap();
-    storage.log().sync().unwrap();
+    storage.log.sync().unwrap();
     let disk = world.end(Tear::All);
     let mut again = World::start(&disk, NodePersistence::default()).unwrap();
     assert_eq!(again.run("SELECT dropped"), "-ERR DB index is out of range\r\n");
@@ -297,7 +297,7 @@ fn a_swap_survives_a_restart() {
     ]);
     assert!(world.run("SWAPDB 0 orders").contains("the same persistence mode"));
     world.fill(&["SWAPDB orders blue", "SELECT blue", "APPEND a !", "SELECT orders", "APPEND a ?"]);
-    world.storage().log().sync().unwrap();
+    world.storage().log.sync().unwrap();
     let disk = world.end(Tear::All);
     let mut again = World::start(&disk, NodePersistence::default()).unwrap();
     again.fill(&["SELECT blue"]);
@@ -312,12 +312,12 @@ fn new_snapshots_repair_a_broken_wal() {
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();
     world.fill(&["SET a 1"]);
     disk.fail_only("sync", 1, Fault::Once(std::io::ErrorKind::Other));
-    assert!(world.storage().log().sync().is_err());
+    assert!(world.storage().log.sync().is_err());
     assert!(world.run("SET a 2").starts_with("-MISCONF"), "a write that may be lost is refused");
     assert_eq!(world.run("GET a"), "$1\r\n1\r\n");
     world.storage().take_due_snapshots(unix_millis()).unwrap();
     world.fill(&["SET a 3"]);
-    world.storage().log().sync().unwrap();
+    world.storage().log.sync().unwrap();
     let disk = world.end(Tear::All);
     assert_eq!(World::start(&disk, NodePersistence::default()).unwrap().run("GET a"), "$1\r\n3\r\n");
 }
@@ -359,7 +359,7 @@ fn write_until_the_end(disk: &FaultyDisk, synced_each: usize) -> usize {
             break;
         }
         if number % synced_each == 0 {
-            if world.storage().log().sync().is_err() {
+            if world.storage().log.sync().is_err() {
                 break;
             }
             acknowledged = number;
@@ -404,7 +404,7 @@ fn no_acknowledged_write_is_lost_at_any_crash_point() {
             found.len()
         );
         again.fill(&["RPUSH numbers 77"]);
-        again.storage().log().sync().unwrap();
+        again.storage().log.sync().unwrap();
         found.push(77);
         let disk = again.end(Tear::All);
         assert_eq!(numbers(&mut start(&disk)), found, "after the restart that follows call {nth}, {tear:?}");

@@ -116,7 +116,7 @@ impl Storage {
     /// Whether a crash now could leave more data on disk than fits in the process. A store without a WAL reverts to its
     /// last snapshot, but another store may have taken the memory that the first store has freed since.
     fn has_outgrown_snapshots(&self) -> bool {
-        let (pressure, held) = (self.registry.pressure(), self.snapshots.held.lock());
+        let (pressure, held) = (&self.registry.pressure, self.snapshots.held.lock());
         let (limit, mut freed, mut grown) = (pressure.limit().bytes, 0, 0);
         for store in self.registry.all().filter(|store| store.disk_id() != 0) {
             let (now, then) = (store.census().total_bytes() as u64, held.get(&store.disk_id()).copied());

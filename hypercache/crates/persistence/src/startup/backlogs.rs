@@ -129,8 +129,7 @@ impl<'a> Backlogs<'a> {
                 to.era,
                 [entry.map_or_else(|| self.no_op.clone(), |entry| Bytes::copy_from_slice(&entry))],
             );
-            let limits =
-                BacklogLimits::under(self.registry.pressure().limit().bytes, self.backlogs.len() + 1);
+            let limits = BacklogLimits::under(self.registry.pressure.limit().bytes, self.backlogs.len() + 1);
             backlog.trim(limits.normal, u64::MAX);
         }
         self.backlogs.insert(partition, backlog);

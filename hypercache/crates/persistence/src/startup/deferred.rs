@@ -28,7 +28,7 @@ impl OpenParams<'_> {
     ///
     /// A replay cannot fall back to an older snapshot, so only intact snapshots are deferred.
     pub(super) fn deferrable(&self, manifest: &Manifest, bytes: u64) -> Vec<Deferred> {
-        let (limit, mut deferred) = (self.registry.pressure().limit().bytes, Vec::new());
+        let (limit, mut deferred) = (self.registry.pressure.limit().bytes, Vec::new());
         let is_ordinary = self.settings.recovery == Recovery::Strict && self.settings.recover_to.is_none();
         if !is_ordinary || limit == 0 || bytes <= FILES_LOADED_TOGETHER.of(limit) {
             return deferred;

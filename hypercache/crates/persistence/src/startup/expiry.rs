@@ -42,7 +42,7 @@ impl<'a> Lookahead<'a> {
     /// The time up to which keys may expire before this record is applied, if their memory is needed. The record itself
     /// needs `wanted` bytes.
     pub(super) fn expiry_before(&self, sequence: Sequence, wanted: u64) -> Option<UnixMillis> {
-        let (registry, limit) = (self.registry, self.registry.pressure().limit().bytes);
+        let (registry, limit) = (self.registry, self.registry.pressure.limit().bytes);
         let is_short = || {
             registry.held_bytes() > memory_policy::REPLAY_EXPIRY.of(registry.data_limit_bytes())
                 || limit != 0

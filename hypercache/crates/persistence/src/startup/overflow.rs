@@ -139,14 +139,14 @@ impl Overflow {
         }
         if !self.has_failed.load(Relaxed) {
             // A cache that has lost keys anyway leaves room for the node's threads, its clients and the new snapshots.
-            let goal = Level::High.leave_mark(self.registry.pressure().limit().bytes);
+            let goal = Level::High.leave_mark(self.registry.pressure.limit().bytes);
             let is_short = || self.registry.reclaim(goal, Urgency::Early, Duration::MAX) != Relief::Enough;
             while self.has_overflowed() && is_short() && self.remove_keys() {}
             return Ok(());
         }
         let bytes =
             self.removed_bytes.load(Relaxed) + self.registry.used_bytes() + self.buffer_bytes.load(Relaxed);
-        let limit = self.registry.pressure().limit();
+        let limit = self.registry.pressure.limit();
         let loaded = self.empty_bytes + bytes + memory_policy::PAGE_OVERHEAD.of(bytes);
         let needed = Fill::FULL.beside(0).limit_for((loaded + memory_policy::SERVING_BYTES).max(limit.bytes));
         let recommended = memory_policy::recommended_limit(loaded.max(limit.bytes));
@@ -230,7 +230,7 @@ impl Admission for Overflow {
         let has_room = self.shrink(0);
         if !has_room {
             // A large value has filled the process by itself.
-            let filled = self.registry.pressure().limit().bytes.saturating_sub(self.empty_bytes);
+            let filled = self.registry.pressure.limit().bytes.saturating_sub(self.empty_bytes);
             let expansion = if done > LARGE_BYTES_MIN { filled as f64 / done as f64 } else { 1.0 };
             self.removed_bytes.fetch_add((total as f64 * expansion.max(1.0)) as u64, Relaxed);
         }
@@ -242,7 +242,7 @@ impl Admission for Overflow {
     }
 
     fn before_large_block(&self, raw_bytes: u64) -> bool {
-        let limit = self.registry.pressure().limit().bytes;
+        let limit = self.registry.pressure.limit().bytes;
         let peak =
             process::footprint_bytes().unwrap_or(0).saturating_add(raw_bytes.saturating_mul(PEAK_FACTOR));
         raw_bytes <= memory_policy::RECOVERY_SLACK.of(limit)
@@ -258,7 +258,7 @@ impl Admission for Overflow {
 
 /// The size above which a block of a snapshot or a frame of the WAL is loaded alone.
 pub(super) fn large_bytes(registry: &Registry) -> u64 {
-    match registry.pressure().limit().bytes {
+    match registry.pressure.limit().bytes {
         0 => u64::MAX,
         limit => memory_policy::LARGE_BLOCK.of(limit).max(LARGE_BYTES_MIN),
     }
@@ -267,7 +267,7 @@ pub(super) fn large_bytes(registry: &Registry) -> u64 {
 /// One thread per core, but no more than fit beside the data of a full node.
 pub(super) fn loading_threads(registry: &Registry) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    match registry.pressure().limit().bytes {
+    match registry.pressure.limit().bytes {
         0 => cores,
         limit => cores.min((memory_policy::LOADING_THREADS.of(limit) / THREAD_BYTES).max(2) as usize),
     }

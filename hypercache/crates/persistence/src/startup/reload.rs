@@ -25,7 +25,7 @@ impl Storage {
     /// Fails if a script runs too long, or if loading fails. In the second case the stores are incomplete, and the node
     /// must be restarted.
     pub fn reload(&self, loading: &Loading) -> Result<(), ReplyError> {
-        let _claim = self.registry.captures().claim(Work::Reload, Scope::Node, || true).ok_or(FAILED)?;
+        let _claim = self.registry.captures.claim(Work::Reload, Scope::Node, || true).ok_or(FAILED)?;
         loading.begin(unix_millis() / 1000, self.log.size_bytes());
         // Taking all locks once waits for the commands that have already started.
         let outcome = Locks::of_all(&self.registry).map(drop).and_then(|()| {

@@ -211,7 +211,7 @@ impl OpenParams<'_> {
         let mut dispatcher = Dispatcher { threads, lookahead, batch: Batch::default() };
         let (large_bytes, mut past_target) = (large_bytes(self.registry), None);
         // A snapshot's size in memory is unknown, so the whole memory limit is assumed.
-        let snapshot_bytes = self.registry.pressure().limit().bytes;
+        let snapshot_bytes = self.registry.pressure.limit().bytes;
         while past_target.is_none() {
             // A large frame is read and applied alone, so that it needs no more memory than when it was written.
             let mut is_large = false;

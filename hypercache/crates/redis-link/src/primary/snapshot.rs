@@ -160,12 +160,12 @@ fn begin(
         data_dir: sender.primary.data_dir.clone(),
     };
     let claim =
-        node.registry.captures().claim(Work::RedisSync, source.scope_of(coverage.partition()), keep_waiting);
+        node.registry.captures.claim(Work::RedisSync, source.scope_of(coverage.partition()), keep_waiting);
     let claim = claim.ok_or_else(|| {
         ImageError::Failed("the client has disconnected, or the node is stopping".to_owned())
     })?;
     let id: String = (0..5).map(|_| format!("{:08x}", rand::random::<u32>())).collect();
-    let memory = Some(node.registry.pressure().limit().bytes).filter(|bytes| *bytes > 0);
+    let memory = Some(node.registry.pressure.limit().bytes).filter(|bytes| *bytes > 0);
     let lag_bytes_max =
         memory.map_or(LAG_BYTES_MAX, |bytes| REDIS_REPLICA_LAG.of(bytes).clamp(BACKLOG_BYTES, LAG_BYTES_MAX));
     let (mut position, mut format) = (Position { id: id.clone(), offset: 0 }, Format::Redis7_0);

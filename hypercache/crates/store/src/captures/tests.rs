@@ -117,11 +117,11 @@ fn a_capture_is_cancelled_only_for_memory_that_the_process_lacks() {
     let flushed = |resident, bytes| {
         captures.relieve(resident * GB, 1000 * GB);
         let claim = captures.try_claim(Work::Snapshot, Scope::Node).unwrap();
-        claim.control().add_flushed(bytes * GB);
+        claim.control.add_flushed(bytes * GB);
         claim
     };
     let claim = flushed(300, 250);
-    assert_eq!((claim.control().is_hurried(), captures.retained_bytes()), (true, 250 * GB));
+    assert_eq!((claim.control.is_hurried(), captures.retained_bytes()), (true, 250 * GB));
     captures.relieve(790 * GB, 1000 * GB);
     assert_eq!(claim.cancellation(), None);
     captures.relieve(810 * GB, 1000 * GB);

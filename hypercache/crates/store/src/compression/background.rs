@@ -41,9 +41,9 @@ impl Compressor {
                 registry.limit_expansion(store);
             }
             if store.keyspace().compression().goal().compresses() {
-                store.train_if_due(registry.pressure());
+                store.train_if_due(&registry.pressure);
             } else {
-                store.estimate_if_due(registry.pressure());
+                store.estimate_if_due(&registry.pressure);
             }
         }
         let (began, mut slices) = (Instant::now(), Slices::begin().by_spare_cpu());

@@ -207,7 +207,7 @@ impl Registry {
         let with_last = |store: &'a Store| (store, demand.last.unwrap_or_else(|| store.last_step_of_write()));
         let stores: smallvec::SmallVec<_, 16> = stores.map(with_last).collect();
         let mut progress = Progress {
-            pressure: self.pressure(),
+            pressure: &self.pressure,
             freed: 0,
             batches_left: BATCHES_MAX + 2 * self.shards,
             attempts_left: (demand.wanted / ATTEMPT_BYTES).clamp(1, ATTEMPTS_MAX),
@@ -258,7 +258,7 @@ impl Registry {
             store.set_goal(Goal::Compress);
             self.limit_expansion(store);
         }
-        if store.ensure_dictionary(method, self.pressure(), held) && method == Method::Quick {
+        if store.ensure_dictionary(method, &self.pressure, held) && method == Method::Quick {
             // That thread replaces it with a trained one.
             self.eviction.wake();
         }

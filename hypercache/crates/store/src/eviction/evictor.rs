@@ -132,7 +132,7 @@ impl Evictor {
 
     #[inline(always)]
     fn is_process_normal(&self) -> bool {
-        let pressure = self.registry.pressure();
+        let pressure = &self.registry.pressure;
         pressure.is_normal(self.registry.held_bytes()) && pressure.reserved_bytes() == 0
     }
 
@@ -156,11 +156,11 @@ impl Evictor {
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
         if arrival == Arrival::Write {
-            self.registry.pressure().note_write();
+            self.registry.pressure.note_write();
             if let Some(reached) = self.registry.reserved_limit(store, wanted) {
                 return (None, Some(reached));
             }
-            if (own_over || all_over) && self.registry.pressure().reserved_bytes() == 0 {
+            if (own_over || all_over) && self.registry.pressure.reserved_bytes() == 0 {
                 self.registry.end_tolerance();
             }
         }
@@ -185,14 +185,14 @@ impl Evictor {
         reached = self.clear_process(arrival, now, &mut freed).or(reached);
         freed.took = began.elapsed();
         if freed.keys > 0 {
-            store.evictions().stripe().tally.worked(nanoseconds(freed.took));
+            store.evictions.stripe().tally.worked(nanoseconds(freed.took));
         }
         (Some(freed), reached)
     }
 
     /// Evicts toward all limits for about `time`. Returns whether more remains.
     pub fn relieve(&self, now: UnixMillis, time: Duration) -> (Freed, bool) {
-        self.registry.all().for_each(|store| store.train_if_provisional(self.registry.pressure()));
+        self.registry.all().for_each(|store| store.train_if_provisional(&self.registry.pressure));
         let (mut freed, mut more) = (Freed::default(), self.registry.fit_tolerated());
         let until = Instant::now() + time;
         for store in self.registry.all() {
@@ -235,7 +235,7 @@ impl Evictor {
                 Scope::One(store) => Some(store),
                 Scope::All => self.registry.get(0),
             };
-            store.inspect(|store| store.evictions().stripe().tally.worked(nanoseconds(took)));
+            store.inspect(|store| store.evictions.stripe().tally.worked(nanoseconds(took)));
         }
         end
     }

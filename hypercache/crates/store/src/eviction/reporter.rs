@@ -15,7 +15,7 @@ const SAMPLES_MAX: u32 = 1000;
 /// Reports the evictions since the previous call, with one event per affected store.
 pub fn report(registry: &Registry, telemetry: &Telemetry) {
     for store in registry.all() {
-        let tally = store.evictions().take_tally();
+        let tally = store.evictions.take_tally();
         if tally.expired > 0 {
             telemetry.meters().expired(store.index() as u16, ExpiryMode::Active, tally.expired, 0, 0);
         }

@@ -147,10 +147,10 @@ fn lru_evicts_the_least_recently_used_keys_until_the_write_fits() {
     let published = received.0.lock().iter().flat_map(|notices| notices.keys.clone()).collect::<Vec<_>>();
     assert_eq!(published.len(), removed.len());
     assert!(published.iter().all(|notice| notice.event.unwrap().1 == "evicted"));
-    assert_eq!(store.evictions().evicted_keys(), freed.keys);
-    let tally = store.evictions().take_tally();
+    assert_eq!(store.evictions.evicted_keys(), freed.keys);
+    let tally = store.evictions.take_tally();
     assert_eq!((tally.keys, tally.bytes), (freed.keys, freed.bytes));
-    assert_eq!(store.evictions().evicted_keys(), freed.keys, "reported keys still count");
+    assert_eq!(store.evictions.evicted_keys(), freed.keys, "reported keys still count");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn replicated_data_neither_evicts_led_keys_nor_refuses_writes() {
         [(200_000, 0, None), (0, 200_000, None), (0, 250_000, Some(200_000))]
     {
         let (registry, evictor, _) = registry_of(&[(Rule::Lru, own_limit)], limit, 16, 8);
-        registry.pressure().note(Reading::default(), 0, Level::Normal, pressure_target, 0);
+        registry.pressure.note(Reading::default(), 0, Level::Normal, pressure_target, 0);
         registry.set_streams(Arc::new(Leader(4)));
         let store = registry.get(0).unwrap();
         let is_own =
@@ -418,7 +418,7 @@ fn a_missed_memory_pressure_target_does_not_refuse_writes() {
         }
         let data = used(store);
         let reading = Reading { resident_bytes: 86 * MB, allocated_bytes: 81 * MB };
-        registry.pressure().note(reading, data, Level::High, None, 100);
+        registry.pressure.note(reading, data, Level::High, None, 100);
         assert!(registry.eviction_target_bytes() < data, "{rule:?}");
         let (freed, reached) = evictor.evict_for_write(store, (100, Arrival::Write), 1);
         assert_eq!(reached, None, "{rule:?}");

@@ -123,7 +123,7 @@ impl Pressure {
 impl Registry {
     /// Notes a step of a backup, or the start of a snapshot.
     pub fn note_backup(&self) {
-        let (pressure, transfers) = (self.pressure(), &self.pressure().transfers);
+        let (pressure, transfers) = (&self.pressure, &self.pressure.transfers);
         let _ordered = transfers.backed_up.lock();
         let was_running = transfers.backup.is_within(BACKUP_TIMEOUT);
         transfers.backup.note();
@@ -136,14 +136,14 @@ impl Registry {
     /// Notes the current size of the data, and returns the largest size noted under the current limit.
     pub fn note_held(&self) -> u64 {
         let bytes = self.used_bytes();
-        let mut largest = self.pressure().transfers.backed_up.lock();
+        let mut largest = self.pressure.transfers.backed_up.lock();
         *largest = bytes.max(*largest);
         *largest
     }
 
     /// Notes that a restore is writing keys that it has checked against the limits. Replaces the restore's reservation.
     pub fn note_restore(&self, reserved: Reserved) {
-        let (pressure, transfers) = (self.pressure(), &self.pressure().transfers);
+        let (pressure, transfers) = (&self.pressure, &self.pressure.transfers);
         let ordered = transfers.backed_up.lock();
         transfers.restore.note();
         transfers.reservation.set(reserved);
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn restored_data_stays_until_a_write_needs_memory() {
         let registry = registry();
-        let pressure = registry.pressure();
+        let pressure = &registry.pressure;
         assert_eq!((limit_at(pressure, 900), pressure.restore_ceiling_bytes()), (Some(400), None));
         registry.note_restore(Reserved::new());
         assert_eq!((pressure.eviction_limit_bytes(), limit_at(pressure, 960)), (None, None));
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn other_writes_leave_the_reserved_memory_until_the_restore_ends() {
         let registry = registry();
-        let (pressure, store) = (registry.pressure(), registry.get(0).unwrap());
+        let (pressure, store) = (&registry.pressure, registry.get(0).unwrap());
         let refusal = |wanted: u64| registry.reserved_limit(store, wanted * MB).map(|limit| limit.reason);
         registry.note_restore(Reserved::from([(0, 500 * MB)]));
         // The process has room for 550 MB of data.
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn protection_ends_before_the_process_is_in_danger() {
         let registry = registry();
-        let pressure = registry.pressure();
+        let pressure = &registry.pressure;
         for (is_running, safe, dangerous) in [(false, 940, 950), (true, 980, 1200)] {
             if is_running {
                 registry.note_backup();

@@ -144,7 +144,7 @@ fn of_store(store: &Store, status: Option<&SnapshotStatus>) -> StoreStatus {
 }
 
 fn of_log(storage: &Storage) -> Log {
-    let (log, tally) = (storage.log(), storage.log().tally());
+    let (log, tally) = (&storage.log, storage.log.tally());
     let (word, reason) = match log.state() {
         LogState::Healthy => ("whole", None),
         LogState::Failing(reason) => ("failing", Some(reason)),
@@ -198,9 +198,9 @@ fn of_round(Round { reason, ended_at, took, error, .. }: Round) -> EndedRound {
 }
 
 fn of_disk(storage: &Storage) -> Space {
-    let space = RealDisk.space(storage.directory()).ok();
+    let space = RealDisk.space(&storage.directory).ok();
     Space {
-        folder: storage.directory().to_string_lossy().into_owned(),
+        folder: storage.directory.to_string_lossy().into_owned(),
         free_bytes: space.map(|space| space.free),
         size_bytes: space.map(|space| space.total),
     }

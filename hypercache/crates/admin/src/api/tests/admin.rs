@@ -93,7 +93,7 @@ async fn a_web_page_and_a_user_without_the_command_are_refused() {
     assert_eq!(ask("secret", false).await, StatusCode::OK);
     assert_eq!(std::fs::read_dir(directory.path().join("backups")).unwrap().count(), 1);
     let rules = [&b"on"[..], b">pw", b"~*", b"+@read"];
-    fixture.state.authenticator.users().change("reader", &rules).unwrap();
+    fixture.state.authenticator.users.change("reader", &rules).unwrap();
     let request = Request::post("/api/admin/backup").header("authorization", "Basic cmVhZGVyOnB3");
     let refused = fixture.send(request.body(Body::empty()).unwrap()).await;
     assert_eq!(refused.status(), StatusCode::FORBIDDEN);

@@ -92,7 +92,7 @@ async fn each_event_is_returned_once_as_logged() {
 #[test]
 fn events_and_the_slow_log_require_permissions() {
     let fixture = Fixture::with(Setup { password: Some("secret"), ..Setup::default() });
-    let users = fixture.state.authenticator.users();
+    let users = &fixture.state.authenticator.users;
     users.change("reader", &[&b"on"[..], b">pw", b"~*", b"+@read"]).unwrap();
     users.change("watcher", &[&b"on"[..], b">pw", b"+info", b"+slowlog|get"]).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

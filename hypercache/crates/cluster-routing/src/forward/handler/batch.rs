@@ -73,8 +73,8 @@ impl ForwardHandler {
         let registry = &self.router.registry;
         let has_store = || registry.find_by_name(&head.store).is_some();
         catch_up(|| has_store() || database::number_in(&head.store).is_none()).await;
-        let (received, map) = (Instant::now(), Arc::clone(&self.router.view().map()));
-        let may_serve = self.router.view().may_serve_at(received);
+        let (received, map) = (Instant::now(), Arc::clone(&self.router.view.map()));
+        let may_serve = self.router.view.may_serve_at(received);
         let limits = self.limits(head, body);
         // A node that is still starting may not have loaded the store yet.
         let missing = || if may_serve { Refusal::new(Reason::NoStore, NO_STORE) } else { not_serving() };
@@ -208,7 +208,7 @@ impl ForwardHandler {
         head: &BatchHeader,
         withdrawn: &CancellationToken,
     ) -> Option<Box<Session>> {
-        let view = self.router.view();
+        let view = &self.router.view;
         let client = client(from, view.me(), head);
         if head.begins {
             let process = (from, process_of(head.session_id));

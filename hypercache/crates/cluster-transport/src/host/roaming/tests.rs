@@ -33,7 +33,7 @@ async fn no_wake_up_is_lost_between_concurrent_callers() {
     let callers = [(); 3].map(|()| Host::start(thread::Builder::new()).unwrap());
     let calling = callers.iter().map(|caller| {
         let (tasks, requests) = (Arc::clone(&tasks), requests.clone());
-        caller.runtime().spawn(async move {
+        caller.runtime.spawn(async move {
             for number in 0..3000 {
                 let (answer, answered) = oneshot::channel();
                 let wake = || requests.send(answer).unwrap();

@@ -1,7 +1,6 @@
 //! Bytes in the cluster metadata that the state machine does not interpret.
 
 use std::borrow::Cow;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -13,8 +12,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// A user's rules or a library's source. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, derive_more::Debug)]
 // Shows only the length, because rules contain password hashes.
+#[derive(derive_more::Deref)]
 #[debug("({} bytes)", _0.len())]
-pub struct Definition(Arc<[u8]>);
+pub struct Definition(#[deref(forward)] Arc<[u8]>);
 
 /// The JSON form: plain text where escaping at most doubles it.
 #[derive(Serialize, Deserialize)]
@@ -33,14 +33,6 @@ impl Definition {
 impl From<&[u8]> for Definition {
     fn from(bytes: &[u8]) -> Self {
         Self(bytes.into())
-    }
-}
-
-impl Deref for Definition {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.0
     }
 }
 

@@ -110,13 +110,13 @@ impl World {
         let store = self.registry.get(0).unwrap();
         let entry =
             store.keyspace().lock(0).remove(store.keyspace().hashed(key.as_bytes()), Departure::Evicted);
-        store.prefixes().evicted(self.registry.prefix_settings(), &entry.unwrap(), self.now());
+        store.prefixes.evicted(&self.registry.prefix_settings, &entry.unwrap(), self.now());
     }
 
     /// The evidence, as another node receives it.
     fn nodes(&self) -> Vec<(String, Evidence)> {
-        let (store, settings) = (self.registry.get(0).unwrap(), self.registry.prefix_settings());
-        let patterns = Pattern::all_of(store, &store.prefixes().snapshot(settings), settings, self.now());
+        let (store, settings) = (self.registry.get(0).unwrap(), &self.registry.prefix_settings);
+        let patterns = Pattern::all_of(store, &store.prefixes.snapshot(settings), settings, self.now());
         let stores = vec![StoreEvidence { name: "s".into(), ..StoreEvidence::default() }];
         let sent = serde_json::to_string(&Evidence { patterns, stores, ..Evidence::default() }).unwrap();
         vec![("n".into(), serde_json::from_str(&sent).unwrap())]
@@ -241,7 +241,7 @@ fn roles_follow_from_commands_and_outlast_their_readers() {
     });
     check(&world);
     world.expect(&[]);
-    world.registry.prefix_settings().pin_roles(config::pattern_roles("page:*=durable fl*=cache").unwrap());
+    world.registry.prefix_settings.pin_roles(config::pattern_roles("page:*=durable fl*=cache").unwrap());
     assert_eq!((world.role("page:*"), world.role("flag:*")), (Role::Durable, Role::Cache));
 }
 

@@ -1,6 +1,5 @@
 //! A cluster that replicates, and the changes of its leaders.
 
-use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,18 +15,12 @@ use super::cluster::{NODES, initial_leader};
 use super::metadata::{Raft, RaftClient};
 use super::{Cluster, Fault, PARTITIONS, until};
 
+#[derive(derive_more::Deref)]
 pub struct Group {
+    #[deref]
     pub cluster: Cluster,
     pub raft: Arc<Mutex<Raft>>,
     pub factor: u8,
-}
-
-impl Deref for Group {
-    type Target = Cluster;
-
-    fn deref(&self) -> &Cluster {
-        &self.cluster
-    }
 }
 
 impl Group {

@@ -30,7 +30,7 @@ const CPU_WAIT_SECONDS_MAX: f64 = 0.5;
 
 /// Runs for as long as the node does. Its data must be loaded.
 pub(super) async fn guard(state: Arc<NodeState>, cluster: Arc<Cluster>) {
-    let gate = state.authenticator.catch_up();
+    let gate = &state.authenticator.catch_up;
     loop {
         let version = cluster.next_awaited_version().await;
         let cpu_wait = CpuWait::begin();

@@ -27,7 +27,7 @@ impl Users {
     pub fn open(state: &NodeState) -> Self {
         let read = std::fs::read(directory(state).join(LAST_KNOWN));
         let has_history = !read.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound);
-        state.authenticator.catch_up().begin(has_history);
+        state.authenticator.catch_up.begin(has_history);
         if has_history {
             let last_known: Option<Definitions> =
                 read.ok().and_then(|json| serde_json::from_slice(&json).ok());

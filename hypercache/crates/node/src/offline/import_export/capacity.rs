@@ -21,7 +21,7 @@ pub(super) fn resident_bytes() -> u64 {
 /// The error for an import that ran out of memory after `done` of `total` bytes. `before` is the resident size at the
 /// start of the import.
 pub(super) fn exhausted(registry: &Registry, before: u64, (done, total): (u64, u64)) -> TransferError {
-    let (limit, resident) = (registry.pressure().limit().bytes, resident_bytes());
+    let (limit, resident) = (registry.pressure.limit().bytes, resident_bytes());
     let rest = if registry.used_bytes() >= SAMPLE_BYTES_MIN && done > 0 {
         (resident.saturating_sub(before) as f64 * (total - done) as f64 / done as f64) as u64
     } else {
@@ -36,7 +36,7 @@ pub(super) fn check_room(registry: &Registry) -> Result<(), TransferError> {
     allocator::purge();
     let (resident_bytes, data_bytes) = (resident_bytes(), registry.used_bytes());
     let evicts = registry.all().any(Store::evicts);
-    fit::check(Demand::Loaded { resident_bytes, evicts }, registry.pressure().limit().bytes)
+    fit::check(Demand::Loaded { resident_bytes, evicts }, registry.pressure.limit().bytes)
         .and(fit::check(Demand::Exact(data_bytes), registry.limit_bytes()))
         .map(drop)
         .map_err(|_| too_small(registry, resident_bytes, data_bytes))
@@ -47,5 +47,5 @@ fn too_small(registry: &Registry, resident_bytes: u64, data_bytes: u64) -> Trans
     let grown = data_bytes + RECOMMENDED_GROWTH.of(data_bytes);
     let for_data = if registry.limit_bytes() == 0 { 0 } else { Fill::DEFAULT.limit_for(grown) };
     let needed = recommended_limit(resident_bytes).max(for_data).next_multiple_of(8 << 20);
-    TransferError::Memory { limit: registry.pressure().limit(), needed: Needed(needed) }
+    TransferError::Memory { limit: registry.pressure.limit(), needed: Needed(needed) }
 }

@@ -133,7 +133,7 @@ pub(super) fn load(
     from: &Path,
     progress: Progress<'_>,
 ) -> Result<(Transfer, Option<Torn>), TransferError> {
-    let limit = state.registry.pressure().limit();
+    let limit = state.registry.pressure.limit();
     memory_budget::limit(limit.bytes, Weak::new());
     let (before, reached) = (capacity::resident_bytes(), Cell::new((0, receipt::size(from))));
     let exhausted = || capacity::exhausted(&state.registry, before, reached.get());

@@ -111,8 +111,7 @@ impl Saver {
     fn write(&self, node: &NodeState, is_cancelled: &AtomicBool) -> Result<Written<'_>, SaveError> {
         let receipt = Receipt::read(&node.config.node.data_dir)?;
         let known = *self.format.get_or_init(|| server::known_format(&self.files, &receipt));
-        let claim =
-            node.registry.captures().claim(Work::Snapshot, Scope::Node, || !is_cancelled.load(Relaxed));
+        let claim = node.registry.captures.claim(Work::Snapshot, Scope::Node, || !is_cancelled.load(Relaxed));
         let claim = claim.ok_or(SaveError::Cancelled)?;
         let libraries = node.scripting.libraries().map_err(|error| SaveError::Refused(error.to_string()))?;
         let format = known.unwrap_or_else(|| self.format_for(node, &libraries));

@@ -62,7 +62,7 @@ fn a_backup_has_all_acknowledged_writes_and_outlives_the_original_files() {
     again.fill(&["SELECT 0", "SET later 1", "SELECT 2", "SET later 1"]);
     let storage = Arc::clone(again.storage());
     storage.take_snapshots(&[2], Reason::Command).unwrap();
-    storage.log().sync().unwrap();
+    storage.log.sync().unwrap();
     let expected = again.dump();
     assert_eq!(World::start(&again.end(Tear::All), small()).unwrap().dump(), expected);
 }
@@ -88,12 +88,12 @@ fn record_numbers_continue_after_a_restore() {
     let storage = Arc::clone(world.storage());
     storage.take_snapshots(&storage.persistent_stores(), Reason::Rewrite).unwrap();
     let backup = storage.back_up().unwrap();
-    assert_eq!(backup.record, storage.log().appended());
+    assert_eq!(backup.record, storage.log.appended());
     let log = log_id(&world);
     let mut again = World::start(&restored(&world.disk, &backup, log), NodePersistence::default()).unwrap();
-    assert_eq!(again.storage().log().appended(), backup.record);
+    assert_eq!(again.storage().log.appended(), backup.record);
     again.fill(&["SET a 4"]);
-    again.storage().log().sync().unwrap();
+    again.storage().log.sync().unwrap();
     let disk = again.end(Tear::All);
     assert_eq!(World::start(&disk, NodePersistence::default()).unwrap().run("GET a"), "$1\r\n4\r\n");
 }

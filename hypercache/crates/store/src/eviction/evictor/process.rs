@@ -35,7 +35,7 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
-        let (registry, pressure) = (&*self.registry, self.registry.pressure());
+        let (registry, pressure) = (&*self.registry, &self.registry.pressure);
         pressure.catch_up(registry.held_bytes(), || registry.measure_process());
         if registry.is_restore(arrival) {
             return registry.pressure_limit().filter(|_| self.reclaim_for_restore(0) == Some(false));
@@ -76,13 +76,13 @@ impl Evictor {
     /// Returns whether that succeeded. The restore retries a refused request, for example while old keys are being
     /// freed.
     fn reclaim_for_restore(&self, peak: u64) -> Option<bool> {
-        let goal = self.registry.pressure().restore_ceiling_bytes()?.saturating_sub(peak);
+        let goal = self.registry.pressure.restore_ceiling_bytes()?.saturating_sub(peak);
         Some(self.registry.reclaim(goal, Urgency::Full, SLICES_PER_EVICTION * SLICE) == Relief::Enough)
     }
 
     /// Reclaims pages, compresses values and evicts keys, in this order, until `peak` bytes are free.
     fn shrink_process(&self, peak: u64, urgency: Urgency, now: UnixMillis, freed: &mut Freed) {
-        let (registry, pressure) = (&*self.registry, self.registry.pressure());
+        let (registry, pressure) = (&*self.registry, &self.registry.pressure);
         if peak > 0 && pressure.is_restoring() {
             if urgency == Urgency::Full {
                 self.reclaim_for_restore(peak);

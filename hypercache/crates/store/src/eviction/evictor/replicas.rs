@@ -42,7 +42,7 @@ impl Evictor {
         let (registry, capacity) = (&*self.registry, &self.registry.capacity);
         let (layout, mut sizes) = self.await_other_leaders(partitions, arrival)?;
         let mut credit = u64::MAX;
-        let reserved = if arrival == Arrival::Write { registry.pressure().reserved_bytes() } else { 0 };
+        let reserved = if arrival == Arrival::Write { registry.pressure.reserved_bytes() } else { 0 };
         if arrival == Arrival::Write && reserved == 0 {
             registry.end_tolerance();
         }
@@ -212,7 +212,7 @@ impl Evictor {
         }
         let took = began.elapsed();
         freed.took += took;
-        store.evictions().stripe().tally.worked(nanoseconds(took));
+        store.evictions.stripe().tally.worked(nanoseconds(took));
         end
     }
 }

@@ -29,7 +29,7 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) {
-        let step = PROCESS_EVICTION.of(self.registry.pressure().limit().bytes);
+        let step = PROCESS_EVICTION.of(self.registry.pressure.limit().bytes);
         held.0.iter_mut().for_each(|shard| shard.publish());
         BUDGET.reclaim();
         while let Some(missing @ 1..) = bytes.checked_sub(BUDGET.free_bytes(Purpose::Script) as u64) {
@@ -68,7 +68,7 @@ impl Evictor {
         freed: &mut Freed,
     ) {
         let Some(policy) = store.policy() else { return };
-        let (mut stripe, end, mut misses) = (store.evictions().stripe(), freed.bytes + quota, 0);
+        let (mut stripe, end, mut misses) = (store.evictions.stripe(), freed.bytes + quota, 0);
         while freed.bytes < end && misses < MISSES_MAX {
             let mut best = None;
             shard.candidates(policy, now, stripe.random(), self.registry.eviction.samples(), |hash, rank| {

@@ -90,7 +90,7 @@ impl Evictor {
             return self.evict_one(first, among, now, freed);
         }
         let total = shares.iter().map(|(_, bytes)| bytes).sum::<u64>().max(1);
-        let mut at = first.evictions().stripe().random() % total;
+        let mut at = first.evictions.stripe().random() % total;
         let chosen = shares.iter().position(|(_, bytes)| {
             let here = at < *bytes;
             at = at.saturating_sub(*bytes);
@@ -111,7 +111,7 @@ impl Evictor {
 
     fn evict_one(&self, store: &Store, among: Among<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
         let Some(policy) = store.policy() else { return self.evict_session(store, among, now, freed) };
-        let mut stripe = store.evictions().stripe();
+        let mut stripe = store.evictions.stripe();
         if stripe.policy != Some(policy) {
             stripe.policy = Some(policy);
             stripe.pool.clear();
@@ -155,7 +155,7 @@ impl Evictor {
         if store.eviction() != Rule::Session {
             return Step::Nothing;
         }
-        let mut stripe = store.evictions().stripe();
+        let mut stripe = store.evictions.stripe();
         let (start, mut busy) = (stripe.random() as usize, false);
         for (at, mut shard) in self.evictable_shards((store, among), start, false, &mut busy) {
             let (mut removed, index_bytes) = (Vec::new(), shard.index_bytes());
@@ -285,7 +285,7 @@ impl Evictor {
         };
         self.registry.record_departure((store, shard), entry.key(), now);
         if !is_expired {
-            store.prefixes().evicted(self.registry.prefix_settings(), entry, now);
+            store.prefixes.evicted(&self.registry.prefix_settings, entry, now);
         }
         let interest = self.registry.interests.now();
         if interest.is_none() {

@@ -44,7 +44,7 @@ impl Pressure {
 impl Registry {
     /// The limit that a client's write of `wanted` bytes would exceed, together with what a restore has reserved.
     pub(crate) fn reserved_limit(&self, store: &Store, wanted: u64) -> Option<LimitReached> {
-        let (pressure, wanted) = (self.pressure(), wanted.max(Self::ENTRY_BYTES_MIN));
+        let (pressure, wanted) = (&self.pressure, wanted.max(Self::ENTRY_BYTES_MIN));
         let all = Some(pressure.reserved_bytes()).filter(|bytes| *bytes != 0)?;
         let check =
             |reason, bytes: u64, reserved: u64, limit_bytes: u64| {
