@@ -125,7 +125,7 @@ async fn responses_match_their_schemas() {
         ("BatchFound", fixture.call("POST", "/api/cache/batch/get", r#"{"keys":["a","b","c","d"]}"#).await.1),
         ("Problem", fixture.get("nothing").await.1),
     ];
-    let others = store_responses(&fixture).await.into_iter();
+    let others = store_responses(&fixture).await.into_iter().chain(node_responses(&fixture).await);
     let others = others.chain(admin::responses().await).chain(recent::responses().await);
     for (name, answer) in responses.into_iter().chain(others) {
         assert_matches_schema(&answer, &json!({"$ref": format!("#/components/schemas/{name}")}), "answer");
@@ -177,7 +177,12 @@ async fn store_responses(fixture: &Fixture) -> Vec<(&'static str, Value)> {
         assert_eq!(status, StatusCode::OK, "{method} {path}: {answer}");
         responses.push((name, answer));
     }
+    responses
+}
+
+async fn node_responses(fixture: &Fixture) -> Vec<(&'static str, Value)> {
     fixture.put("big", json!({"value": "x".repeat(5000)})).await;
+    let mut responses = Vec::new();
     for (name, method, path, body) in [
         ("HotKeys", "GET", "/api/hotkeys", String::new()),
         ("HotKeys", "GET", "/api/hotkeys?by=size&store=default&count=3", String::new()),
