@@ -396,7 +396,7 @@ fn the_full_command_log_writes_or_counts_every_line() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_full_disk_is_counted_reported_on_the_console_and_survived() {
-    let node = Node::start(
+    let node = Node::start_with(
         |dir| {
             std::fs::create_dir_all(dir).unwrap();
             std::os::unix::fs::symlink("/dev/full", dir.join("node.ndjson")).unwrap();
