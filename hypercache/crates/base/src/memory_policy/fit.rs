@@ -110,9 +110,10 @@ impl fmt::Display for Needed {
     }
 }
 
-/// The text of every refusal. `exceeded` is a clause such as "cache.max_memory is 2MB".
-pub fn shortfall(holder: &str, needed: &dyn fmt::Display, exceeded: &str) -> String {
-    format!("the data does not fit: {holder} needs about {needed}, but {exceeded}")
+/// The text of every refusal. `needed` is a phrase such as "about 3MB", and `exceeded` a clause such as
+/// "cache.max_memory is 2MB".
+pub fn shortfall(holder: &str, needed: &str, exceeded: &str) -> String {
+    format!("the data does not fit: {holder} needs {needed}, but {exceeded}")
 }
 
 /// A `limit` of 0 is no limit.
@@ -271,7 +272,7 @@ mod tests {
     #[test]
     fn a_shortfall_is_rounded_up() {
         assert_eq!(Needed(1025).to_string(), "2KB");
-        let text = shortfall("node-1", &Needed(LIMIT + 1), "cache.max_memory is 128MB");
+        let text = shortfall("node-1", &format!("about {}", Needed(LIMIT + 1)), "cache.max_memory is 128MB");
         assert_eq!(text, "the data does not fit: node-1 needs about 129MB, but cache.max_memory is 128MB");
     }
 }

@@ -38,7 +38,11 @@ impl Room {
     }
 
     fn check(&mut self, node: &str, demand: Demand, setting: &str, limit: u64) -> Result<(), String> {
-        let refusal = |needed| fit::shortfall(node, &needed, &format!("{setting} is {}", Size(limit)));
+        // Data is refused by its low estimate, so a limit of that size may still be too small.
+        let bound = if matches!(demand, Demand::Data { .. }) { "at least" } else { "about" };
+        let refusal = |needed| {
+            fit::shortfall(node, &format!("{bound} {needed}"), &format!("{setting} is {}", Size(limit)))
+        };
         self.fit = self.fit.min(fit::check(demand, limit).map_err(refusal)?);
         Ok(())
     }

@@ -167,7 +167,11 @@ fn exceeds_process_limit(key: &Key<'_>, target: &Inventory) -> Option<String> {
     let payload = payload::of_value(key.value);
     let data_bytes = (payload.len() + footprint::of_payload(&payload)) as u64;
     let needed = fit::check(Demand::Running(Load { data_bytes, ..Load::default() }), limit).err()?;
-    Some(fit::shortfall(&describe(key), &needed, &format!("node.memory_limit is {}", Size(limit))))
+    Some(fit::shortfall(
+        &describe(key),
+        &format!("about {needed}"),
+        &format!("node.memory_limit is {}", Size(limit)),
+    ))
 }
 
 impl Survey {

@@ -69,7 +69,7 @@ pub enum TransferError {
     /// An append-only file ends in the middle of a command.
     #[error("{0}; use --allow-partial to import the commands before it. Nothing was changed")]
     Truncated(redis_files::Torn),
-    #[error("{}. Nothing was changed", fit::shortfall("the node", .needed, &format!("the memory limit is {}", .limit)))]
+    #[error("{}. Nothing was changed", fit::shortfall("the node", &format!("about {}", .needed), &format!("the memory limit is {}", .limit)))]
     Memory { limit: ProcessLimit, needed: Needed },
     #[error("cannot write a key: {0}")]
     Keyspace(ReplyError),

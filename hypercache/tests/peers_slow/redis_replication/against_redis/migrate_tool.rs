@@ -114,7 +114,7 @@ fn data_that_fits_only_compressed_is_migrated() {
     let imported =
         Outcome::of(Command::new(program()).arg("import").arg(source.rdb()).args(["--url", &url])).failure();
     let [import, migration] = [imported, migrate(source.address, node.resp, &[]).1].map(|text| -> u64 {
-        let rest = text.split_once("needs about ").expect(&text).1;
+        let rest = text.split_once("needs at least ").expect(&text).1;
         rest.split_once("KB").expect(&text).0.parse().unwrap()
     });
     assert!(import.abs_diff(migration) < import / 8, "{import} {migration}");

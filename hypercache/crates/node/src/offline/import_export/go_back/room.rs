@@ -259,7 +259,7 @@ impl Room {
                 ", or add recent-keys to {GO_BACK_VARIABLE} to write only the most recently used keys that fit"
             )
         };
-        let shortfall = fit::shortfall("Redis", &self.need, &exceeded);
+        let shortfall = fit::shortfall("Redis", &format!("about {}", self.need), &exceeded);
         Err(TooLarge(format!("{shortfall}. Redis does not compress values. Raise that limit{offer}")))
     }
 
