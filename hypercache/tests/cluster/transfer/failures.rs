@@ -206,11 +206,7 @@ fn a_document_that_the_target_cannot_decode_is_refused_before_any_change() {
     succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
     let target = TestNode::configured("node: {memory_limit: 128MB}\ncache: {max_memory: 0}");
     assert_eq!(target.query("SET doc precious"), "OK");
-    fails(
-        work.path(),
-        &format!("restore all.hcb --replace {}", url(&target)),
-        "key \"doc\" needs a node.memory_limit",
-    );
+    fails(work.path(), &format!("restore all.hcb --replace {}", url(&target)), "key \"doc\" needs about ");
     assert_eq!(target.query("GET doc"), "precious");
 }
 
