@@ -354,7 +354,7 @@ mod tests {
         let sent = serde_json::json!({
             "store": "a", "text": "session:*", "label": null, "is_pinned": false, "seconds": 60.0,
             "figures": vec![[7.0, 0.0, 1.0]; 16], "trends": [[24.0, [1.0, 2.0, 3.0], [4.0, 5.0, 6.0]], null, null],
-            "more_slopes": [[[7.0, 8.0, 9.0], [1.0, 1.0, 1.0]]], "profile": {},
+            "more_slopes": [[[7.0, 8.0, 9.0], [1.0, 1.0, 1.0]]], "profile": Pattern::default().profile,
         });
         let pattern: Pattern = serde_json::from_value(sent.clone()).unwrap();
         assert_eq!(pattern.value(Figure::Cpu), 7.0);

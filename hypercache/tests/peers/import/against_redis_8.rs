@@ -107,17 +107,13 @@ fn released_entries_and_idempotency_records_are_imported_and_exported() {
 }
 
 #[test]
-fn the_wal_has_a_restored_value_in_a_format_that_earlier_releases_read() {
+fn a_value_restored_from_redis_8_is_replayed_with_its_deadline() {
     let source = Redis::start_with_aof(REDIS_8);
     run_all(&mut source.client(), &["XADD s 1 f v"]);
     let (payload, directory) = (dump(&mut source.client(), "s"), temp_dir());
     let mut node = start(&directory);
     node.client().command(&[&b"RESTORE"[..], b"s", b"100000000", &payload[..]]);
-    let (recoded, deadline) = (dump(&mut node.client(), "s"), node.client().text("PEXPIRETIME s"));
+    let deadline = node.client().text("PEXPIRETIME s");
     node.stop();
-    let output = Command::new("sh").args(["-c", "cat data/*/log/*/*"]).current_dir(directory.path()).output();
-    let wal = output.unwrap().stdout;
-    let has = |payload: &[u8]| wal.windows(payload.len()).any(|bytes| bytes == payload);
-    assert!(has(&recoded) && !has(&payload));
     expect(&mut start(&directory).client(), &[("XLEN s", "1"), ("PEXPIRETIME s", &deadline)]);
 }

@@ -123,7 +123,7 @@ impl Receiver {
     /// Locks the slot range, if it belongs to a shadow store that this node leads in the batch's generation.
     fn lock(&self, batch: Batch) -> Result<(&Store, Locks<'_>), String> {
         const NO_SHADOW: &str = "the target node does not have the shadow store";
-        let registry = &**&self.engine.registry;
+        let registry = &*self.engine.registry;
         let store = registry.shared(batch.shadow).ok_or(NO_SHADOW)?;
         if usize::from(batch.range) >= registry.partitions() {
             return Err("there is no such slot range".to_owned());
