@@ -18,8 +18,11 @@ pub type Level = u32;
 /// lower level is raised before it does anything else (`raft::old_level`).
 pub const LOWEST: Level = 11;
 
+/// The level of 0.6.0. A change that 0.5.0 would refuse or apply differently needs it.
+pub const SAFE_DEFAULTS: Level = 12;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 11;
+pub const SUPPORTED: Level = SAFE_DEFAULTS;
 
 /// The change that raises a cluster of these members from level `present`, if all are up and support a higher one.
 pub fn raise(members: BTreeSet<NodeId>, present: Level, live_nodes: &LiveNodes) -> Option<Change> {
