@@ -31,6 +31,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::{ConfigChangeRefused, ConfigChanged};
 use hypercache_tls::State;
 use parameter::Parameter;
+pub use shared::changed;
 pub use unsupported::IgnoredValues;
 use values::{Apply, HIDDEN, IMMUTABLE, PersistenceChange, TlsChange};
 

@@ -283,3 +283,14 @@ pub fn overridden(node: &NodeState) -> Vec<Overridden> {
     });
     differing.collect()
 }
+
+/// The parameters that `CONFIG SET` has changed, without secrets and the settings of the numbered databases.
+pub fn changed(node: &NodeState) -> BTreeMap<String, String> {
+    let state = node.shared_settings.state.lock();
+    let is_setting = |name: &str| {
+        scope::find(name.as_bytes()).is_some_and(|it| matches!(it.target, Target::Setting(_)))
+            && parameters::find(name).is_some_and(|it| !it.is_secret)
+    };
+    let entries = state.applied.entries.iter().filter(|(name, _)| is_setting(name));
+    entries.filter_map(|(name, entry)| Some((name.clone(), entry.value.clone()?))).collect()
+}
