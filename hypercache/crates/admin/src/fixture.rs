@@ -38,7 +38,7 @@ use tokio::sync::mpsc;
 
 use crate::bulk_jobs::BulkJobs;
 use crate::config::IgnoredValues;
-use crate::config::shared::SharedSettings;
+use crate::config::overrides::Overrides;
 use crate::{NodeState, Statistics};
 
 /// Captures standard output.
@@ -216,12 +216,12 @@ impl Fixture {
             statistics: Statistics::default(),
             ignored_parameters: IgnoredValues::default(),
             rdb_file: std::sync::OnceLock::new(),
-            shared_settings: SharedSettings::default(),
+            overrides: Overrides::default(),
             services,
             redis_replication: RedisReplication::new(&config, dependencies),
             config,
         });
-        node.configure();
+        node.configure().unwrap();
         let (executor, registration) = (executor(&node), connect(&node, 1001));
         let session =
             Session::new(registration.client().clone(), Frontend::Resp, authenticator.anonymous(), 1);

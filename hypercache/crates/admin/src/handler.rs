@@ -34,7 +34,7 @@ type Condition = fn(Args<'_>) -> bool;
 /// The code of one admin command.
 pub struct Handler {
     function: Function,
-    cluster_edit: Option<(Condition, ClusterEdit)>,
+    cluster_edit: Option<ClusterEdit>,
 }
 
 impl ErasedHandler for Handler {}
@@ -46,12 +46,7 @@ impl Handler {
 
     /// In a cluster, runs `edit` instead. For commands that change the users, which are cluster metadata.
     pub const fn with_cluster_edit(self, edit: ClusterEdit) -> Self {
-        self.with_cluster_edit_if(|_| true, edit)
-    }
-
-    /// As `with_cluster_edit`, for the requests that meet `condition`.
-    pub const fn with_cluster_edit_if(self, condition: Condition, edit: ClusterEdit) -> Self {
-        Self { cluster_edit: Some((condition, edit)), ..self }
+        Self { cluster_edit: Some(edit), ..self }
     }
 
     /// The handler of an entry, or none if the entry is not an admin command.
@@ -64,8 +59,8 @@ impl Handler {
     }
 
     /// The edit that a request with these arguments makes in a cluster, if any.
-    pub(super) fn cluster_edit(&self, args: Args<'_>) -> Option<ClusterEdit> {
-        self.cluster_edit.and_then(|(condition, edit)| condition(args).then_some(edit))
+    pub(super) fn cluster_edit(&self) -> Option<ClusterEdit> {
+        self.cluster_edit
     }
 }
 

@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use crate::Statistics;
 use crate::bulk_jobs::BulkJobs;
 use crate::config::IgnoredValues;
-use crate::config::shared::SharedSettings;
+use crate::config::overrides::Overrides;
 use crate::rdb_file::RdbFile;
 use crate::statistics::Counts;
 
@@ -46,8 +46,8 @@ pub struct NodeState {
     pub started: Instant,
     /// The start time in Unix seconds.
     pub started_unix: u64,
-    /// The settings that `CONFIG SET` changes on all nodes of a cluster.
-    pub shared_settings: SharedSettings,
+    /// The settings that commands have changed.
+    pub overrides: Overrides,
     /// The values of the `CONFIG` parameters that have no effect.
     pub ignored_parameters: IgnoredValues,
     /// The clients that are blocked on keys.

@@ -30,7 +30,7 @@ impl Cluster {
             let Some(value) = update(&metadata) else { return Ok(None) };
             let (values, revision) =
                 ([(name.to_owned(), Some(value))].into(), metadata.shared.settings.revision);
-            let edit = Edit { node: self.me(), revision: Some(revision), values, databases: [].into() };
+            let edit = Edit::new(self.me(), Some(revision), values);
             match self.change(Change::Configure(edit), within) {
                 Err(ProposeError::Refused(Refused::Superseded)) if Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(10));

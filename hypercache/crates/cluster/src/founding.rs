@@ -32,8 +32,11 @@ pub struct Contents {
 /// What a founder brings to a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Inventory {
-    /// The stores that were created at run time, by index.
+    /// The stores whose settings or index are not those of the configuration, by index.
     pub stores: BTreeMap<usize, Rules>,
+    /// The first entries of the cluster's settings.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub search_indexes: SearchIndexes,
     /// The partitions that have keys.

@@ -35,6 +35,7 @@ use crate::features::Level;
 use crate::map::{Member, MemberStatus};
 use crate::metadata::resharding::{Cancelled, Resharding};
 use crate::metadata::rewind::Rewinds;
+use crate::metadata::shared::settings::Settings;
 use crate::stores::{FoundingConfig, Rules, SearchIndexes};
 use crate::{ClusterMap, NodeId};
 
@@ -157,9 +158,10 @@ impl ClusterMetadata {
         }
         match change {
             Change::Form { members, placements, common } => self.form(members, placements, common)?,
-            Change::Found { members, placements, common, stores, search_indexes, level } => {
+            Change::Found { members, placements, common, stores, settings, search_indexes, level } => {
                 self.form(members, placements, common)?;
-                self.stores.extend(stores.clone());
+                self.stores = common.stores_with(stores);
+                self.shared.settings = Settings::founded(settings, members);
                 (self.search_indexes, self.feature_level) = (search_indexes.clone(), *level);
             }
             Change::Admit(member) => self.admit(member)?,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hypercache_config as config;
 use hypercache_config::index::StoredIndex;
-use hypercache_config::{OMITTED_RULES, PlacementGroup, StoreChange};
+use hypercache_config::{OMITTED_RULES, PlacementGroup};
 use serde::{Deserialize, Serialize};
 
 /// The rule that only an unsharded store has.
@@ -28,12 +28,7 @@ impl Rules {
 
     /// Parses the settings. Fails if one is invalid, or unknown to this build.
     pub fn store(&self) -> Result<config::Store, String> {
-        let mut store = config::Store::named(self.name.clone());
-        for (key, value) in &self.rules {
-            StoreChange::from_rule(key, value)?.apply(&mut store);
-        }
-        config::check_store(&store)?;
-        Ok(store)
+        config::Store::from_rules(&self.name, &self.rules)
     }
 
     /// The value of a setting, even if it is omitted.
@@ -95,6 +90,15 @@ pub struct FoundingConfig {
 impl FoundingConfig {
     pub fn of(config: &config::Config) -> Self {
         Self { partitions: config.cluster.partitions, stores: config.stores.iter().map(Rules::of).collect() }
+    }
+
+    /// The stores of a new cluster: the configured ones in their order, except where `brought` has their name or their
+    /// index.
+    pub fn stores_with(&self, brought: &BTreeMap<usize, Rules>) -> BTreeMap<usize, Rules> {
+        let mut stores: BTreeMap<_, _> = self.stores.iter().cloned().enumerate().collect();
+        stores.retain(|_, configured| brought.values().all(|store| store.name != configured.name));
+        stores.extend(brought.clone());
+        stores
     }
 
     /// Whether a node with this configuration can join a cluster that was founded on `theirs`. It adopts the cluster's

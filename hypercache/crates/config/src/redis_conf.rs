@@ -50,17 +50,6 @@ pub fn alias(name: &str) -> Option<&'static str> {
     directives.find(|it| it.canonical == name && it.name != name).map(|it| it.name)
 }
 
-/// What the entry of `cache.parameters` with this name accepts.
-pub fn parameter_kind(name: &str) -> Option<values::Kind> {
-    table::find(name)?.parameter_kind()
-}
-
-/// The canonical names of the cluster-wide parameters that have no key.
-pub fn cluster_wide_parameters() -> impl Iterator<Item = &'static str> {
-    let is_cluster_wide = |action| matches!(action, table::Action::Parameter { is_cluster_wide: true, .. });
-    table::all().filter(move |it| is_cluster_wide(it.action) && it.name == it.canonical).map(|it| it.name)
-}
-
 /// Whether a file is in Redis's format: its first statement is a word and a value, which no valid YAML
 /// configuration starts with. A pipe is not inspected, because it can be read only once.
 pub fn is_redis_conf(path: &Path) -> bool {

@@ -31,7 +31,7 @@ pub struct Setting {
     pub is_changeable: bool,
     /// Whether [`Live`] has its value.
     pub(crate) is_live: bool,
-    pub is_cluster_wide: bool,
+    pub is_per_node: bool,
     pub is_secret: bool,
     pub(crate) bound: Option<Bound>,
     pub(crate) conversion: Conversion,
@@ -72,7 +72,7 @@ impl Setting {
             store_option: None,
             is_changeable: false,
             is_live: false,
-            is_cluster_wide: false,
+            is_per_node: false,
             is_secret: false,
             bound: None,
             conversion: Conversion::Direct,
@@ -111,8 +111,7 @@ impl Setting {
         Self { conversion, ..self }
     }
 
-    /// Lets `CONFIG GET` and `CONFIG SET` access a boolean, or a number with a range, in [`Live`]. If a change
-    /// needs an action, the admin crate's parameter table has a hook for the key.
+    /// Lets `CONFIG GET` and `CONFIG SET` access a boolean, or a number with a range, in [`Live`].
     pub(crate) const fn changeable(self) -> Self {
         Self { is_live: true, ..self.changeable_by_hook() }
     }
@@ -128,10 +127,10 @@ impl Setting {
         Self { store_option: Some(option), ..self }
     }
 
-    /// `CONFIG SET` changes it on all nodes of a cluster.
-    pub(crate) const fn cluster_wide(self) -> Self {
-        assert!(!self.redis_names.is_empty(), "`cluster_wide` must follow `redis`");
-        Self { is_cluster_wide: true, ..self }
+    /// An address or a path, which `CONFIG SET` changes only on the node that receives the command.
+    pub(crate) const fn per_node(self) -> Self {
+        assert!(self.is_changeable, "`per_node` must follow `changeable`");
+        Self { is_per_node: true, ..self }
     }
 
     /// A source that sets this key or `<key>_file` replaces both in the sources of lower precedence.
@@ -160,9 +159,9 @@ impl Setting {
         self.documented_default.unwrap_or(printed.text())
     }
 
-    /// Converts a bound or a printed number to the unit of Redis's value.
+    /// Converts a bound or a printed number to the unit of Redis's value. It rounds up, because 0 often means disabled.
     pub(crate) fn to_redis(self, number: u128) -> u64 {
-        u64::try_from(number / self.redis_unit.map_or(1, |unit| unit.as_nanos())).unwrap_or(u64::MAX)
+        u64::try_from(number.div_ceil(self.redis_unit.map_or(1, |unit| unit.as_nanos()))).unwrap_or(u64::MAX)
     }
 
     /// What `CONFIG SET` accepts: the range of the key, in Redis's unit and syntax.

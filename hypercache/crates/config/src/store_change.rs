@@ -1,6 +1,7 @@
 //! Runtime changes to a store's settings, with the same keys, syntax and validation as the configuration
 //! file.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::file::{StorePersistence, fold_store};
@@ -9,7 +10,7 @@ use super::read::{Read, Reader};
 use super::units::{HumanDuration, Size};
 use super::words::Word;
 use super::yaml::{Node, Value};
-use super::{Notice, PersistenceMode, Store, StoreChange, resolve, yaml};
+use super::{Notice, PersistenceMode, Store, StoreChange, check_store, resolve, yaml};
 use crate::setting::form::Form;
 
 pub const VALUE_COMPRESSION_KEY: &str = "value_compression";
@@ -17,8 +18,11 @@ pub const NO_EVICT_PREFIXES_KEY: &str = "no_evict_prefixes";
 
 /// The keys that [`Store::rules`] omits when they have these values, so that a definition equals
 /// the one that an earlier release has stored.
-pub const OMITTED_RULES: [(&str, &str); 3] =
-    [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto"), (NO_EVICT_PREFIXES_KEY, "")];
+pub const OMITTED_RULES: [(&str, &str); 4] =
+    [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto"), (NO_EVICT_PREFIXES_KEY, ""), (OWN_KEY, "")];
+
+/// The rule that has `Store::own`, with spaces between the keys.
+const OWN_KEY: &str = "own";
 
 impl StoreChange {
     /// Parses a JSON object with the keys of the configuration file.
@@ -52,10 +56,7 @@ impl StoreChange {
     }
 
     /// Reads one key with a value as `Store::rules` writes it.
-    ///
-    /// # Errors
-    /// The same as for `from_json`.
-    pub fn from_rule(key: &str, text: &str) -> Result<Self, String> {
+    pub(crate) fn from_rule(key: &str, text: &str) -> Result<Self, String> {
         // Persistence settings are a nested map, as in the configuration file.
         if key == "persistence" {
             Self::from_json(&format!("{key}: {text}"))
@@ -84,16 +85,13 @@ impl StoreChange {
     pub fn options(&self) -> Vec<(&'static str, String)> {
         let mut store = Store::default();
         self.apply(&mut store);
-        let given = Self::print(&store).leaves("").into_iter().filter(|(key, ..)| self.sets(key));
-        let options = given.filter_map(|(key, setting, value)| {
-            let rate = store.cuckoo_filter.filter(|_| key == "cuckoo_filter").map(|rate| rate.to_string());
-            let prefixes = (key == NO_EVICT_PREFIXES_KEY).then(|| store.no_evict_prefixes.to_string());
-            Some((
-                setting.store_option?,
-                rate.or(prefixes).unwrap_or_else(|| value.text().trim_matches('"').to_owned()),
-            ))
-        });
-        options.collect()
+        let given = store.worded().filter(|(key, ..)| self.sets(key));
+        given.map(|(_, option, word)| (option, word)).collect()
+    }
+
+    /// The keys that the update sets.
+    pub fn keys(&self) -> impl Iterator<Item = String> {
+        Store::default().words().into_keys().filter(|key| self.sets(key))
     }
 
     fn sets(&self, key: &str) -> bool {
@@ -135,6 +133,22 @@ impl StoreChange {
 }
 
 impl Store {
+    /// Reads a stored definition: the inverse of `rules`.
+    ///
+    /// # Errors
+    /// A setting is invalid, or unknown to this build.
+    pub fn from_rules(name: &str, rules: &BTreeMap<String, String>) -> Result<Self, String> {
+        let mut store = Self::named(name.to_owned());
+        for (key, text) in rules {
+            if key == OWN_KEY {
+                store.own = text.split_whitespace().map(str::to_owned).collect();
+            } else {
+                StoreChange::from_rule(key, text)?.apply(&mut store);
+            }
+        }
+        check_store(&store).map(|()| store)
+    }
+
     /// The settings other than the name, as keys and values in the configuration file syntax.
     pub fn all_rules(&self) -> Vec<(&'static str, String)> {
         vec![
@@ -155,6 +169,7 @@ impl Store {
     /// The settings as they are stored and sent to other nodes: all but the [`OMITTED_RULES`].
     pub fn rules(&self) -> Vec<(&'static str, String)> {
         let mut rules = self.all_rules();
+        rules.push((OWN_KEY, Vec::from_iter(self.own.iter().map(String::as_str)).join(" ")));
         rules.retain(|(key, value)| !OMITTED_RULES.contains(&(*key, value.as_str())));
         rules
     }

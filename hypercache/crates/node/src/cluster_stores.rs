@@ -113,8 +113,7 @@ fn record_and_apply(
 
 /// Swaps, drops, creates and alters stores until they match `metadata`.
 ///
-/// Only the settings that have changed since `previous` are applied, so that a `CONFIG SET` on this node outlasts
-/// unrelated changes to the metadata.
+/// Only the settings that have changed since `previous` are applied.
 fn apply(
     state: &NodeState,
     metadata: &ClusterMetadata,
@@ -206,17 +205,9 @@ fn apply_indexes(state: &NodeState, store: &Store, metadata: &ClusterMetadata) {
     }
 }
 
-/// Creates the store that `metadata` has at `index`. A numbered database also gets what `CONFIG SET` has changed on
-/// this node.
+/// Creates the store that `metadata` has at `index`.
 fn create(state: &NodeState, metadata: &ClusterMetadata, index: usize, number: u64) -> Result<(), Failure> {
-    let Some(mut rules) = metadata.stores.get(&index).cloned() else { return Ok(()) };
-    if config::database::is_numbered(index, &rules.name)
-        && let (Some(local), Some(definition)) = (state.registry.get(0), metadata.stores.get(&0))
-    {
-        let group = rules.group(index);
-        rules.set(Rules::of(&local.rules()).changes_from(definition));
-        rules.place_in(group);
-    }
+    let Some(rules) = metadata.stores.get(&index) else { return Ok(()) };
     let failed = |message: String| (rules.name.clone(), message);
     let mut store = rules.store().map_err(failed)?;
     if rules.is_shadow() {

@@ -33,6 +33,11 @@ pub enum NodeError {
     /// The users or the renamed commands are invalid, or the ACL file is unreadable.
     #[error("{0}{advice}", advice = advice::users(.0))]
     Users(String),
+    /// A setting cannot be applied.
+    #[error("{0}")]
+    Settings(String),
+    #[error("cannot restore the settings that commands have changed: {reason}; correct the configuration, or delete {path} to discard them")]
+    StoredSettings { path: PathBuf, reason: String },
     #[error("cannot create the Lua interpreter: {0}; give the process more memory")]
     Scripts(String),
     /// The persisted data cannot be recovered.

@@ -52,6 +52,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hypercache_admin::api::routes;
+use hypercache_admin::config::overrides;
 use hypercache_admin::rdb_file::{RdbFile, RdbWriter};
 use hypercache_admin::{NodeState, certificates};
 use hypercache_backup::scheduler::SchedulerThread;
@@ -231,7 +232,8 @@ impl Opened {
         if data_dir.is_some() && parts.state.cluster.is_none() {
             parts.state.diagnosis.open_rules(&directory);
         }
-        membership::stored::adopt(&parts.state, stored.as_ref(), rewound.as_ref().or(manifest.as_ref()))?;
+        let persisted = rewound.as_ref().or(manifest.as_ref());
+        membership::stored::adopt(&parts.state, stored.as_ref(), persisted, data_dir.is_some())?;
         let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());
         let stored = stored.filter(|stored| me.is_some_and(|me| stored.map.members.contains_key(&me)));
         descriptors::limit_connections(&parts.state, descriptors);
@@ -273,7 +275,7 @@ impl Opened {
         let Self { parts, manifest, .. } = self;
         let state = Arc::clone(&parts.state);
         let recovering = tokio::task::spawn_blocking(move || {
-            state.telemetry.scope(|| persistence::recover(&state, manifest))
+            state.telemetry.scope(|| persistence::recover(&state, manifest).map(|()| overrides::started(&state)))
         });
         recovering.await.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))?;
         let state = parts.state;

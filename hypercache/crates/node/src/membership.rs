@@ -1,6 +1,5 @@
 //! Connects a node to its cluster.
 
-mod differences;
 pub mod shared_state;
 pub mod stored;
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use hypercache_admin::bulk_jobs::BulkJobs;
 use hypercache_admin::config::IgnoredValues;
-use hypercache_admin::config::shared::SharedSettings;
+use hypercache_admin::config::overrides::Overrides;
 use hypercache_admin::{NodeState, Statistics, client};
 use hypercache_backup::scheduler;
 use hypercache_cluster_replication::Replication;
@@ -86,12 +86,12 @@ impl Parts {
             statistics: Statistics::default(),
             ignored_parameters: IgnoredValues::default(),
             rdb_file: std::sync::OnceLock::new(),
-            shared_settings: SharedSettings::default(),
+            overrides: Overrides::default(),
             redis_replication,
             services,
             config,
         });
-        state.configure();
+        state.configure().map_err(NodeError::Settings)?;
         probe::attach(&state);
         let replication =
             membership.map(|it| it.replication(&state)).transpose().map_err(NodeError::Thread)?;

@@ -14,6 +14,8 @@ pub const CLUSTER: &str = "cluster";
 /// The file that names the Redis primary of a standalone node. A backup omits it, so that no full sync erases the
 /// restored data.
 pub const REPLICAOF: &str = "replicaof.json";
+/// The settings that commands have changed.
+pub const SETTINGS: &str = "settings.json";
 /// The end of the WAL and the replication positions at the last start or stop. They are valid only for the data that
 /// they were written with.
 pub const POSITIONS: &str = "places.json";

@@ -43,7 +43,8 @@ pub struct Manifest {
     pub last_number: u64,
     /// The persistent stores.
     pub stores: Vec<StoreEntry>,
-    /// By store name, the protected prefixes that the configuration had at the last start of a standalone node.
+    /// By store name, the protected prefixes that the configuration had at the last start of 0.5.0. Read only until the
+    /// node has a settings file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configured_prefixes: BTreeMap<String, String>,
 }

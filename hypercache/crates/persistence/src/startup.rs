@@ -111,10 +111,7 @@ impl OpenParams<'_> {
     ) -> Result<Arc<Storage>, RecoveryError> {
         let is_new = manifest.is_none();
         let manifest = manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
-        let mut rewound = self.rewind(&manifest);
-        if let (Ok((rewound, _)), None) = (&mut rewound, &positions) {
-            self.restore_protection(rewound);
-        }
+        let rewound = self.rewind(&manifest);
         self.make_stores(rewound.as_ref().map_or(&manifest, |(rewound, _)| rewound))?;
         let is_replicated =
             positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);

@@ -17,8 +17,6 @@ pub struct Settings {
     /// Has the live values of the `changeable` settings.
     registry: Arc<Registry>,
     connections_ceiling: AtomicUsize,
-    /// The live value has whole seconds, but the configuration may give a fraction.
-    idle_timeout: Mutex<Duration>,
     max_inline_bytes: usize,
     max_arguments: usize,
     max_queue_delay: Duration,
@@ -32,7 +30,6 @@ impl Settings {
         Self {
             registry,
             connections_ceiling: usize::MAX.into(),
-            idle_timeout: network.idle_timeout.into(),
             max_inline_bytes: network.max_inline_bytes,
             max_arguments: network.max_arguments,
             max_queue_delay: network.max_queue_delay,
@@ -97,12 +94,8 @@ impl Settings {
 
     /// None if idle clients are never closed.
     pub fn idle_timeout(&self) -> Option<Duration> {
-        Some(*self.idle_timeout.lock()).filter(|timeout| !timeout.is_zero())
-    }
-
-    /// Zero disables the timeout.
-    pub fn set_idle_timeout(&self, timeout: Duration) {
-        *self.idle_timeout.lock() = timeout;
+        let seconds = self.registry.settings.get(const { Slot::of("network.idle_timeout") });
+        (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
     /// The keepalive interval for new connections, or none if probes are disabled.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hypercache_config as config;
 use hypercache_data::value::number;
 
-use crate::lifecycle::Refusal;
+use crate::lifecycle::{Altered, Refusal};
 use crate::{Registry, Store};
 
 /// How long creating a database waits for another change to the stores. A script that creates one holds shard locks
@@ -56,14 +56,22 @@ impl Registry {
         Ok(true)
     }
 
-    /// Applies a change to the settings of every numbered database. One that is created meanwhile gets it too: it either
-    /// copies the default store's new settings, or exists by the time that the others are listed.
+    /// Applies a change to every numbered database, except for a database's own settings. One that is created meanwhile
+    /// gets it too: it either copies the default store's new settings, or exists by the time that the others are listed.
+    ///
+    /// After a refusal, the databases that have already changed get their settings back, if the disk allows it.
     pub fn alter_databases(&self, change: impl Fn(&mut config::Store)) -> Result<(), Refusal> {
-        self.alter(b"0", &change)?;
+        let mut done = vec![self.alter(b"0", &change)?];
         for store in self.databases().skip(1) {
-            match self.alter(store.name().as_bytes(), &change) {
-                Ok(_) | Err(Refusal::Unknown) => {}
-                Err(refusal) => return Err(refusal),
+            match self.alter(store.name().as_bytes(), |rules| rules.change_unless_own(&change)) {
+                Ok(altered) => done.push(altered),
+                Err(Refusal::Unknown) => {}
+                Err(refusal) => {
+                    for Altered { before, .. } in done {
+                        self.alter(before.name.as_bytes(), |rules| rules.clone_from(&before))?;
+                    }
+                    return Err(refusal);
+                }
             }
         }
         Ok(())

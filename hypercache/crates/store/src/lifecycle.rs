@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use hypercache_config as config;
 use hypercache_data::keyspace::shard::Shard;
-use hypercache_data::keyspace::{Census, Keyspace, LockedShard};
+use hypercache_data::keyspace::{Census, Keyspace, LockedShard, Setup};
 use thiserror::Error;
 
 use crate::script_gate::{Denied, Overdue};
@@ -147,8 +147,12 @@ impl Registry {
         };
         if let Some(recorder) = self.recorder().filter(|_| *before != after) {
             // A store that becomes persistent is recorded with its indexes.
-            let _editing = self.editing_indexes.lock();
-            recorder.adopt(store, &after).map_err(Refusal::Disk)?;
+            let editing = self.editing_indexes.lock();
+            if let Err(reason) = recorder.adopt(store, &after) {
+                drop(editing);
+                self.undo_setup(store, (old, new), held)?;
+                return Err(Refusal::Disk(reason));
+            }
         }
         // The policy or the limit may change too. A key therefore gains its protection before the settings change, and
         // loses its protection only afterwards.
@@ -163,6 +167,24 @@ impl Registry {
         drop(held);
         store.count_usage();
         Ok(Altered { index: store.index(), before, after: store.rules() })
+    }
+
+    /// Gives a keyspace its `old` setup again. `held` has all of its shards if the new setup has moved its keys.
+    fn undo_setup<'a>(
+        &self,
+        store: &'a Store,
+        (old, new): (Setup, Setup),
+        mut held: Vec<LockedShard<'a>>,
+    ) -> Result<(), Refusal> {
+        if old == new {
+            return Ok(());
+        }
+        if held.is_empty() {
+            held = self.lock_keyspaces(&[store.keyspace()])?;
+        }
+        store.keyspace().reconfigure(old, &mut held).expect("keys move only in a locked, empty keyspace");
+        store.note_layout();
+        Ok(())
     }
 
     /// Drops a store with all its keys. `on_removed` is called last, while the shards are still locked.

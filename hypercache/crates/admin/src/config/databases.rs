@@ -1,116 +1,108 @@
-//! The cluster-wide parameters that map to settings of the numbered databases: eviction, value compression and
-//! persistence.
+//! Applies a change to the settings of all numbered databases, on a standalone node or in the cluster metadata.
 
 use hypercache_cluster::metadata::ClusterMetadata;
-use hypercache_cluster::metadata::shared::settings::{Rewrites, Settings, Values};
+use hypercache_cluster::metadata::shared::settings::{Edit, Settings};
 use hypercache_cluster::stores::Rules;
+use hypercache_command::error::LOADING;
 use hypercache_config as config;
-use hypercache_config::{
-    Eviction, NO_EVICT_PREFIXES_KEY, Persistence, PersistenceMode, VALUE_COMPRESSION_KEY,
-};
+use hypercache_config::{Persistence, PersistenceMode};
 
 use crate::NodeState;
-use crate::config::parameter::Change;
-use crate::config::scope::Target;
-use crate::config::values::word_of;
-use crate::config::{eviction, parameters, persistence, scope};
+use crate::config::known::{Known, Step};
+
+/// A change that is meant for every numbered database.
+pub type ForAll<'a> = &'a dyn Fn(&mut config::Store);
 
 /// The parameters that can be set while persistence is disabled, and apply once it is enabled.
 const DORMANT: [&str; 2] = ["appendfsync", "rdbcompression"];
 
-/// Computes how `values` change the store settings in the cluster metadata.
+/// The settings that `change` gives a database, if they are valid on this node.
+fn changed(node: &NodeState, before: &config::Store, change: ForAll<'_>) -> Result<config::Store, String> {
+    let mut after = before.clone();
+    after.change_unless_own(change);
+    config::check_store(&after).map_err(|reason| format!("store {}: {reason}", after.name))?;
+    if begins_to_persist(before, &after) && !node.config.persistence.enabled {
+        return Err("persistence is disabled on this node (persistence.enabled is false)".to_owned());
+    }
+    Ok(after)
+}
+
+fn begins_to_persist(before: &config::Store, after: &config::Store) -> bool {
+    after.persistence != before.persistence && after.persistence.mode != PersistenceMode::Disabled
+}
+
+/// Validates a change on a standalone node, and opens the storage if it is needed. Returns each database's new settings.
+pub fn prepare(node: &NodeState, change: ForAll<'_>) -> Result<Vec<config::Store>, String> {
+    let (mut all, mut persists) = (Vec::new(), false);
+    for before in node.registry.databases().map(|store| store.rules()) {
+        let after = changed(node, &before, change)?;
+        persists |= begins_to_persist(&before, &after);
+        all.push(after);
+    }
+    if persists {
+        // Opening the storage would block until loading has finished.
+        if node.durability.loading.is_active() {
+            return Err(LOADING.text.into_owned());
+        }
+        node.open_storage(None).map_err(|error| error.to_string())?;
+    }
+    Ok(all)
+}
+
+/// Adds a change of the databases in `metadata` to an edit.
 ///
 /// # Errors
-/// The parameter and the reason, if a database would get invalid settings.
-pub fn rewrites(
-    node: &NodeState,
-    metadata: &ClusterMetadata,
-    values: &Values,
-) -> Result<Rewrites, (String, String)> {
-    let changes: Vec<(&str, &str, &str)> = values
-        .iter()
-        .filter_map(|(name, value)| {
-            let key = match scope::find(name.as_bytes())?.target {
-                Target::Setting(_) => return None,
-                Target::Eviction => "eviction",
-                Target::NoEvictPrefixes => NO_EVICT_PREFIXES_KEY,
-                Target::ValueCompression => VALUE_COMPRESSION_KEY,
-                Target::Persistence => "persistence",
-            };
-            Some((key, name.as_str(), value.as_deref()?))
-        })
-        .collect();
-    let mut rewrites = Rewrites::new();
-    let Some((_, first, _)) = changes.first() else { return Ok(rewrites) };
-    let failed = |reason: String| ((*first).to_owned(), reason);
-    let is_database = |(index, store): &(&usize, &Rules)| config::database::is_numbered(**index, &store.name);
-    for (_, before) in metadata.stores.iter().filter(is_database) {
-        let mut store = before.store().map_err(failed)?;
-        store.persistence = effective(node, &metadata.shared.settings, store.persistence);
-        for (key, name, value) in &changes {
-            if *key == "persistence" {
-                change_persistence(&mut store.persistence, name, value).map_err(failed)?;
-            } else if *key == VALUE_COMPRESSION_KEY {
-                store.value_compression = word_of(value).map_err(failed)?;
-            } else if *key == NO_EVICT_PREFIXES_KEY {
-                store.no_evict_prefixes = value.parse().map_err(failed)?;
-            } else if store.eviction != Eviction::Session {
-                store.eviction = eviction::parse_policy(value).map_err(failed)?;
-            }
-        }
-        config::check_store(&store).map_err(failed)?;
-        let after = Rules::of(&store);
-        for (key, name, _) in &changes {
-            let (Some(old), Some(new)) = (before.get(key), after.get(key)) else { continue };
-            let persists = *key == "persistence" && store.persistence.mode != PersistenceMode::Disabled;
-            if persists && old != new && !node.config.persistence.enabled {
-                return Err(((*name).to_owned(), persistence::DISABLED.to_owned()));
-            }
-            rewrites.entry((*key).to_owned()).or_default().insert(old.to_owned(), new.to_owned());
+/// A database would get invalid settings.
+pub fn add_to(edit: &mut Edit, node: &NodeState, metadata: &ClusterMetadata, change: ForAll<'_>) -> Result<(), String> {
+    let mut databases = Vec::new();
+    for (index, rules) in &metadata.stores {
+        if config::database::is_numbered(*index, &rules.name) {
+            let before = complete(node, &metadata.shared.settings, rules)?;
+            databases.push((rules, Rules::of(&changed(node, &before, change)?)));
         }
     }
-    Ok(rewrites)
+    for key in databases.iter().flat_map(|(before, after)| after.changes_from(before).into_keys()) {
+        let rewrite = edit.databases.entry(key.clone()).or_default();
+        for (before, after) in &databases {
+            let (Some(old), Some(new)) = (before.get(&key), after.get(&key)) else { continue };
+            // The default store is first, so a database that is created meanwhile gets its value.
+            if rewrite.entry(old.to_owned()).or_insert_with(|| new.to_owned()) != new {
+                edit.exceptions.entry(before.name.clone()).or_default().insert(key.clone(), new.to_owned());
+            }
+        }
+    }
+    Ok(())
 }
 
-/// Resets a setting of this node's databases to its value in the cluster metadata, discarding any local override.
-pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Result<(), String> {
-    for store in node.registry.databases() {
-        let Some(agreed) = metadata.stores.get(&store.index()) else { continue };
-        let agreed = agreed.store()?;
-        let altered = node.registry.alter(store.index().to_string().as_bytes(), |local| match target {
-            Target::Eviction => local.eviction = agreed.eviction,
-            Target::NoEvictPrefixes => local.no_evict_prefixes = agreed.no_evict_prefixes,
-            Target::ValueCompression => local.value_compression = agreed.value_compression,
-            Target::Persistence | Target::Setting(_) => {
-                local.persistence = effective(node, &metadata.shared.settings, agreed.persistence);
-            }
-        });
+/// Gives this node's databases without persistence the settings that they would get with it.
+pub fn follow(node: &NodeState, settings: &Settings) -> Result<(), String> {
+    for store in node.registry.databases().filter(|it| it.persistence_mode() == PersistenceMode::Disabled) {
+        let dormant = dormant(node, settings)?;
+        let altered = node.registry.alter(store.name().as_bytes(), |local| local.persistence = dormant);
         altered.map_err(|refusal| refusal.to_string())?;
     }
-    node.registry.eviction.wake();
     Ok(())
 }
 
-/// Completes a persistence setting that comes from the cluster metadata. The mode `disabled` has no other fields there,
-/// so those fields come from the configuration and the cluster-wide settings.
-fn effective(node: &NodeState, settings: &Settings, agreed: Persistence) -> Persistence {
-    let Some(default) = node.config.stores.first().filter(|_| agreed.mode == PersistenceMode::Disabled)
-    else {
-        return agreed;
-    };
-    let mut persistence = Persistence { mode: agreed.mode, ..default.persistence.clone() };
+/// Parses a database's rules in the cluster metadata.
+pub fn complete(node: &NodeState, settings: &Settings, rules: &Rules) -> Result<config::Store, String> {
+    let mut store = rules.store()?;
+    if store.persistence.mode == PersistenceMode::Disabled {
+        store.persistence = dormant(node, settings)?;
+    }
+    Ok(store)
+}
+
+/// The mode `disabled` has no other fields in the metadata, so they come from the configuration and from `CONFIG SET`.
+fn dormant(node: &NodeState, settings: &Settings) -> Result<Persistence, String> {
+    let mut store = node.config.stores.first().cloned().unwrap_or_default();
     for name in DORMANT {
-        if let Some(value) = settings.entries.get(name).and_then(|entry| entry.value.as_ref()) {
-            // The proposing node has validated the value.
-            drop(change_persistence(&mut persistence, name, value));
+        if let Some(value) = settings.entries.get(name).and_then(|entry| entry.value.as_ref())
+            && let Some(known) = Known::declared(name.as_bytes())
+            && let Step::Databases(change) = known.check(node, value)?
+        {
+            change(&mut store);
         }
     }
-    persistence
-}
-
-fn change_persistence(persistence: &mut Persistence, name: &str, value: &str) -> Result<(), String> {
-    if let Some(Change::Persistence(parse)) = parameters::find(name).map(|parameter| parameter.change) {
-        parse(value)?(persistence);
-    }
-    Ok(())
+    Ok(Persistence { mode: PersistenceMode::Disabled, ..store.persistence })
 }

@@ -1,11 +1,10 @@
 //! Keeps `cache.max_memory: auto` in step with a container limit that changes.
 
-use hypercache_telemetry::Event;
-use hypercache_telemetry::events::config::ConfigWarned;
+use hypercache_config::setting::Slot;
 use parking_lot::Mutex;
 
 use crate::NodeState;
-use crate::config::parameters;
+use crate::config::live;
 
 pub(super) const MAX_MEMORY: &str = "maxmemory";
 
@@ -37,12 +36,9 @@ pub fn set_max_memory(node: &NodeState, bytes: u64) {
     if !node.config.cache.derives_max_memory {
         return;
     }
-    let (mut state, value) = (node.shared_settings.derived.0.lock(), bytes.to_string());
-    if let Some(parameter) = parameters::find(MAX_MEMORY).filter(|_| !state.is_overridden) {
-        match parameter.check(node, &value) {
-            Ok(apply) => apply(),
-            Err(message) => ConfigWarned { name: MAX_MEMORY, message: &message }.emit(),
-        }
+    let mut state = node.overrides.derived.0.lock();
+    if !state.is_overridden {
+        live::set(node, const { Slot::of("cache.max_memory") }, bytes.cast_signed());
     }
-    state.value = Some(value);
+    state.value = Some(bytes.to_string());
 }

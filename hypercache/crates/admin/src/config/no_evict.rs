@@ -2,20 +2,19 @@
 
 use std::sync::Arc;
 
-use hypercache_config as config;
 use hypercache_config::NoEvictPrefixes;
 use hypercache_diagnosis::Viewer;
 use hypercache_session::identity::Identity;
 use hypercache_store::Store;
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, settable};
-use crate::config::values::Apply;
+use crate::config::parameter::{Change, Parameter, text};
+use crate::config::values::DatabaseChange;
 use crate::shared_state::Editor;
 
 pub const NAME: &str = "no-evict-prefixes";
 
-pub const PARAMETERS: &[Parameter] = &[settable("cache.no_evict_prefixes", get, set)];
+pub const PARAMETERS: &[Parameter] = &[text("cache.no_evict_prefixes", get, Change::Databases(set))];
 
 /// Refuses to replace a list that the user sees only in part, because the new list would lack the hidden prefixes.
 pub fn check_replaceable(store: &Store, editor: &Editor, node: &NodeState) -> Result<(), &'static str> {
@@ -33,16 +32,7 @@ fn get(node: &NodeState) -> String {
     node.registry.get(0).map(|store| store.rules().no_evict_prefixes.to_string()).unwrap_or_default()
 }
 
-fn set<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
+fn set(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     let prefixes: NoEvictPrefixes = value.parse()?;
-    let change = move |rules: &mut config::Store| rules.no_evict_prefixes.clone_from(&prefixes);
-    for store in node.registry.databases() {
-        let mut rules = config::Store::clone(&store.rules());
-        change(&mut rules);
-        config::check_store(&rules).map_err(|reason| format!("store {}: {reason}", rules.name))?;
-    }
-    Ok(Box::new(move || {
-        drop(node.registry.alter_databases(change));
-        node.registry.eviction.wake();
-    }))
+    Ok(Box::new(move |rules| rules.no_evict_prefixes.clone_from(&prefixes)))
 }

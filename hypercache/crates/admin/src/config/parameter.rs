@@ -1,95 +1,69 @@
-//! An entry of the `CONFIG` table: the hooks that read and apply one parameter.
+//! An entry of the `CONFIG` table.
 //!
-//! An entry names the key of a `changeable` setting, or else a Redis parameter that has no key. The config crate
-//! declares the Redis names, the type, the unit and the range. A `changeable` number or boolean whose change needs no
-//! action has no entry.
+//! The config crate declares each setting's Redis names, type, unit, range and scope. A number or a boolean needs nothing
+//! else. A parameter with its own syntax has hooks that read and apply it, under its key or else its Redis name.
 
 use hypercache_config::redis_conf::values::Kind;
 use hypercache_config::setting::Slot;
-use hypercache_config::{redis_conf, setting};
+use hypercache_config::{KEYLESS, redis_conf, setting};
 
 use crate::NodeState;
-use crate::config::values::{Apply, IMMUTABLE, PersistenceChange, TlsChange, format_number, number_of};
+use crate::config::values::{Apply, DatabaseChange, TlsChange, format_number};
 
 #[derive(Clone, Copy)]
 pub struct Parameter {
     /// Lowercase. `declared` replaces a key with its Redis name.
     pub name: &'static str,
+    /// The first of its names.
+    pub canonical: &'static str,
+    pub key: Option<&'static str>,
+    /// Reads a value that is not in a slot.
     get: Get,
     pub change: Change,
     /// Whether its value is redacted wherever commands are displayed.
     pub is_secret: bool,
-    kind: Kind,
-    slot: Option<Slot>,
-    /// Rejects a valid number that the node cannot apply now.
-    precondition: Precondition,
+    pub is_per_node: bool,
+    pub kind: Kind,
 }
 
-type Precondition = fn(&NodeState, i64) -> Result<(), String>;
+type Get = fn(&NodeState) -> String;
 
 /// Validates a value. Returns the closure that applies it, or an error message.
 type Set = for<'a, 'b> fn(&'a NodeState, &'b str) -> Result<Apply<'a>, String>;
-
-#[derive(Clone, Copy)]
-enum Get {
-    /// The current value of the `changeable` setting.
-    Live,
-    Number(fn(&NodeState) -> i64),
-    Text(fn(&NodeState) -> String),
-}
 
 /// How a parameter is changed.
 #[derive(Clone, Copy)]
 pub enum Change {
     /// Immutable at runtime.
     Fixed,
-    /// Applies a number within the declared range, or a boolean as 0 or 1.
-    Number(fn(&NodeState, i64)),
+    /// Accepts only `yes`, for this reason.
+    AlwaysYes(&'static str),
+    /// A number within the declared range, or a boolean as 0 or 1.
+    Live(Slot),
     /// Cannot fail once the value is validated.
     Text(Set),
-    /// Changes the persistence settings of the numbered databases.
-    Persistence(fn(&str) -> Result<PersistenceChange, String>),
+    /// Changes a setting of the numbered databases.
+    Databases(fn(&NodeState, &str) -> Result<DatabaseChange, String>),
     /// Changes the TLS settings.
     Tls(fn(&str) -> Result<TlsChange, String>),
-}
-
-const fn new(name: &'static str, get: Get, change: Change) -> Parameter {
-    Parameter {
-        name,
-        get,
-        change,
-        is_secret: false,
-        kind: Kind::Text,
-        slot: None,
-        precondition: |_, _| Ok(()),
-    }
-}
-
-/// A `changeable` number or boolean. `apply` runs at startup and after each change.
-pub const fn applied(key: &'static str, apply: fn(&NodeState, i64)) -> Parameter {
-    new(key, Get::Live, Change::Number(apply))
-}
-
-/// A `changeable` number whose change needs no action, but may be rejected.
-pub const fn checked(key: &'static str, precondition: Precondition) -> Parameter {
-    Parameter { precondition, ..applied(key, |_, _| ()) }
-}
-
-/// A number or boolean that a component initializes and holds itself.
-pub const fn held(name: &'static str, get: fn(&NodeState) -> i64, set: fn(&NodeState, i64)) -> Parameter {
-    new(name, Get::Number(get), Change::Number(set))
+    /// Changes the default user.
+    Password,
 }
 
 /// A parameter with its own syntax.
-pub const fn text(name: &'static str, get: fn(&NodeState) -> String, change: Change) -> Parameter {
-    new(name, Get::Text(get), change)
+pub const fn text(name: &'static str, get: Get, change: Change) -> Parameter {
+    Parameter { name, canonical: name, key: None, get, change, is_secret: false, is_per_node: false, kind: Kind::Text }
 }
 
-pub const fn fixed(name: &'static str, get: fn(&NodeState) -> String) -> Parameter {
+pub const fn live(name: &'static str, slot: Slot) -> Parameter {
+    text(name, |_| unreachable!("the value is in its slot"), Change::Live(slot))
+}
+
+pub const fn fixed(name: &'static str, get: Get) -> Parameter {
     text(name, get, Change::Fixed)
 }
 
-pub const fn settable(name: &'static str, get: fn(&NodeState) -> String, set: Set) -> Parameter {
+pub const fn settable(name: &'static str, get: Get, set: Set) -> Parameter {
     text(name, get, Change::Text(set))
 }
 
@@ -109,53 +83,24 @@ impl Parameter {
         Self { is_secret: true, ..self }
     }
 
-    pub const fn renamed(self, name: &'static str) -> Self {
-        Self { name, ..self }
-    }
-
-    /// Completes an entry from its declaration.
-    pub fn declared(self) -> Self {
-        let Some(declared @ setting::Declared { setting, .. }) = setting::find(self.name) else {
-            return Self { kind: redis_conf::parameter_kind(self.name).unwrap_or(self.kind), ..self };
-        };
-        assert!(setting.is_changeable, "{} has a hook, so it must be declared `changeable`", self.name);
-        let is_secret = self.is_secret || setting.is_secret;
-        Self { name: setting.redis_names[0], is_secret, kind: setting.kind(), slot: declared.slot(), ..self }
-    }
-
-    /// Runs the hook of an `applied` setting with its configured value.
-    pub fn start(&self, node: &NodeState) {
-        if let (Get::Live, Change::Number(apply)) = (self.get, self.change) {
-            apply(node, self.live(node));
+    /// Completes an entry from its declaration. Returns it under each of its names.
+    pub fn declared(mut self) -> impl Iterator<Item = Self> {
+        if let Some(setting::Declared { key, setting, .. }) = setting::find(self.name) {
+            assert!(setting.is_changeable, "{key} has a hook, so it must be declared `changeable`");
+            (self.name, self.canonical, self.key) = (setting.redis_names[0], setting.redis_names[0], Some(key));
+            (self.kind, self.is_per_node) = (setting.kind(), setting.is_per_node);
+            self.is_secret |= setting.is_secret;
+        } else if let Some(keyless) = KEYLESS.iter().find(|it| it.names[0] == self.name) {
+            (self.kind, self.is_per_node) = (keyless.kind, keyless.is_per_node);
         }
-    }
-
-    fn live(&self, node: &NodeState) -> i64 {
-        node.registry.settings.get(self.slot.expect("`applied` names a `changeable` key")).cast_signed()
+        [self].into_iter().chain(redis_conf::alias(self.name).map(|name| Self { name, ..self }))
     }
 
     /// The current value. For a secret, it reveals only whether one is set.
     pub fn value(&self, node: &NodeState) -> String {
-        match self.get {
-            Get::Live => format_number(self.kind, self.live(node)),
-            Get::Number(get) => format_number(self.kind, get(node)),
-            Get::Text(get) => get(node),
-        }
-    }
-
-    /// Validates the value of a parameter that is applied on its own, unlike the persistence and TLS parameters.
-    pub fn check<'a>(&self, node: &'a NodeState, text: &str) -> Result<Apply<'a>, String> {
         match self.change {
-            Change::Text(set) => set(node, text),
-            Change::Number(apply) => {
-                let (number, slot) = (number_of(self.kind, text)?, self.slot);
-                (self.precondition)(node, number)?;
-                Ok(Box::new(move || {
-                    slot.inspect(|slot| node.registry.settings.set(*slot, number.cast_unsigned()));
-                    apply(node, number);
-                }))
-            }
-            Change::Fixed | Change::Persistence(_) | Change::Tls(_) => Err(IMMUTABLE.to_owned()),
+            Change::Live(slot) => format_number(self.kind, node.registry.settings.get(slot).cast_signed()),
+            _ => (self.get)(node),
         }
     }
 }

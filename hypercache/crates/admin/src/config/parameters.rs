@@ -1,29 +1,16 @@
 //! The table of `CONFIG` parameters, and the entries that belong to no other file.
 
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use hypercache_config::redis_conf::unsupported::{NO_CLUSTER, NO_REPLICAS};
-use hypercache_config::{redis_conf, setting};
+use hypercache_config::{KEYLESS, setting};
+use hypercache_redis_link::primary::Assumptions;
 use hypercache_store::events::Selection;
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, applied, checked, fixed, held, settable, setter};
-use crate::config::values::{Apply, choice, format_path, format_secret, only, owned, word, yes_or_no};
-use crate::config::{
-    compression, eviction, no_evict, persistence, prefixes, profiler, redis_replicas, replicaof, tls,
-};
-
-/// Declares an encoding threshold from its name and its field in `Limits`.
-macro_rules! value_limit {
-    ($name:literal, $field:ident) => {
-        held(
-            $name,
-            |node| node.registry.limits().$field as i64,
-            |node, limit| node.registry.change_limits(|limits| limits.$field = limit as _),
-        )
-    };
-}
+use crate::config::parameter::{Change, Parameter, fixed, live, settable, setter, text};
+use crate::config::values::{Apply, choice, format_path, format_secret, integer, word};
+use crate::config::{compression, eviction, no_evict, persistence, prefixes, profiler, replicaof, tls};
 
 /// Redis accepts any `hz`, and raises a lower value to this.
 const HZ_MIN: i64 = 1;
@@ -36,7 +23,7 @@ pub fn all() -> impl Iterator<Item = &'static Parameter> {
 }
 
 static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
-    let mut groups = [
+    let with_hooks = [
         PARAMETERS,
         persistence::PARAMETERS,
         eviction::PARAMETERS,
@@ -44,47 +31,28 @@ static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
         compression::PARAMETERS,
         profiler::PARAMETERS,
         prefixes::PARAMETERS,
-        redis_replicas::PARAMETERS,
         tls::PARAMETERS,
         replicaof::PARAMETERS,
-    ]
-    .map(<[Parameter]>::to_vec);
-    let hooks = groups.concat();
-    let without_hook = setting::all().iter().filter(|it| hooks.iter().all(|hook| hook.name != it.key));
-    groups[0].extend(without_hook.filter(|it| it.slot().is_some()).map(|it| applied(&it.key, |_, _| ())));
-    groups.into_iter().flat_map(with_aliases).collect()
-});
-
-fn with_aliases(group: Vec<Parameter>) -> Vec<Parameter> {
-    let names = |it: Parameter| [Some(it), redis_conf::alias(it.name).map(|name| it.renamed(name))];
-    let mut all = Vec::from_iter(group.into_iter().map(Parameter::declared).flat_map(names).flatten());
+    ];
+    let keyed = setting::all().iter().filter_map(|it| Some(live(&it.key, it.slot()?)));
+    let keyless = KEYLESS.iter().filter_map(|it| Some(live(it.names[0], it.slot()?)));
+    let entries = with_hooks.concat().into_iter().chain(keyed).chain(keyless);
+    let mut all = Vec::from_iter(entries.flat_map(Parameter::declared));
     all.sort_by_key(|parameter| parameter.name);
     all
-}
-
-pub fn find(name: &str) -> Option<&'static Parameter> {
-    all().find(|parameter| parameter.name == name)
-}
+});
 
 /// The parameters that belong to no other file.
 const PARAMETERS: &[Parameter] = &[
-    applied("network.tracking_max_keys", |node, _| node.notifier.tracking.enforce_keys_max()),
-    // The file may give a fraction of a second, which is reported as 1, because 0 means disabled.
-    held(
-        "network.idle_timeout",
-        |node| node.settings.idle_timeout().map_or(0, |timeout| timeout.as_secs().max(1)) as i64,
-        |node, seconds| node.settings.set_idle_timeout(Duration::from_secs(seconds as u64)),
-    ),
-    checked("network.max_connections", fits_open_file_limit),
     settable(
         "cache.keyspace_events",
         |node| node.registry.interests.now().selection().to_string(),
         setter!(event_classes, |node, selection| node.registry.interests.select(selection)),
     ),
-    settable(
+    text(
         "security.requirepass",
         |node| format_secret(node.authenticator.users.default_user().account.has_passwords()),
-        setter!(owned, |node, password| node.authenticator.set_password(&password)),
+        Change::Password,
     ),
     settable("telemetry.log.level", log_level, set_log_level),
     // Parameters without a key.
@@ -98,35 +66,20 @@ const PARAMETERS: &[Parameter] = &[
             Ok(Box::new(move || node.authenticator.users.set_all_channels(all)))
         },
     ),
-    held(
-        "acllog-max-len",
-        |node| node.authenticator.log.entries_max() as i64,
-        |node, entries| node.authenticator.log.set_entries_max(entries as usize),
-    ),
     settable("availability-zone", |node| node.settings.zone(), set_zone),
-    held(
+    settable(
         "hz",
-        |node| node.registry.sweeps_per_second() as i64,
-        |node, sweeps| node.registry.set_sweeps_per_second(sweeps.clamp(HZ_MIN, HZ_MAX).unsigned_abs()),
+        |node| node.registry.sweeps_per_second().to_string(),
+        setter!(sweep_rate, |node, sweeps| node.registry.set_sweeps_per_second(sweeps)),
     ),
-    held(
-        "stop-writes-on-bgsave-error",
-        |node| node.durability.stops_writes().into(),
-        |node, stops| node.durability.set_stops_writes(stops != 0),
+    settable(
+        "redis-replica-server",
+        |node| node.redis_replication.primary.assumptions().server.to_owned(),
+        |node, value| {
+            let server = word(value, &Assumptions::SERVERS)?;
+            Ok(Box::new(move || node.redis_replication.primary.assume(|it| it.server = server)))
+        },
     ),
-    value_limit!("hash-max-listpack-entries", hash_listpack_entries),
-    value_limit!("hash-max-listpack-value", hash_listpack_value),
-    value_limit!("hll-sparse-max-bytes", hll_sparse_bytes),
-    value_limit!("list-max-listpack-size", list_listpack_size),
-    value_limit!("set-max-intset-entries", set_intset_entries),
-    value_limit!("set-max-listpack-entries", set_listpack_entries),
-    value_limit!("set-max-listpack-value", set_listpack_value),
-    value_limit!("stream-idmp-duration", stream_idmp_seconds),
-    value_limit!("stream-idmp-maxsize", stream_idmp_records),
-    value_limit!("stream-node-max-bytes", stream_node_bytes),
-    value_limit!("stream-node-max-entries", stream_node_entries),
-    value_limit!("zset-max-listpack-entries", zset_listpack_entries),
-    value_limit!("zset-max-listpack-value", zset_listpack_value),
     // Parameters that cannot change.
     fixed("aclfile", |node| format_path(node.authenticator.file())),
     fixed("bind", |node| {
@@ -134,11 +87,7 @@ const PARAMETERS: &[Parameter] = &[
         Vec::from_iter(addresses.iter().filter(|_| !is_off).map(|address| address.ip().to_string())).join(" ")
     }),
     fixed("cluster-enabled", |_| "no".to_owned()),
-    settable(
-        "cluster-require-full-coverage",
-        |_| "yes".to_owned(),
-        |_, value| only(yes_or_no(value)?, "yes", NO_CLUSTER),
-    ),
+    text("cluster-require-full-coverage", |_| "yes".to_owned(), Change::AlwaysYes(NO_CLUSTER)),
     // The exclusive upper bound of the indexes that `SELECT` accepts.
     fixed("databases", |node| node.registry.database_count().to_string()),
     fixed("dir", |node| {
@@ -149,11 +98,7 @@ const PARAMETERS: &[Parameter] = &[
     fixed("enable-debug-command", |node| node.config.security.enable_debug_command.word().to_owned()),
     fixed("io-threads", |node| node.config.network.io_threads.to_string()),
     fixed("port", |node| tls::port(node, tls::accepts_plaintext(node))),
-    settable(
-        "replica-read-only",
-        |_| "yes".to_owned(),
-        |_, value| only(yes_or_no(value)?, "yes", NO_REPLICAS),
-    ),
+    text("replica-read-only", |_| "yes".to_owned(), Change::AlwaysYes(NO_REPLICAS)),
     fixed("tcp-backlog", |node| node.config.network.tcp_backlog.to_string()),
     fixed("unixsocket", |node| format_path(node.config.network.unix_socket.as_ref())),
     fixed("unixsocketperm", |node| {
@@ -162,14 +107,8 @@ const PARAMETERS: &[Parameter] = &[
     }),
 ];
 
-fn fits_open_file_limit(node: &NodeState, connections: i64) -> Result<(), String> {
-    let ceiling = node.settings.connections_ceiling();
-    if connections as usize <= ceiling {
-        return Ok(());
-    }
-    Err(format!(
-        "The operating system is not able to handle the specified number of clients, try with {ceiling}"
-    ))
+fn sweep_rate(text: &str) -> Result<u64, String> {
+    Ok(integer(text, 0, i32::MAX.into())?.clamp(HZ_MIN, HZ_MAX).unsigned_abs())
 }
 
 fn event_classes(letters: &str) -> Result<Selection, &'static str> {
@@ -208,8 +147,10 @@ fn log_level(node: &NodeState) -> String {
 }
 
 fn set_log_level<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
-    let filter = choice(value, &LOG_LEVELS)?;
-    Ok(Box::new(move || node.telemetry.set_log_level(filter).expect("a bare level is a valid filter")))
+    // `CONFIG UNSET` returns to the configured filter, which may name targets.
+    let configured = &node.config.telemetry.log.level;
+    let filter = choice(value, &LOG_LEVELS).or_else(|error| Some(&**configured).filter(|it| *it == value).ok_or(error))?;
+    Ok(Box::new(move || node.telemetry.set_log_level(filter).expect("the filter is valid")))
 }
 
 #[cfg(test)]

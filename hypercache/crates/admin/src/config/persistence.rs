@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
-use hypercache_command::error::LOADING;
-use hypercache_config as config;
 use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode};
 
 use crate::NodeState;
-use crate::config::parameter::{Change, Parameter, checked, text};
-use crate::config::values::{PersistenceChange, choice, format_bool, integer, yes_or_no};
+use crate::config::parameter::{Change, Parameter, text};
+use crate::config::values::{DatabaseChange, choice, format_bool, integer, yes_or_no};
 
 /// The store whose settings `CONFIG GET` reports.
 const DEFAULT_STORE: usize = 0;
@@ -17,40 +15,29 @@ const DEFAULT_STORE: usize = 0;
 /// The longest fsync interval that `everysec` allows.
 const EVERY_SECOND: Duration = Duration::from_secs(1);
 
-/// Why a node cannot enable persistence.
-pub const DISABLED: &str = "persistence is disabled on this node (persistence.enabled is false)";
-const NO_WAL: &str = "not supported: persistence is not active yet; set appendonly first";
-
 pub const PARAMETERS: &[Parameter] = &[
-    text("appendonly", |node| format_bool(rules(node).mode.logs()), Change::Persistence(set_logging)),
-    text("save", save, Change::Persistence(set_interval)),
-    text("persistence.compression", compresses, Change::Persistence(set_compression)),
+    text("appendonly", |node| format_bool(rules(node).mode.logs()), Change::Databases(set_logging)),
+    text("save", save, Change::Databases(set_interval)),
+    text("persistence.compression", compresses, Change::Databases(set_compression)),
     text(
         "persistence.fsync",
         |node| rules(node).fsync.redis_name().to_owned(),
-        Change::Persistence(set_fsync),
+        Change::Databases(set_fsync),
     ),
-    checked("persistence.rewrite_min_size", |node, bytes| {
-        has_wal_or(node, bytes as u64 == node.config.persistence.rewrite_min_size)
-    }),
-    checked("persistence.rewrite_percentage", |node, percent| {
-        has_wal_or(node, percent as u32 == node.config.persistence.rewrite_percentage)
-    }),
 ];
 
-/// Refuses a change of a rewrite threshold while there is no WAL to rewrite.
-fn has_wal_or(node: &NodeState, is_unchanged: bool) -> Result<(), String> {
-    if is_unchanged || node.durability.storage().is_some() { Ok(()) } else { Err(NO_WAL.to_owned()) }
+fn of_persistence(change: impl Fn(&mut Persistence) + 'static) -> DatabaseChange {
+    Box::new(move |store| change(&mut store.persistence))
 }
 
-fn set_logging(value: &str) -> Result<PersistenceChange, String> {
+fn set_logging(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     let logs = yes_or_no(value)? == "yes";
-    Ok(Box::new(move |rules| rules.mode = PersistenceMode::of(logs, rules.mode.snapshots())))
+    Ok(of_persistence(move |rules| rules.mode = PersistenceMode::of(logs, rules.mode.snapshots())))
 }
 
-fn set_interval(value: &str) -> Result<PersistenceChange, String> {
+fn set_interval(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     let interval = interval(value)?;
-    Ok(Box::new(move |rules| {
+    Ok(of_persistence(move |rules| {
         rules.mode = PersistenceMode::of(rules.mode.logs(), interval.is_some());
         // Intervals are reported in whole seconds. Setting the reported value keeps the exact interval.
         let shown = shown_seconds(rules.snapshot_interval);
@@ -64,9 +51,9 @@ fn compresses(node: &NodeState) -> String {
     format_bool(rules(node).compression != Compression::None)
 }
 
-fn set_compression(value: &str) -> Result<PersistenceChange, String> {
+fn set_compression(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     let compresses = yes_or_no(value)? == "yes";
-    Ok(Box::new(move |rules| {
+    Ok(of_persistence(move |rules| {
         rules.compression = match rules.compression {
             _ if !compresses => Compression::None,
             Compression::None => Compression::Lz4,
@@ -75,9 +62,9 @@ fn set_compression(value: &str) -> Result<PersistenceChange, String> {
     }))
 }
 
-fn set_fsync(value: &str) -> Result<PersistenceChange, String> {
+fn set_fsync(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     let fsync = choice(value, &Fsync::ALL.map(|fsync| (fsync.redis_name(), fsync)))?;
-    Ok(Box::new(move |rules| {
+    Ok(of_persistence(move |rules| {
         rules.fsync = fsync;
         if fsync == Fsync::Periodic {
             rules.fsync_interval = rules.fsync_interval.min(EVERY_SECOND);
@@ -116,31 +103,6 @@ fn interval(value: &str) -> Result<Option<u64>, String> {
         _ => Err("not supported: specify a single interval with a threshold of 1 change, such as \"300 1\""
             .to_owned()),
     }
-}
-
-/// Applies changes to the persistence settings of all numbered databases, in the manifest too.
-pub fn change(node: &NodeState, changes: &[&PersistenceChange]) -> Result<(), String> {
-    let changed = node.registry.databases().filter_map(|store| {
-        let mut after = store.rules().persistence.clone();
-        changes.iter().for_each(|change| change(&mut after));
-        (after != store.rules().persistence).then_some(after.mode)
-    });
-    let modes: Vec<PersistenceMode> = changed.collect();
-    if modes.is_empty() {
-        return Ok(());
-    }
-    if modes.iter().any(|mode| *mode != PersistenceMode::Disabled) {
-        if !node.config.persistence.enabled {
-            return Err(DISABLED.to_owned());
-        }
-        // Opening the storage would block until loading has finished.
-        if node.durability.loading.is_active() {
-            return Err(LOADING.text.into_owned());
-        }
-        node.open_storage(None).map_err(|error| error.to_string())?;
-    }
-    let change = |store: &mut config::Store| changes.iter().for_each(|change| change(&mut store.persistence));
-    node.registry.alter_databases(change).map_err(|refusal| refusal.to_string())
 }
 
 #[cfg(test)]
@@ -211,17 +173,12 @@ mod tests {
     }
 
     #[test]
-    fn rewrite_thresholds_are_settable_once_the_wal_exists() {
+    fn rewrite_thresholds_apply_to_a_later_wal() {
         let mut fixture = Fixture::new();
         assert_eq!(value(&mut fixture, "auto-aof-rewrite-percentage"), "100");
-        let refused = set(&mut fixture, &["auto-aof-rewrite-percentage", "50"]);
-        assert!(
-            refused.ends_with("not supported: persistence is not active yet; set appendonly first\r\n"),
-            "{refused}"
-        );
-        set(&mut fixture, &["appendonly", "yes"]);
         let both = ["auto-aof-rewrite-percentage", "50", "auto-aof-rewrite-min-size", "1mb"];
         assert_eq!(set(&mut fixture, &both), "+OK\r\n");
+        set(&mut fixture, &["appendonly", "yes"]);
         let storage = fixture.node.durability.storage().unwrap();
         assert_eq!(
             [0, 10_000_000].map(|bytes| storage.rewrite_size(bytes)),

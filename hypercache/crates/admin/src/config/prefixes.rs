@@ -4,14 +4,9 @@ use hypercache_config::{key_patterns, pattern_roles};
 use hypercache_diagnosis::Viewer;
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, held, settable, setter};
+use crate::config::parameter::{Parameter, settable, setter};
 
 pub const PARAMETERS: &[Parameter] = &[
-    held(
-        "prefix-max-patterns",
-        |node| node.registry.prefix_settings.patterns_max() as i64,
-        |node, patterns| node.registry.prefix_settings.set_patterns_max(patterns as usize),
-    ),
     settable(
         "prefix-patterns",
         |node| node.registry.prefix_settings.pinned().join(" "),
@@ -21,11 +16,6 @@ pub const PARAMETERS: &[Parameter] = &[
         "prefix-roles",
         roles,
         setter!(pattern_roles, |node, roles| node.registry.prefix_settings.pin_roles(roles)),
-    ),
-    held(
-        "prefix-samples",
-        |node| node.registry.prefix_settings.samples() as i64,
-        |node, samples| node.registry.prefix_settings.set_samples(samples.unsigned_abs()),
     ),
 ];
 

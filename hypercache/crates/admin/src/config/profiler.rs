@@ -1,63 +1,27 @@
-//! Parameters of the command logs, the latency monitor and the client buffer limits.
+//! Parameters of the latency percentiles, the slot statistics and the client buffer limits.
 
-use std::time::Duration;
-
-use hypercache_command_engine::profiler::command_log::LogKind;
-use hypercache_command_engine::profiler::command_log::LogKind::{LargeReply, LargeRequest, Slow};
 use hypercache_command_engine::profiler::slots::Metrics;
 use hypercache_config::redis_conf::values::MEMORY;
 use hypercache_data::value::number;
 use hypercache_session::limits::{CLASSES, ClientClass, OutputLimit};
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, applied, held, settable, setter};
+use crate::config::parameter::{Parameter, settable, setter};
 use crate::config::values::{Apply, integer, memory, number_of};
 
+/// The parameter whose value may name only some classes of clients.
+pub const OUTPUT_LIMITS: &str = "client-output-buffer-limit";
+
 pub const PARAMETERS: &[Parameter] = &[
-    applied("telemetry.slow_command", set_slow_threshold),
-    applied("telemetry.command_logs.slow_entries", |node, count| set_length(node, Slow, count)),
-    applied("telemetry.command_logs.large_reply", |node, bytes| set_threshold(node, LargeReply, bytes)),
-    applied("telemetry.command_logs.large_reply_entries", |node, count| set_length(node, LargeReply, count)),
-    applied("telemetry.command_logs.large_request", |node, bytes| set_threshold(node, LargeRequest, bytes)),
-    applied("telemetry.command_logs.large_request_entries", |node, count| {
-        set_length(node, LargeRequest, count)
-    }),
     settable("network.max_client_memory", client_memory, set_client_memory),
-    settable("client-output-buffer-limit", output_limits, set_output_limits),
+    settable(OUTPUT_LIMITS, output_limits, set_output_limits),
     settable(
         "cluster-slot-stats-enabled",
         |node| node.profiler.slots.metrics().to_string(),
         setter!(Metrics::parse, |node, metrics| node.profiler.set_slot_metrics(metrics)),
     ),
-    held(
-        "latency-monitor-threshold",
-        |node| node.profiler.latency.threshold_ms() as i64,
-        |node, ms| node.profiler.latency.set_threshold_ms(ms.unsigned_abs()),
-    ),
-    held(
-        "latency-tracking",
-        |node| node.profiler.latency.tracking().into(),
-        |node, on| node.profiler.latency.set_tracking(on != 0),
-    ),
     settable("latency-tracking-info-percentiles", percentiles, set_percentiles),
 ];
-
-fn set_length(node: &NodeState, kind: LogKind, entries: i64) {
-    node.profiler.log.of(kind).set_entries_max(entries as usize);
-}
-
-/// -1 disables the log.
-fn set_threshold(node: &NodeState, kind: LogKind, threshold: i64) {
-    node.profiler.log.of(kind).set_threshold(threshold.try_into().ok());
-}
-
-/// With -1, neither the slow log nor telemetry treats any command as slow.
-fn set_slow_threshold(node: &NodeState, micros: i64) {
-    set_threshold(node, Slow, micros);
-    node.telemetry
-        .commands()
-        .set_slow_threshold(micros.try_into().map_or(Duration::MAX, Duration::from_micros));
-}
 
 fn percentiles(node: &NodeState) -> String {
     let all: Vec<String> = node.profiler.latency.percentiles().iter().map(f64::to_string).collect();

@@ -4,14 +4,10 @@
 use hypercache_config::{ReplicaOf, Secret, ServerAddress};
 
 use crate::NodeState;
-use crate::config::parameter::{Parameter, applied, fixed, settable, setter};
+use crate::config::parameter::{Parameter, fixed, settable, setter};
 use crate::config::values::{HIDDEN, format_secret, owned, word_of};
 
 pub const PARAMETERS: &[Parameter] = &[
-    applied("replicaof.announce_port", |node, port| settings(node).announce_port = port as u16),
-    applied("replicaof.announced", |node, is_announced| settings(node).announced = is_announced != 0),
-    applied("replicaof.priority", |node, priority| settings(node).priority = priority as u32),
-    applied("replicaof.tls", |node, uses_tls| settings(node).tls = uses_tls != 0),
     settable(
         "replicaof.announce_ip",
         |node| settings(node).announce_ip.clone(),

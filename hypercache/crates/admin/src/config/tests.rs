@@ -7,6 +7,7 @@ use super::*;
 use crate::fixture::Fixture;
 
 mod declared;
+mod initial;
 
 fn get(fixture: &mut Fixture, patterns: &str) -> Vec<(String, String)> {
     redis::from_redis_value(fixture.value(&format!("CONFIG GET {patterns}"))).unwrap()
@@ -37,12 +38,12 @@ fn get_ignores_case_and_returns_each_parameter_once() {
     assert_eq!(
         names,
         [
-            "save",
             "maxmemory",
+            "maxmemory-clients",
             "maxmemory-eviction-tenacity",
             "maxmemory-policy",
             "maxmemory-samples",
-            "maxmemory-clients"
+            "save"
         ]
     );
     fixture.protocol(Protocol::Resp3);

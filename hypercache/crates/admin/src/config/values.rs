@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use hypercache_config::redis_conf::values::Kind;
-use hypercache_config::{Persistence, Tls, Word};
+use hypercache_config::{Store, Tls, Word};
 use hypercache_data::value::number::decimal;
 
 pub const IMMUTABLE: &str = "can't set immutable config";
@@ -14,8 +14,8 @@ pub const HIDDEN: &str = "(hidden)";
 /// Applies a validated change. Cannot fail.
 pub type Apply<'a> = Box<dyn FnOnce() + 'a>;
 
-/// A change to a store's persistence settings. Writing it to disk can fail.
-pub type PersistenceChange = Box<dyn Fn(&mut Persistence)>;
+/// A change to the settings of a numbered database. Writing it to disk can fail.
+pub type DatabaseChange = Box<dyn Fn(&mut Store)>;
 
 /// A change to the TLS settings. Loading the files can fail.
 pub type TlsChange = Box<dyn Fn(&mut Tls)>;

@@ -224,13 +224,14 @@ impl Controller {
             Ok(offers) => self.plan(&offers).await,
             Err(reason) => Err(reason.into()),
         };
-        let Plan { placements, stores, search_indexes, .. } = match planned {
+        let Plan { placements, stores, mut settings, search_indexes, .. } = match planned {
             Ok(plan) => plan,
             Err(failure) => return self.pause(&failure),
         };
         let members = nodes.iter().map(|node| member(node, MemberStatus::Up)).collect();
         let (common, level) = (self.common.clone(), level_of(&nodes));
-        let change = Change::Found { members, placements, common, stores, search_indexes, level };
+        settings.retain(|_, _| level >= features::SAFE_DEFAULTS);
+        let change = Change::Found { members, placements, common, stores, settings, search_indexes, level };
         if self.raft_group.propose(change, CHANGE_TIMEOUT).await.is_ok() {
             ClusterFormed { nodes: nodes.len(), partitions: self.common.partitions }.emit();
         }

@@ -22,8 +22,9 @@ pub type Offer = (Member, Inventory);
 pub struct Plan {
     /// The replicas of each partition, by placement group, the leader first.
     pub placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
-    /// The stores that founders created at run time, by index.
+    /// The stores that founders created or changed at run time, by index.
     pub stores: BTreeMap<usize, Rules>,
+    pub settings: BTreeMap<String, String>,
     pub search_indexes: SearchIndexes,
     /// The replicas that each node gives up because of `cluster.keep_fullest`, with their key counts.
     pub discarded: BTreeMap<NodeId, Vec<(PartitionId, u64)>>,
@@ -32,12 +33,18 @@ pub struct Plan {
 /// Plans a cluster in which each partition's leader has its keys. If several founders have keys, their inventories must
 /// have digests.
 pub fn plan(common: &FoundingConfig, offers: &[Offer]) -> Result<Plan, String> {
-    let mut plan =
-        Plan { stores: merge_stores(offers)?, search_indexes: merge_indexes(offers)?, ..Plan::default() };
+    let mut fullest_first: Vec<&Offer> = offers.iter().collect();
+    fullest_first.sort_by_key(|(_, inventory)| {
+        Reverse(inventory.partitions.iter().map(|(_, it)| it.keys).sum::<u64>())
+    });
+    let mut plan = Plan {
+        stores: merge_stores(&fullest_first)?,
+        settings: fullest_first.iter().rev().flat_map(|(_, inventory)| inventory.settings.clone()).collect(),
+        search_indexes: merge_indexes(offers)?,
+        ..Plan::default()
+    };
     let ring = Ring::new(offers.iter().map(|(member, _)| (member.id, member.zone.clone())));
-    let stores =
-        common.stores.iter().enumerate().chain(plan.stores.iter().map(|(index, rules)| (*index, rules)));
-    let groups = stores.map(|(index, rules)| rules.group(index));
+    let groups = common.stores_with(&plan.stores).into_iter().map(|(index, rules)| rules.group(index));
     let proposed = ring.propose_groups(groups.map(|group| (group, group.partitions(common.partitions))));
     let mut holders = BTreeMap::<PartitionId, Vec<(&Offer, Contents)>>::new();
     for offer in offers {
@@ -100,13 +107,9 @@ fn put_first(replicas: &mut Vec<NodeId>, mut holders: Vec<NodeId>) {
     *replicas = holders;
 }
 
-/// The union of the founders' run-time stores. Settings that do not affect the layout come from the founder with the
-/// most keys.
-fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
-    let mut offers: Vec<&Offer> = offers.iter().collect();
-    offers.sort_by_key(|(_, inventory)| {
-        Reverse(inventory.partitions.iter().map(|(_, it)| it.keys).sum::<u64>())
-    });
+/// The union of the founders' run-time stores. Settings that do not affect the layout come from the first founder that
+/// has the store.
+fn merge_stores(offers: &[&Offer]) -> Result<BTreeMap<usize, Rules>, String> {
     let layout = |rules: &Rules| {
         (
             rules.replication_factor(),
@@ -115,7 +118,7 @@ fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
         )
     };
     let mut merged = BTreeMap::<usize, (&Member, &Rules)>::new();
-    for (member, inventory) in &offers {
+    for (member, inventory) in offers {
         for (index, rules) in &inventory.stores {
             if usize::from(rules.replication_factor()) > offers.len() {
                 return Err(format!(

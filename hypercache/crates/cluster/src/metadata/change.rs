@@ -41,8 +41,11 @@ pub enum Change {
         placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
         /// The configuration that the founders share.
         common: FoundingConfig,
-        /// The stores that founders created at run time, by index.
+        /// The stores that founders created or changed at run time, by index.
         stores: BTreeMap<usize, Rules>,
+        /// The settings that the founders bring.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        settings: BTreeMap<String, String>,
         /// The founders' search indexes.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         search_indexes: SearchIndexes,

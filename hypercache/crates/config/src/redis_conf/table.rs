@@ -1,16 +1,16 @@
 //! Every directive of Redis 7.0 to 8.8 and Valkey 9.1, and what it means here.
 //!
-//! `sections` declares the directives that set one key. `unsupported` declares the directives that have no effect but
-//! that `CONFIG` reports.
+//! `sections` declares the directives that set one key, and `parameters` those that have no key. `unsupported` declares
+//! the directives that have no effect but that `CONFIG` reports.
 
 use std::sync::LazyLock;
 
 use crate::notice::Place;
 use crate::redis_conf::unsupported::{IGNORED, UNSUPPORTED, Unsupported};
-use crate::redis_conf::values::{Kind, MEMORY};
+use crate::redis_conf::values::Kind;
 use crate::redis_conf::{Translation, include, listeners, modules, replicaof, storage, translation};
-use crate::setting;
 use crate::setting::{Conversion, Declared};
+use crate::{KEYLESS, setting};
 
 /// Applies a directive that has its own rules.
 pub type Handler = fn(&mut Translation, &Place, &[String]) -> Result<(), String>;
@@ -21,7 +21,7 @@ pub enum Action {
     /// Sets the key that declares this name.
     Key(&'static Declared),
     /// Sets the entry of the same name in `cache.parameters`.
-    Parameter { kind: Kind, is_cluster_wide: bool },
+    Parameter(Kind),
     /// Is combined with other directives after the last one has been read.
     Deferred(Kind),
     /// Has its own rules.
@@ -38,18 +38,7 @@ pub enum Action {
 
 use Action::*;
 
-const fn per_node(kind: Kind) -> Action {
-    Parameter { kind, is_cluster_wide: false }
-}
-
-/// A parameter that `CONFIG SET` changes on all nodes of a cluster.
-const fn cluster_wide(kind: Kind) -> Action {
-    Parameter { kind, is_cluster_wide: true }
-}
-
-const COUNT: Kind = Kind::Integer(0, i64::MAX);
 const PORT: Kind = Kind::Integer(0, 65_535);
-const INT: Kind = Kind::Integer(i32::MIN as i64, i32::MAX as i64);
 
 /// Names, separated by spaces, and their action. Names that share a setting start with the canonical one.
 const DIRECTIVES: &[(&str, Action)] = &[
@@ -60,33 +49,14 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("unixsocket", Deferred(Kind::Text)),
     ("unixsocketperm", Deferred(Kind::Text)),
     ("client-output-buffer-limit", Special(listeners::output_limits)),
-    ("availability-zone", per_node(Kind::Text)),
     // Security.
     ("user", Special(translation::user)),
     ("rename-command", Special(translation::rename_command)),
     ("aclfile", Deferred(Kind::Text)),
-    ("acl-pubsub-default", per_node(Kind::Word(&["allchannels", "resetchannels"]))),
-    ("acllog-max-len", per_node(COUNT)),
     ("tls-port", Deferred(PORT)),
     ("tls-protocols", Special(listeners::tls_protocols)),
     // Data.
     ("loadmodule", Special(modules::load)),
-    ("maxmemory-samples", cluster_wide(Kind::Integer(1, 64))),
-    ("maxmemory-eviction-tenacity", cluster_wide(Kind::Integer(0, 100))),
-    ("hz", per_node(Kind::Integer(0, i32::MAX as i64))),
-    ("hash-max-listpack-entries hash-max-ziplist-entries", cluster_wide(COUNT)),
-    ("hash-max-listpack-value hash-max-ziplist-value", cluster_wide(MEMORY)),
-    ("list-max-listpack-size list-max-ziplist-size", cluster_wide(INT)),
-    ("set-max-intset-entries", cluster_wide(COUNT)),
-    ("set-max-listpack-entries", cluster_wide(COUNT)),
-    ("set-max-listpack-value", cluster_wide(MEMORY)),
-    ("zset-max-listpack-entries zset-max-ziplist-entries", cluster_wide(COUNT)),
-    ("zset-max-listpack-value zset-max-ziplist-value", cluster_wide(MEMORY)),
-    ("hll-sparse-max-bytes", cluster_wide(MEMORY)),
-    ("stream-idmp-duration", cluster_wide(Kind::Integer(1, 86_400))),
-    ("stream-idmp-maxsize", cluster_wide(Kind::Integer(1, 10_000))),
-    ("stream-node-max-bytes", cluster_wide(MEMORY)),
-    ("stream-node-max-entries", cluster_wide(COUNT)),
     // Persistence.
     ("dir", Special(storage::dir)),
     ("save", Special(storage::save)),
@@ -94,21 +64,8 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("dbfilename", Deferred(Kind::FileName)),
     ("appendfilename", Deferred(Kind::FileName)),
     ("appenddirname", Deferred(Kind::FileName)),
-    ("stop-writes-on-bgsave-error", per_node(Kind::YesNo)),
     // Diagnostics.
     ("log-format", Special(translation::log_format)),
-    ("latency-monitor-threshold", cluster_wide(COUNT)),
-    ("latency-tracking", per_node(Kind::YesNo)),
-    ("latency-tracking-info-percentiles", per_node(Kind::Percentiles)),
-    ("cluster-slot-stats-enabled", per_node(Kind::Words(&["no", "yes", "cpu", "net", "mem"]))),
-    ("prefix-patterns", cluster_wide(Kind::Patterns)),
-    ("prefix-roles", cluster_wide(Kind::Roles)),
-    ("prefix-max-patterns", cluster_wide(Kind::Integer(1, 256))),
-    ("prefix-samples", cluster_wide(Kind::Integer(0, 1_000_000_000))),
-    // Serving Redis replicas.
-    ("redis-replica-databases", per_node(Kind::Integer(1, i32::MAX as i64))),
-    ("redis-replica-json", per_node(Kind::YesNo)),
-    ("redis-replica-server", per_node(Kind::Words(&["auto", "redis-7.0", "redis-7.4", "valkey-9"]))),
     // Following a primary.
     ("replicaof slaveof", Special(replicaof::address)),
     ("tls-client-cert-file", Deferred(Kind::Text)),
@@ -214,7 +171,7 @@ impl Directive {
     /// The type of its value, if it can be an entry of `cache.parameters`.
     pub fn parameter_kind(&self) -> Option<Kind> {
         match self.action {
-            Parameter { kind, .. } => Some(kind),
+            Parameter(kind) => Some(kind),
             Key(it) if matches!(it.setting.conversion, Conversion::Threshold) => Some(it.setting.kind()),
             _ => None,
         }
@@ -228,6 +185,7 @@ pub fn all() -> impl Iterator<Item = Directive> {
             all.extend(names.iter().map(|name| Directive { name, canonical: names[0], action }));
         };
         setting::all().iter().for_each(|it| add(it.setting.redis_names, Key(it)));
+        KEYLESS.iter().for_each(|it| add(it.names, Parameter(it.kind)));
         DIRECTIVES.iter().for_each(|(names, action)| add(&Vec::from_iter(names.split(' ')), *action));
         for &Unsupported { name, .. } in UNSUPPORTED.iter().chain(IGNORED) {
             if all.iter().all(|directive| directive.name != name) {

@@ -73,13 +73,10 @@ impl Translation {
                 self.set_declared(directive, declared, place, &joined(values)?)?;
             }
             Action::Key(declared) => self.set_declared(directive, declared, place, single(values)?)?,
-            Action::Parameter {
-                kind: kind @ (Kind::Percentiles | Kind::Patterns | Kind::Roles | Kind::Words(_)),
-                ..
-            } => {
+            Action::Parameter(kind @ (Kind::Percentiles | Kind::Patterns | Kind::Roles | Kind::Words(_))) => {
                 self.parameters.insert(canonical.to_owned(), kind.check(&values.join(" "))?);
             }
-            Action::Parameter { kind, .. } => {
+            Action::Parameter(kind) => {
                 self.parameters.insert(canonical.to_owned(), kind.check(single(values)?)?);
             }
             Action::Deferred(kind) => {

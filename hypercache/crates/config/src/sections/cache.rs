@@ -36,7 +36,7 @@ settings! {
         max_memory as MemoryLimit, range(bytes(0, LONG_MAX)), env("HYPERCACHE_MAX_MEMORY"),
             flag("SIZE", "Memory limit for the data of all stores, such as 2GB; auto derives it from the cgroup \
                 limit, if there is one; 0 means no limit"),
-            redis(&["maxmemory"]), changeable(), cluster_wide(),
+            redis(&["maxmemory"]), changeable(),
             print(|config| config.cache.configured_max_memory().printed());
         /// Eviction policy for stores that do not set their own: `none` (reject writes with `-OOM`), `lru`,
         /// `lfu`, `random`, `session`, `volatile-lru`, `volatile-lfu`, `volatile-random` or `volatile-ttl`.
@@ -56,7 +56,7 @@ settings! {
         default_ttl: Duration = Duration::ZERO, range(TTL), env("HYPERCACHE_DEFAULT_TTL");
         /// Keyspace notifications to publish, in the letters of Redis's `notify-keyspace-events`: `K`
         /// (keyspace) or `E` (keyevent), plus event classes such as `A` (all). Empty disables them.
-        keyspace_events: String, redis(&["notify-keyspace-events"]), changeable_by_hook(), cluster_wide();
+        keyspace_events: String, redis(&["notify-keyspace-events"]), changeable_by_hook();
         /// Sample each store's keys to estimate its hit ratio at other memory sizes.
         miss_ratio_curves: bool = true;
         /// Initial values of the `CONFIG SET` parameters that have no key of their own, such as

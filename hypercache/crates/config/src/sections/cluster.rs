@@ -32,12 +32,12 @@ settings! {
         /// Serve reads from this node's in-sync replicas instead of forwarding them. They are as current as
         /// reads at the leader.
         replica_reads: bool = true, env("HYPERCACHE_CLUSTER_REPLICA_READS"), redis(&["replica-reads"]),
-            changeable(), cluster_wide();
+            changeable();
         /// Make `INFO`, `ROLE` and `HELLO` report a node that does not lead the selected store as a replica of
         /// its leader, for programs that expect one primary. The node still forwards writes. If false, every
         /// node reports that it is a primary.
         report_roles: bool = false, env("HYPERCACHE_CLUSTER_REPORT_ROLES"), redis(&["report-roles"]),
-            changeable(), cluster_wide();
+            changeable();
         /// Failure domain of the node, such as a rack or data centre, in the same format as `node.id`. Empty
         /// means none. Replicas are spread over zones. Any node, also a standalone one, reports it to clients
         /// as `availability_zone`.

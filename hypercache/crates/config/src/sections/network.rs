@@ -75,7 +75,7 @@ settings! {
         adaptive_io_threads: bool = true, env("HYPERCACHE_ADAPTIVE_IO_THREADS");
         /// Maximum size of one argument, such as a value.
         max_bulk_bytes: usize as Size = 512 << 20, range(bytes(KB, INPUT_BYTES_MAX)),
-            redis(&["proto-max-bulk-len"]), redis_conf(Deferred(MEMORY)), changeable(), cluster_wide();
+            redis(&["proto-max-bulk-len"]), redis_conf(Deferred(MEMORY)), changeable();
         /// Maximum unprocessed input per client. Must be at least `max_bulk_bytes`.
         max_query_buffer: usize as Size = 1 << 30, range(bytes(64 * KB, INPUT_BYTES_MAX)),
             redis(&["client-query-buffer-limit"]), redis_conf(Deferred(MEMORY)), changeable();
@@ -94,7 +94,7 @@ settings! {
             redis(&["maxmemory-clients"]), changeable_by_hook();
         /// Maximum number of keys tracked for client-side caching (`CLIENT TRACKING`). 0 means no limit.
         tracking_max_keys: usize = 1_000_000, range(count(0, LONG_MAX)),
-            redis(&["tracking-table-max-keys"]), changeable(), cluster_wide();
+            redis(&["tracking-table-max-keys"]), changeable();
         /// Maximum number of channels, patterns and shard channels per client. 0 means no limit.
         max_subscriptions: usize = 1_000_000, range(count(0, u32::MAX as u64));
         /// Load shedding threshold. When requests repeatedly queue for longer than this, the delayed data

@@ -39,23 +39,23 @@ settings! {
         /// The priority for the primary's Sentinels. With 0 they never promote this node.
         priority: u32 = 0, range(count(0, INT_MAX)), env("HYPERCACHE_REPLICAOF_PRIORITY"),
             flag("N", "Priority for the primary's Sentinels; with 0 they never promote this node"),
-            redis(&["replica-priority", "slave-priority"]), changeable(), cluster_wide();
+            redis(&["replica-priority", "slave-priority"]), changeable();
         /// Whether those Sentinels list this node to their clients.
         announced: bool = false, env("HYPERCACHE_REPLICAOF_ANNOUNCED"),
             flag("BOOL", "Let those Sentinels list this node to their clients: true or false"),
-            redis(&["replica-announced"]), changeable(), cluster_wide();
+            redis(&["replica-announced"]), changeable();
         /// The host under which the primary lists this node. Empty means the address of the connection.
         announce_ip: String, env("HYPERCACHE_REPLICAOF_ANNOUNCE_IP"),
-            redis(&["replica-announce-ip", "slave-announce-ip"]), changeable_by_hook();
+            redis(&["replica-announce-ip", "slave-announce-ip"]), changeable_by_hook(), per_node();
         /// The port under which the primary lists this node. 0 means the RESP port.
         announce_port: u16 = 0, range(count(0, 65_535)), env("HYPERCACHE_REPLICAOF_ANNOUNCE_PORT"),
-            redis(&["replica-announce-port", "slave-announce-port"]), changeable();
+            redis(&["replica-announce-port", "slave-announce-port"]), changeable(), per_node();
         /// What the link does when the primary comes back without its data: `hold` keeps the data and waits
         /// for the operator, and `follow` replaces it, as Redis does. `auto` holds, except after a plain
         /// `REPLICAOF host port`.
         empty_primary: EmptyPrimary, env("HYPERCACHE_REPLICAOF_EMPTY_PRIMARY"),
             flag("ACTION", "When the primary comes back without its data: auto, hold or follow"),
-            redis(&["replica-empty-primary"]), changeable_by_hook(), cluster_wide();
+            redis(&["replica-empty-primary"]), changeable_by_hook();
         /// Whether data is protected from a primary that the configuration or a Sentinel names. With false, a
         /// standalone node behaves like a Redis replica: each start applies `address`, whatever data the node
         /// has, and `auto` follows an empty primary. `priority` then defaults to 100, and `announced` to

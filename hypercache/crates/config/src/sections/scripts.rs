@@ -12,6 +12,6 @@ settings! {
         /// 0 disables the threshold.
         busy_after: Duration = seconds(5), range(time(millis(1), millis(LONG_MAX)).or_zero()),
             redis(&["busy-reply-threshold", "lua-time-limit"]), redis_unit(MILLISECOND),
-            changeable(), cluster_wide();
+            changeable();
     }
 }

@@ -71,15 +71,15 @@ settings! {
         /// HTTP ports also accept TLS connections. SIGHUP reloads the files. Empty disables TLS.
         cert_file: Option<PathBuf>, env("HYPERCACHE_TLS_CERT_FILE"),
             flag("FILE", "The node's certificate, in PEM; with its key, enables TLS"),
-            redis(&["tls-cert-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook();
+            redis(&["tls-cert-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook(), per_node();
         /// The certificate's private key, in PEM, without a passphrase.
         key_file: Option<PathBuf>, env("HYPERCACHE_TLS_KEY_FILE"),
             flag("FILE", "The certificate's private key, in PEM"),
-            redis(&["tls-key-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook();
+            redis(&["tls-key-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook(), per_node();
         /// CA certificates for verifying clients and other nodes, in PEM.
         ca_cert_file: Option<PathBuf>, env("HYPERCACHE_TLS_CA_CERT_FILE"),
             flag("FILE", "CA certificates for verifying clients and other nodes, in PEM"),
-            redis(&["tls-ca-cert-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook();
+            redis(&["tls-ca-cert-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook(), per_node();
         /// Whether TLS clients must present a certificate: `no`, `optional` (verified if presented) or `yes`.
         auth_clients: AuthClients = AuthClients::No, env("HYPERCACHE_TLS_AUTH_CLIENTS"),
             flag("MODE", "Whether TLS clients must present a certificate: no, optional or yes"),

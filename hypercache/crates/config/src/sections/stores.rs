@@ -1,5 +1,6 @@
 //! The settings of the `stores` section.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::file::{CuckooFilter, ReplicationFactor, StorePersistence};
@@ -53,6 +54,10 @@ settings! {
         /// Whether a cluster splits the keys over its nodes. If false, one node leads all of them, and every
         /// multi-key command works. Defaults to `cluster.sharded`.
         sharded: bool = true, documented_default(""), store_option("SHARDED");
+    }
+    derived {
+        /// The keys that `STORE ALTER` has set for this numbered database. They do not follow the default store.
+        own: BTreeSet<String> = BTreeSet::new();
     }
 }
 

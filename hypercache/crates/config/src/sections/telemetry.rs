@@ -27,7 +27,7 @@ settings! {
         slow_command: Duration = millis(10), range(time(MICROSECOND, micros(LONG_MAX)).or_zero()),
             env("HYPERCACHE_SLOW_COMMAND"),
             redis(&["slowlog-log-slower-than", "commandlog-execution-slower-than"]), redis_unit(MICROSECOND),
-            redis_conf(Threshold), changeable(), cluster_wide();
+            redis_conf(Threshold), changeable();
         /// How long findings, changes and time series are kept. 0 keeps none.
         history: Duration = days(7), range(time(minutes(1), days(7)).or_zero()), env("HYPERCACHE_HISTORY");
         /// The in-memory logs behind `SLOWLOG` and `COMMANDLOG`.
@@ -139,18 +139,18 @@ settings! {
         /// Number of slow commands retained.
         slow_entries: usize = 128, range(count(0, LONG_MAX)),
             redis(&["slowlog-max-len", "commandlog-slow-execution-max-len"]), redis_conf(Capped),
-            changeable(), cluster_wide();
+            changeable();
         /// Size from which a request counts as large. 0 records every request.
         large_request: u64 as Size = 1 << 20, range(bytes(0, LONG_MAX)),
-            redis(&["commandlog-request-larger-than"]), redis_conf(Threshold), changeable(), cluster_wide();
+            redis(&["commandlog-request-larger-than"]), redis_conf(Threshold), changeable();
         /// Number of large requests retained.
         large_request_entries: usize = 128, range(count(0, LONG_MAX)),
-            redis(&["commandlog-large-request-max-len"]), changeable(), cluster_wide();
+            redis(&["commandlog-large-request-max-len"]), changeable();
         /// Size from which a reply counts as large. 0 records every reply.
         large_reply: u64 as Size = 1 << 20, range(bytes(0, LONG_MAX)),
-            redis(&["commandlog-reply-larger-than"]), redis_conf(Threshold), changeable(), cluster_wide();
+            redis(&["commandlog-reply-larger-than"]), redis_conf(Threshold), changeable();
         /// Number of large replies retained.
         large_reply_entries: usize = 128, range(count(0, LONG_MAX)),
-            redis(&["commandlog-large-reply-max-len"]), changeable(), cluster_wide();
+            redis(&["commandlog-large-reply-max-len"]), changeable();
     }
 }

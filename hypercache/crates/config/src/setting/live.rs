@@ -1,24 +1,31 @@
-//! The current values of the settings that are declared `changeable`.
+//! The current values of the settings that are declared `changeable`, and of the numbers and booleans without a key.
 
 use std::sync::LazyLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::Config;
 use crate::read::Read;
 use crate::sections::File;
 use crate::setting::Setting;
+use crate::{Config, KEYLESS, Keyless};
 
 /// Identifies a changeable setting.
 #[derive(Debug, Clone, Copy)]
 pub struct Slot(usize);
 
 impl Slot {
-    /// The slot of the setting at this path.
+    /// The slot of the setting at this path, or of the parameter without a key that has this name.
     ///
     /// # Panics
-    /// No changeable setting has the path. In a `const` block, that is a compile error.
+    /// There is no such setting. In a `const` block, that is a compile error.
     pub const fn of(key: &str) -> Self {
+        let mut index = 0;
+        while index < KEYLESS.len() {
+            if KEYLESS[index].default.is_some() && KEYLESS[index].names[0].eq_ignore_ascii_case(key) {
+                return Self(KEYED + index);
+            }
+            index += 1;
+        }
         Self::find(File::SETTINGS, key.as_bytes(), &mut 0).expect("the key is declared `changeable`")
     }
 
@@ -45,16 +52,23 @@ impl Slot {
     }
 }
 
-/// The values as `CONFIG` has them: a duration in its `redis_unit`, and a boolean as 0 or 1. A threshold of -1
-/// is `u64::MAX`.
+impl Keyless {
+    /// Where [`Live`] has its value, if it is a number or a boolean.
+    pub fn slot(&self) -> Option<Slot> {
+        self.default.map(|_| Slot::of(self.names[0]))
+    }
+}
+
+/// The values as `CONFIG` has them: a duration in its `redis_unit`, and a boolean as 0 or 1. A negative number
+/// is cast, so a threshold of -1 is `u64::MAX`.
 ///
 /// Requests read them, so they are inline, and share no cache line with a value that changes often.
 #[derive(Debug)]
 #[repr(align(64))]
-pub struct Live([AtomicU64; SLOTS]);
+pub struct Live([AtomicU64; KEYED + KEYLESS.len()]);
 
 /// A search that finds nothing passes every changeable setting.
-const SLOTS: usize = {
+const KEYED: usize = {
     let mut count = 0;
     assert!(Slot::find(File::SETTINGS, b"", &mut count).is_none());
     count
@@ -84,8 +98,17 @@ impl Live {
 }
 
 fn values(config: &Config) -> Vec<u64> {
+    // Loading has normalized the entries of `cache.parameters`.
+    let given = |name: &str| {
+        let text = config.cache.parameters.get(name)?;
+        Some(text.parse().unwrap_or(i64::from(text == "yes")).cast_unsigned())
+    };
     let changeable = config.printed().leaves("").into_iter().filter(|(_, setting, _)| setting.is_live);
-    changeable.map(|(_, setting, printed)| setting.to_redis(printed.number().unwrap_or(0))).collect()
+    let keyed = changeable.map(|(_, setting, printed)| {
+        given(setting.redis_names[0]).unwrap_or(setting.to_redis(printed.number().unwrap_or(0)))
+    });
+    let keyless = KEYLESS.iter().map(|it| given(it.names[0]).unwrap_or(it.default.unwrap_or(0).cast_unsigned()));
+    keyed.chain(keyless).collect()
 }
 
 #[cfg(test)]
@@ -104,6 +127,11 @@ mod tests {
         config.search.timeout = Duration::from_millis(750);
         live.configure(&config);
         assert_eq!(live.get(slot), 750);
+        let keyless = const { Slot::of("list-max-listpack-size") };
+        assert_eq!(live.get(keyless).cast_signed(), -2);
+        config.cache.parameters.insert("list-max-listpack-size".to_owned(), "7".to_owned());
+        live.configure(&config);
+        assert_eq!(live.get(keyless), 7);
     }
 
     #[test]

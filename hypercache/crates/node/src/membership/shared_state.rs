@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache_admin::NodeState;
-use hypercache_admin::config::shared;
+use hypercache_admin::config::{reconcile, shared};
 use hypercache_admin::shared_state::adoption::Adoption;
 use hypercache_admin::shared_state::{PROPOSAL_TIMEOUT, progress};
 use hypercache_cluster::Cluster;
@@ -47,7 +47,6 @@ trait Replica: Send + Sync + 'static {
 pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
     let users = users::Users::open(state);
     let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
-    tokio::spawn(shared::commit_pending(Arc::clone(&state), Arc::clone(&cluster)));
     tokio::spawn(async move {
         while !has_found_cluster(&cluster) {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -56,22 +55,36 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         catch_up(&cluster).await;
         let metadata = cluster.metadata();
         state.diagnosis.adopt_rules(&metadata);
+        shared::note_caught_up(&state, &metadata);
         tokio::spawn(Follower::new(&state, &cluster, Kind::Users, users).run());
         // The view has a map only after the node has loaded its data, which includes its libraries.
         cluster.view().newer_than(0).await;
         tokio::spawn(lag::guard(Arc::clone(&state), Arc::clone(&cluster)));
-        tokio::spawn(warn_of_differences(Arc::clone(&state), Arc::clone(&cluster)));
+        tokio::spawn(apply_configuration(Arc::clone(&state), Arc::clone(&cluster)));
         Follower::new(&state, &cluster, Kind::Libraries, libraries::Libraries).run().await;
     });
 }
 
-/// Compares the configuration with the cluster's settings, once the node has applied them.
-async fn warn_of_differences(state: Arc<NodeState>, cluster: Arc<Cluster>) {
-    let metadata = cluster.metadata();
-    while !state.shared_settings.has_applied(metadata.version) {
+/// Brings the changes in the configuration to the cluster, once the node has applied the cluster's settings.
+async fn apply_configuration(state: Arc<NodeState>, cluster: Arc<Cluster>) {
+    let (version, mut logged) = (cluster.metadata().version, String::new());
+    while !shared::has_applied(&state, version) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    differences::warn(&state, &metadata);
+    loop {
+        let (node, cluster) = (Arc::clone(&state), Arc::clone(&cluster));
+        match tokio::task::spawn_blocking(move || node.telemetry.scope(|| reconcile::run(&node, &cluster))).await {
+            // The panic hook has logged a panic.
+            Ok(Ok(true)) | Err(_) => return,
+            Ok(Err(reason)) if reason != logged => {
+                let message = format!("the cluster has not applied a change yet, and the node retries it: {reason}");
+                ConfigWarned { name: "", message: &message }.emit();
+                logged = reason;
+            }
+            Ok(_) => {}
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
 }
 
 /// Applies the settings of `metadata`, and waits until the node has applied its users and libraries, but not for long.

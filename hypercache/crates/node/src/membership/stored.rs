@@ -1,4 +1,4 @@
-//! Starts a member with the stores and settings of its stored cluster metadata, instead of those of its configuration.
+//! Starts a node with its stored stores and settings: those of its cluster metadata, or else those of its settings file.
 //!
 //! The WAL records replication positions by placement group, and the manifest records stores by index. Both must be read with
 //! the layout that the cluster agreed on, whatever the configuration says by now.
@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 
 use hypercache_admin::NodeState;
-use hypercache_admin::config::shared;
+use hypercache_admin::config::{overrides, reconcile, shared, stores};
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::stores::Rules;
 use hypercache_cluster::{ClusterError, identity, raft};
 use hypercache_config as config;
 use hypercache_config::{Config, PersistenceMode};
 use hypercache_persistence::RecoveryError;
-use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::{Manifest, layout};
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::manifest::StoreEntry;
 
@@ -46,25 +46,34 @@ pub fn read(config: &Config) -> Result<Option<ClusterMetadata>, NodeError> {
 /// Replaces the configured stores and settings. Must be called before the node loads its data or accepts clients.
 ///
 /// # Errors
-/// This build cannot create one of the stores.
+/// The settings file is unreadable, this build cannot create one of the stores, or the configuration has a change that
+/// cannot be applied.
 pub fn adopt(
     state: &NodeState,
     stored: Option<&ClusterMetadata>,
     manifest: Option<&Manifest>,
+    is_writable: bool,
 ) -> Result<(), NodeError> {
-    let Some(cluster) = &state.cluster else { return Ok(()) };
+    let data_dir = &state.config.node.data_dir;
+    let unrestored = |reason: String| NodeError::StoredSettings { path: data_dir.join(layout::SETTINGS), reason };
+    let stored = stored.filter(|metadata| metadata.map.has_formed());
+    if is_writable {
+        overrides::open(state, stored.is_some()).map_err(|error| unrestored(error.to_string()))?;
+    }
+    let Some(cluster) = &state.cluster else { return stores::restore(state, manifest).map_err(unrestored) };
     if !stored.is_some_and(|metadata| metadata.map.members.contains_key(&cluster.me())) {
         // `shared_state::applied` releases the hold on the lease, once the node has the cluster's stores.
         cluster.hold_lease(true);
     }
     let persisted = manifest.map(|manifest| manifest.stores.as_slice()).unwrap_or_default();
-    let directory = state.config.node.data_dir.join(identity::DIRECTORY);
+    let directory = data_dir.join(identity::DIRECTORY);
     if let Some(metadata) = stored {
+        reconcile::check(state, metadata).map_err(NodeError::Settings)?;
         install_all(state, metadata, persisted)?;
         shared::start_from(state, metadata);
-    } else if identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)?
-        && let Some(metadata) = persisted_layout(&state.config, persisted)
-    {
+    } else if stores::are_recorded(state) || !identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)? {
+        stores::restore(state, manifest).map_err(unrestored)?;
+    } else if let Some(metadata) = persisted_layout(&state.config, persisted) {
         install_all(state, &metadata, persisted)?;
     }
     Ok(())

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hypercache_config as config;
-use hypercache_config::StoreChange;
 use hypercache_config::index::StoredIndex;
 use hypercache_data::rdb;
 use hypercache_data::rdb::payload;
@@ -101,13 +100,7 @@ impl StoreInfo {
 
     /// Parses and validates the settings.
     pub fn parse(&self) -> Result<config::Store, String> {
-        let failed = |reason: String| format!("store {}: {reason}", self.name);
-        let mut store = config::Store::named(self.name.clone());
-        for (key, value) in &self.settings {
-            StoreChange::from_rule(key, value).map_err(failed)?.apply(&mut store);
-        }
-        config::check_store(&store).map_err(failed)?;
-        Ok(store)
+        config::Store::from_rules(&self.name, &self.settings).map_err(|reason| format!("store {}: {reason}", self.name))
     }
 }
 

@@ -30,6 +30,15 @@ events! {
         client: SocketAddr as "client.address",
     };
 
+    /// Logged at startup. The values of secrets are never logged.
+    INFO Node ["configuration"] ["info"] success "config.overridden"
+    "{name} is {new}, as a command has set it, instead of the configured {old}"
+    ConfigOverridden<'a> {
+        name: &'a str as "hypercache.config.name",
+        old: &'a str as "hypercache.config.old",
+        new: &'a str as "hypercache.config.new",
+    };
+
     /// The configuration is valid, but probably not what the operator intended.
     WARN Node ["configuration"] ["info"] unknown "config.warned"
     "The configuration" [" of {name}"] " needs attention" [": {message}"]

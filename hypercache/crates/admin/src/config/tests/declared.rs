@@ -45,8 +45,6 @@ fn changeable() -> impl Iterator<Item = &'static Declared> {
 #[test]
 fn numbers_and_booleans_have_one_range() {
     let mut running = Fixture::new();
-    // The rewrite thresholds need a WAL.
-    assert_eq!(running.raw("CONFIG SET appendonly yes"), "+OK\r\n");
     for Declared { key, setting, .. } in changeable() {
         let cases = match setting.kind() {
             Kind::YesNo => [("maybe", false), ("no", true), ("yes", true), ("2", false)]
@@ -96,16 +94,12 @@ fn other_settings_accept_and_refuse_the_same_values() {
             "requirepass" => (&[], None),
             _ => panic!("add values for {name}"),
         };
-        assert!(crate::config::scope::per_node().contains(&name) || is_shared(name), "{key} has no hook");
+        assert!(crate::config::scopes().iter().any(|(known, ..)| *known == name), "{key} has no hook");
         let valid = valid.iter().map(|(text, shown)| (*text, Some(*shown)));
         for (text, shown) in valid.chain(invalid.map(|text| (text, None))) {
             assert_eq!(agreed(&mut running, (key, text), (name, text)).as_deref(), shown, "{key}");
         }
     }
-}
-
-fn is_shared(name: &str) -> bool {
-    name == crate::config::PASSWORD || crate::config::scope::find(name.as_bytes()).is_some()
 }
 
 #[test]
@@ -146,7 +140,7 @@ fn the_hooks_pass_the_configured_values_on() {
     assert_eq!(node.settings.request_limits(true).bulk_bytes, 2048);
     assert_eq!(node.settings.max_query_buffer(), 1 << 20);
     assert_eq!(node.settings.tcp_keepalive(), Some(Duration::from_secs(9)));
-    assert_eq!(node.settings.idle_timeout(), Some(Duration::from_millis(100)));
+    assert_eq!(node.settings.idle_timeout(), Some(Duration::from_secs(1)));
     let logs = [Slow, LargeRequest, LargeReply].map(|kind| node.profiler.log.of(kind));
     assert_eq!(
         logs.map(|it| (it.entries_max(), it.threshold())),

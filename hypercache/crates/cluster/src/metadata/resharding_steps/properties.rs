@@ -39,6 +39,7 @@ impl World {
             switches: 0,
         };
         world.apply(Change::Found {
+            settings: BTreeMap::new(),
             members: (1..=3).map(|id| member(id, 1)).collect(),
             placements: [(PlacementGroup::sharded(1), vec![vec![NodeId(1)], vec![NodeId(2)]])].into(),
             common: FoundingConfig {

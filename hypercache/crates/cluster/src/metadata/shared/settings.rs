@@ -9,6 +9,7 @@ use hypercache_config::database;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
+use crate::map::Member;
 use crate::metadata::{ClusterMetadata, Refused};
 
 /// Values by parameter name. None lets each node use its own configuration.
@@ -47,9 +48,26 @@ pub struct Edit {
     pub values: Values,
     /// The rules to change. The edit is refused if a database has a value that is not listed.
     pub databases: Rewrites,
+    /// By database name, the rules that get other values than `databases` says. Needs `features::SAFE_DEFAULTS`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub exceptions: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+impl Edit {
+    /// An edit that changes no database.
+    pub fn new(node: NodeId, revision: Option<u64>, values: Values) -> Self {
+        Self { node, revision, values, databases: Rewrites::new(), exceptions: BTreeMap::new() }
+    }
 }
 
 impl Settings {
+    /// The settings of a new cluster.
+    pub(in crate::metadata) fn founded(values: &BTreeMap<String, String>, members: &[Member]) -> Self {
+        let Some(first) = members.first().filter(|_| !values.is_empty()) else { return Self::default() };
+        let entry = |value: &String| Entry { value: Some(value.clone()), revision: 1, node: first.id };
+        Self { revision: 1, entries: values.iter().map(|(name, it)| (name.clone(), entry(it))).collect() }
+    }
+
     /// Whether no parameter has ever been set.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
@@ -71,6 +89,7 @@ impl ClusterMetadata {
                 let value = store.get(key).and_then(|value| rewrite.get(value)).ok_or(Refused::Superseded)?;
                 store.set([(key.clone(), value.clone())]);
             }
+            store.set(edit.exceptions.get(&store.name).cloned().unwrap_or_default());
         }
         self.stores = stores;
         settings.revision += 1;
@@ -100,12 +119,8 @@ mod tests {
         metadata.stores = stores.into_iter().map(rules).enumerate().collect();
         let edit = |revision, present: &[&str]| {
             let rewrite = present.iter().map(|value| ((*value).to_owned(), "lru".to_owned())).collect();
-            Edit {
-                node: NodeId(1),
-                revision,
-                values: [("maxmemory".to_owned(), Some("1gb".to_owned()))].into(),
-                databases: [("eviction".to_owned(), rewrite)].into(),
-            }
+            let values = [("maxmemory".to_owned(), Some("1gb".to_owned()))].into();
+            Edit { databases: [("eviction".to_owned(), rewrite)].into(), ..Edit::new(NodeId(1), revision, values) }
         };
         let before = metadata.clone();
         for stale in [edit(None, &["none"]), edit(Some(1), &["none", "random"])] {
