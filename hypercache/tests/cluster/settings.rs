@@ -1,34 +1,21 @@
-//! One set of settings: cluster-wide `CONFIG SET`, configurations that differ from the cluster's, and `INFO keyspace`.
+//! One set of settings: cluster-wide `CONFIG SET`, configurations that change, and `INFO keyspace`.
 
 mod statistics;
 
 use std::collections::BTreeSet;
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, Cluster, Outcome, TestNode, text, wait_for, wait_until};
-use serde_json::Value;
+use hypercache_test_support::{Client, Cluster, Outcome, TestNode, text, wait_until};
 
 use crate::support::databases::{expect, setting};
+use crate::support::settings::{self, value};
 
 /// Enough keys that every node leads some.
 const KEYS: usize = 30;
 
-/// Starts stopped nodes with empty logs, so that only the warnings of the new processes count.
 fn start_again(cluster: &mut Cluster, indexes: &[usize]) {
-    for index in indexes {
-        std::fs::remove_file(cluster[*index].log("node")).unwrap();
-        cluster.start(*index);
-    }
+    cluster.start_nodes(indexes);
     cluster.wait_until_settled();
-}
-
-/// The commands that a node's warnings name, once there are `count` of them.
-fn advice(node: &TestNode, count: usize) -> BTreeSet<String> {
-    let command = |line: Value| Some(line["error.message"].as_str()?.split_once("run: ")?.1.to_owned());
-    wait_for("the node has warned", || {
-        let commands: BTreeSet<_> = node.lines("node").into_iter().filter_map(command).collect();
-        (commands.len() >= count).then_some(commands)
-    })
 }
 
 /// Writes `KEYS` keys, of which every third has a TTL.
@@ -54,13 +41,6 @@ fn wait_for_value(cluster: &Cluster, name: &str, wanted: &str) {
     wait_until(name, || values(cluster, name) == [wanted; 3]);
 }
 
-fn value(node: &TestNode, name: &str) -> String {
-    match node.client().run(&format!("CONFIG GET {name}")) {
-        Frame::Array(pair) => text(&pair[1]),
-        other => text(&other),
-    }
-}
-
 fn assert_every_expiry_is_notified(cluster: &Cluster) {
     let (mut subscriber, mut client) = (cluster[1].client(), cluster[2].client());
     subscriber.run("SUBSCRIBE __keyevent@0__:expired");
@@ -80,7 +60,7 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
     let mut client = cluster[0].client();
     expect(&mut client, &[("SELECT 1", "OK"), ("CONFIG SET notify-keyspace-events Ex timeout 500", "OK")]);
     assert_every_expiry_is_notified(&cluster);
-    assert_eq!(values(&cluster, "timeout"), ["500", "0", "0"]);
+    assert_eq!(values(&cluster, "timeout"), ["500"; 3]);
     assert!(client.text("CONFIG SET maxmemory 1mb appendfsync often").starts_with("ERR"));
     assert_eq!(values(&cluster, "maxmemory"), ["67108864"; 3]);
     expect(&mut client, &[("CONFIG SET appendfsync always", "OK")]);
@@ -88,11 +68,11 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
     expect(&mut client, &[("CONFIG SET appendonly yes", "OK")]);
     fill(&mut client, "1");
 
-    // A transaction sees its own change, and the other nodes get it afterwards.
+    // A transaction sees its own change.
     let queued = ("CONFIG SET slowlog-max-len 7", "QUEUED");
     expect(&mut client, &[("MULTI", "OK"), queued, ("CONFIG GET slowlog-max-len", "QUEUED")]);
     assert!(client.text("EXEC").contains("\"7\""));
-    wait_for_value(&cluster, "slowlog-max-len", "7");
+    assert_eq!(values(&cluster, "slowlog-max-len"), ["7"; 3]);
 
     cluster.kill(2);
     let missed = "CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lfu hash-max-ziplist-entries 9";
@@ -101,40 +81,92 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
     start_again(&mut cluster, &[2]);
     wait_for_value(&cluster, "maxmemory", "104857600");
 
-    // Without a quorum, the change applies to one node until the others return.
     cluster.kill_nodes(&[1, 2]);
-    expect(&mut client, &[("CONFIG SET maxmemory 200mb", "OK")]);
-    assert_eq!(value(&cluster[0], "maxmemory"), "209715200");
+    assert!(client.text("CONFIG SET maxmemory 200mb").starts_with("CLUSTERDOWN"));
     start_again(&mut cluster, &[1, 2]);
-    wait_for_value(&cluster, "maxmemory", "209715200");
+    assert_eq!(values(&cluster, "maxmemory"), ["104857600"; 3]);
 
     cluster.kill_nodes(&[0, 1, 2]);
     start_again(&mut cluster, &[0, 1, 2]);
     for (name, wanted) in [
-        ("maxmemory", "209715200"),
+        ("maxmemory", "104857600"),
         ("maxmemory-policy", "allkeys-lfu"),
         ("hash-max-listpack-entries", "9"),
         ("appendfsync", "always"),
-        ("timeout", "0"),
+        ("timeout", "500"),
     ] {
         assert_eq!(values(&cluster, name), [wanted; 3], "{name}");
     }
     assert_eq!(setting(&cluster[2], "1", "eviction"), "lfu");
     assert_filled(&mut cluster[1].client(), "1");
     assert_every_expiry_is_notified(&cluster);
-    assert!(advice(&cluster[1], 5).contains("CONFIG UNSET maxmemory"));
+    cluster[1].wait_for_event("config-overridden");
     expect(&mut cluster[1].client(), &[("CONFIG UNSET maxmemory maxmemory-policy", "OK")]);
     assert_eq!(values(&cluster, "maxmemory"), ["67108864"; 3]);
     assert_eq!(values(&cluster, "maxmemory-policy"), ["noeviction"; 3]);
 }
 
-/// The names of the partitions, and their replicas.
-fn placement(node: &TestNode) -> (Vec<Value>, Vec<Value>) {
-    let partitions = node.status()["partitions"].as_array().unwrap().clone();
-    partitions.iter().map(|it| (it["name"].clone(), it["replicas"].clone())).unzip()
+#[test]
+fn every_parameter_follows_the_latest_change() {
+    settings::assert_every_parameter_follows_the_latest_change(&mut Cluster::builder().server_defaults().start());
 }
 
-const SHARDED: &str = "cluster: {replication_factor: 2}
+#[test]
+fn every_store_setting_follows_the_latest_change() {
+    settings::assert_every_store_setting_follows_the_latest_change(&mut Cluster::builder().server_defaults().start());
+}
+
+#[test]
+fn what_commands_have_set_survives_becoming_a_cluster() {
+    let mut cluster = Cluster::builder().server_defaults().build();
+    let mut alone = cluster.start_standalone(0);
+    let cases = settings::cases(&alone);
+    settings::set_all(&alone, &cases);
+    alone.query("SET job:1 a; SELECT 3; STORE ALTER 3 EVICTION none; STORE CREATE pages TTL 1h PERSISTENCE disabled");
+    alone.stop();
+    // Its place in the file is taken, so it gets another index.
+    cluster.configure(|options| options.yaml("stores: {a: {}, b: {}, c: {}}"));
+    cluster.start_all();
+    settings::assert_values(&cluster, &cases, "in the new cluster", settings::as_set);
+    assert_eq!(cluster[1].query("CONFIG SET maxmemory-policy allkeys-lfu; GET job:1"), "OK\na");
+    for node in cluster.running() {
+        assert_eq!(["0", "3"].map(|it| setting(node, it, "eviction")), ["lfu", "none"]);
+        assert_eq!(["a", "db3", "pages", "c"].map(|it| setting(node, it, "index")), ["1", "3", "16", "17"]);
+    }
+}
+
+#[test]
+fn a_changed_file_replaces_an_override_on_each_node_as_it_restarts() {
+    let mut cluster = Cluster::builder().server_defaults().yaml("cache: {max_memory: 1MB}").start();
+    assert_eq!(cluster[0].query("CONFIG SET maxmemory 300000000"), "OK");
+    cluster.configure(|options| options.yaml("cache: {max_memory: 200000000}"));
+    for index in 0..3 {
+        cluster.restart(index);
+        cluster.wait_until_settled();
+        let wanted = [0, 1, 2].map(|node| if node <= index { "200000000" } else { "300000000" });
+        assert_eq!(values(&cluster, "maxmemory"), wanted);
+    }
+    let added = cluster.add();
+    cluster.start(added);
+    cluster.wait_until_settled();
+    wait_until("the override has ended", || value(&cluster[added], "maxmemory") == "200000000");
+}
+
+#[test]
+fn persistence_that_is_turned_on_in_the_file_survives_a_full_restart() {
+    let mut cluster = Cluster::builder().factor(3).yaml("persistence: {mode: disabled}").start();
+    fill(&mut cluster[0].client(), "0");
+    cluster.configure(|options| options.yaml("persistence: {mode: aof+snapshot}"));
+    for index in 0..3 {
+        cluster.restart(index);
+        cluster.wait_until_settled();
+    }
+    cluster.stop_all();
+    cluster.start_all();
+    assert_filled(&mut cluster[1].client(), "0");
+}
+
+const SHARDED: &str = "cluster: {replication_factor: 2, sharded: true}
 persistence: {mode: aof_only}
 stores: [{name: pages}, {name: old}]";
 
@@ -148,22 +180,13 @@ stores:
   - {name: pages, sharded: true, replication_factor: 2, max_memory: 64MB, cuckoo_filter: true}";
 
 #[test]
-fn a_changed_configuration_keeps_keys_and_placement_and_names_the_commands() {
+fn a_changed_configuration_takes_effect_and_keeps_keys_and_indexes() {
     const STORES: [&str; 4] = ["0", "pages", "old", "3"];
     let mut cluster = Cluster::builder().yaml(SHARDED).start();
     STORES.iter().for_each(|store| fill(&mut cluster[0].client(), store));
-    let before = placement(&cluster[0]);
-    let commands = [
-        "STORE ALTER default SHARDED NO REPLICAS 3",
-        "STORE DROP old",
-        "CONFIG SET maxmemory-policy allkeys-lru",
-        "STORE ALTER pages MAXMEMORY 64MB EVICTION lru FILTER 0.01",
-        "STORE CREATE extra SHARDED YES REPLICAS 2 TTL 90m",
-        "STORE CREATE more SHARDED YES REPLICAS 2 PERSISTENCE aof+snapshot FSYNC always",
-    ];
     cluster.configure(|options| options.yaml(UNSHARDED));
     let identity = cluster.directory(1).join("data/cluster/identity.json");
-    for (restarted, gets_new_id) in [(&[0][..], false), (&[0, 1, 2], false), (&[1], true), (&[2], true)] {
+    for restarted in [&[0][..], &[0, 1, 2], &[1], &[2]] {
         cluster.kill_nodes(restarted);
         match restarted {
             [1] => std::fs::remove_file(&identity).unwrap(),
@@ -171,30 +194,28 @@ fn a_changed_configuration_keeps_keys_and_placement_and_names_the_commands() {
             _ => {}
         }
         start_again(&mut cluster, restarted);
-        for node in restarted.iter().map(|index| &cluster[*index]) {
-            assert_eq!(advice(node, commands.len()), commands.map(str::to_owned).into());
-            let (partitions, replicas) = placement(node);
-            assert_eq!(partitions, before.0);
-            // A new ID gives a node another place on the hash ring.
-            assert!(gets_new_id || replicas == before.1, "{replicas:?}");
+        wait_until("the cluster has the changes", || {
+            cluster.running().all(|node| setting(node, "3", "sharded") == "no" && setting(node, "pages", "eviction") == "lru")
+        });
+        cluster.wait_until_settled();
+        for node in cluster.running() {
+            let stores = ["pages", "old", "db3", "extra", "more"];
+            assert_eq!(stores.map(|it| setting(node, it, "index")), ["1", "2", "3", "16", "17"]);
+            assert_eq!(["0", "3", "pages"].map(|it| setting(node, it, "replication-factor")), ["3", "3", "2"]);
+            assert_eq!([setting(node, "more", "fsync"), setting(node, "old", "eviction")], ["always", "none"]);
             STORES.iter().for_each(|store| assert_filled(&mut node.client(), store));
         }
     }
 
-    // The named commands end the warnings.
-    for command in &commands[2..] {
-        let reply = cluster[2].client().run(command);
-        assert!(!matches!(reply, Frame::Error(_)), "{command}: {}", text(&reply));
+    cluster.kill(0);
+    for (yaml, error) in [
+        ("cache: {eviction_policy: session}", "cannot switch to or from session eviction"),
+        ("cluster: {partitions: 8}", "cluster.partitions is 8 on this node but 16 in the cluster"),
+    ] {
+        cluster.configure(|options| options.yaml(yaml));
+        let printed = Outcome::of(&mut cluster.command(0)).failure();
+        assert!(printed.contains(error), "{printed}");
     }
-    cluster.kill(0);
-    STORES.iter().for_each(|store| assert_filled(&mut cluster[2].client(), store));
-    start_again(&mut cluster, &[0]);
-    assert_eq!(advice(&cluster[0], 2), commands[..2].iter().map(|it| (*it).to_owned()).collect());
-
-    cluster.kill(0);
-    cluster.configure(|options| options.yaml("cluster: {partitions: 8}"));
-    let error = Outcome::of(&mut cluster.command(0)).failure();
-    assert!(error.contains("cluster.partitions is 8 on this node but 16 in the cluster"), "{error}");
 }
 
 /// Removes each `avg_ttl`, after checking that it is close to the TTL that `fill` sets.

@@ -3,24 +3,11 @@
 use std::fmt::Write as _;
 use std::process::Command;
 
-use hypercache_admin::config::scope;
-use hypercache_admin::config::scope::Target;
+use hypercache_admin::config::{self, Scope};
 
 use crate::repository;
 
 const INTRODUCTION: &str = include_str!("configuration_introduction.md");
-
-/// Wraps a paragraph at 100 columns.
-fn wrapped(paragraph: &str) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in paragraph.split(' ') {
-        match lines.last_mut().filter(|line| line.len() + word.len() < 100) {
-            Some(line) => write!(line, " {word}").unwrap(),
-            None => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
-}
 
 /// Copies the table of OpenTelemetry variables from the header of the module that reads them.
 fn standard_variables(page: &mut String) {
@@ -40,40 +27,20 @@ fn standard_variables(page: &mut String) {
     assert!(page.len() > before, "environment.rs has no table of OTEL_ variables");
 }
 
-/// Lists which `CONFIG SET` parameters are cluster-wide.
+/// Lists what each `CONFIG SET` parameter applies to.
 fn scopes(page: &mut String) {
-    page.push_str(
-        "\n### Scope of each parameter\n\n| Cluster-wide parameter | Overrides |\n| --- | --- |\n\
-         | `requirepass` | `security.requirepass`; see [Users in a cluster](security.md#users-in-a-cluster). It needs a \
-         quorum, and `CONFIG UNSET` does not accept it. |\n",
-    );
-    let mut rows: Vec<(Vec<String>, String)> = Vec::new();
-    for parameter in scope::CLUSTER_WIDE.iter() {
-        let names = [parameter.name].into_iter().chain(parameter.alias).map(|name| format!("`{name}`"));
-        let of_databases = |key: &str| format!("The store setting `{key}` of all numbered databases");
-        let overridden = match parameter.target {
-            Target::Setting(Some(key)) => format!("`{key}`"),
-            Target::Setting(None) => "The built-in default".to_owned(),
-            Target::Eviction => of_databases("eviction"),
-            Target::NoEvictPrefixes => of_databases("no_evict_prefixes"),
-            Target::ValueCompression => of_databases("value_compression"),
-            Target::Persistence => of_databases("persistence"),
-        };
-        match rows.iter_mut().find(|(_, other)| *other == overridden) {
-            Some((all, _)) => all.extend(names),
-            None => rows.push((names.collect(), overridden)),
-        }
+    page.push_str("\n### Scope of each parameter\n\n| Scope | Parameters |\n| --- | --- |\n");
+    for (scope, title) in [
+        (Scope::Node, "The node that receives the command"),
+        (Scope::Databases, "The numbered databases, except for their [own settings](../stores.md#numbered-databases)"),
+        (Scope::User, "The [default user](security.md#users-in-a-cluster); `CONFIG UNSET` does not accept it"),
+        (Scope::Cluster, "Every node"),
+    ] {
+        let names = config::scopes().into_iter().filter(|it| it.2 == scope).map(|(name, key, _)| {
+            key.map_or_else(|| format!("`{name}`"), |key| format!("`{name}` (`{key}`)"))
+        });
+        writeln!(page, "| {title} | {} |", Vec::from_iter(names).join(", ")).unwrap();
     }
-    for (names, overridden) in rows {
-        writeln!(page, "| {} | {overridden} |", names.join(", ")).unwrap();
-    }
-    page.push('\n');
-    let per_node: Vec<String> = scope::per_node().iter().map(|name| format!("`{name}`")).collect();
-    let paragraph = format!(
-        "These parameters change only on the node that receives the command, until it restarts: {}.",
-        per_node.join(", ")
-    );
-    writeln!(page, "{}", wrapped(&paragraph)).unwrap();
 }
 
 fn page() -> String {

@@ -110,7 +110,7 @@ fn keys_swapped_into_a_new_database_are_in_the_last_snapshot() {
 }
 
 #[test]
-fn a_database_displaced_by_a_configured_store_does_not_become_another_database() {
+fn a_store_that_is_added_to_the_file_does_not_take_the_index_of_a_database() {
     let directory = temp_dir();
     let mut node = TestNode::start_in(&directory, with(&["--persistence", "aof_only"]));
     expect(&mut node.client(), &[("SELECT 1", "OK"), ("SET k 1", "OK")]);
@@ -118,12 +118,10 @@ fn a_database_displaced_by_a_configured_store_does_not_become_another_database()
     std::fs::write(directory.path().join("node.yaml"), "stores:\n  - name: default\n  - name: pages\n")
         .unwrap();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only", "--config", "node.yaml"]));
-    expect(
-        &mut node.client(),
-        &[("SELECT 2", "OK"), ("GET k", "(nil)"), ("SELECT db1", "OK"), ("GET k", "1")],
-    );
+    expect(&mut node.client(), &[("SELECT 1", "OK"), ("GET k", "1"), ("SELECT pages", "OK"), ("GET k", "(nil)")]);
+    assert_eq!(setting(&node, "pages", "index"), "16");
     wait_for("the warning is logged", || {
-        node.lines("node").into_iter().find(|line| line.to_string().contains("the keys of database 1"))
+        node.lines("node").into_iter().find(|line| line.to_string().contains("store pages has index 16"))
     });
 }
 

@@ -60,6 +60,7 @@ mod search_aggregations;
 mod search_definitions;
 mod security;
 mod sessions;
+mod settings;
 mod spec_config;
 mod startup_errors;
 mod stores;

@@ -166,7 +166,7 @@ fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
         ["default", "db3"].map(|name| store(node, name)["no_evict_prefixes"].to_string())
     };
     let has_warned =
-        |node: &TestNode| node.lines("node").iter().any(|it| it.to_string().contains("can now be evicted"));
+        |node: &TestNode| node.lines("node").iter().any(|it| it.to_string().contains("replaces the value that a command"));
     let mut node = start("");
     let mut client = node.client();
     client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");

@@ -47,6 +47,7 @@ pub mod search;
 pub mod search_access;
 pub mod search_aggregations;
 pub mod search_definitions;
+pub mod settings;
 pub mod store_compression;
 pub mod streams;
 pub mod telemetry;

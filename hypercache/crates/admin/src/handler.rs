@@ -28,8 +28,7 @@ type Function = fn(&mut Context<'_>, Args<'_>, &mut ReplyWriter) -> Outcome;
 /// Commits a change to the cluster metadata. It may run on its own thread, so it has no access to the session.
 pub type ClusterEdit = fn(Args<'_>, &Editor, &NodeState, &mut ReplyWriter) -> Result<(), ReplyError>;
 
-/// Whether a request with these arguments changes the cluster metadata.
-type Condition = fn(Args<'_>) -> bool;
+
 
 /// The code of one admin command.
 pub struct Handler {

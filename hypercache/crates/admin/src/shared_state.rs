@@ -94,7 +94,7 @@ pub fn is_edit(call: &Call<'_>, node: &NodeState) -> bool {
 }
 
 fn cluster_edit(call: &Call<'_>) -> Option<ClusterEdit> {
-    Handler::of(call.command.spec)?.cluster_edit(call.args)
+    Handler::of(call.command.spec)?.cluster_edit()
 }
 
 /// Runs an edit on this thread, for `EXEC` and HTTP, which cannot park a request.

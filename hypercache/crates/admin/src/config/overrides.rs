@@ -136,10 +136,12 @@ pub fn open(node: &NodeState, has_joined: bool) -> io::Result<()> {
     for (name, value) in record.iter().flat_map(|record| &record.parameters) {
         let Some(known) = Known::declared(name.as_bytes()) else { continue };
         let is_replaced = record.as_ref().is_some_and(|it| node.overrides.configured().has_changed(&it.configured, name));
-        if is_replaced || has_joined && known.scope() != Some(Scope::Node) {
+        if has_joined && known.scope() != Some(Scope::Node) {
             continue;
         }
-        if matches!(known, Known::Real(parameter) if matches!(parameter.change, Change::Tls(_))) {
+        if is_replaced {
+            warn_replaced(name);
+        } else if matches!(known, Known::Real(parameter) if matches!(parameter.change, Change::Tls(_))) {
             together.insert(name.clone(), value.clone());
         } else {
             groups.push(Words::from([(name.clone(), value.clone())]));
@@ -159,6 +161,10 @@ pub fn open(node: &NodeState, has_joined: bool) -> io::Result<()> {
     }
     node.overrides.stored.get_or_init(|| record.into());
     Ok(())
+}
+
+pub(super) fn warn_replaced(name: &str) {
+    ConfigWarned { name, message: "it has changed, and replaces the value that a command had set" }.emit();
 }
 
 /// Logs the overrides, and notes the configuration for the next start. The node has loaded its data.

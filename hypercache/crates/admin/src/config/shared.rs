@@ -91,7 +91,8 @@ pub(super) enum Failure {
 pub(super) fn commit(node: &NodeState, values: &Values, change: ForAll<'_>) -> Result<(), Failure> {
     let cluster = node.cluster.as_ref().expect("only a member commits");
     // An entry that is proposed without a quorum may be committed long after its refusal. This one changes nothing.
-    if matches!(cluster.change(Change::Govern { term: 0 }, COMMIT_TIMEOUT), Err(ProposeError::NoLeader)) {
+    let probe = || cluster.change(Change::Govern { term: 0 }, COMMIT_TIMEOUT);
+    if !cluster.has_metadata() || matches!(probe(), Err(ProposeError::NoLeader)) {
         return Err(Failure::Uncommitted(NO_QUORUM));
     }
     let deadline = Instant::now() + COMMIT_TIMEOUT;

@@ -142,5 +142,10 @@ fn merged(configured: &config::Store, record: &Record) -> Result<config::Store, 
     let (Some(earlier), Some(had)) = (record.configured.store(name)?, record.stores.get(name)) else {
         return Ok(configured.clone());
     };
-    had.store(name)?.with_words(&configured.words_unlike(&earlier))
+    let (had, changes) = (had.store(name)?, configured.words_unlike(&earlier));
+    let (commanded, differing) = (had.words_unlike(&earlier), had.words_unlike(configured));
+    for key in changes.keys().filter(|key| commanded.contains_key(*key) && differing.contains_key(*key)) {
+        overrides::warn_replaced(&format!("{key} in store {name}"));
+    }
+    had.with_words(&changes)
 }

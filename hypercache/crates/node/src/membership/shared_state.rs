@@ -19,15 +19,17 @@ use hypercache_cluster::raft::ProposeError;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::manifest;
 use hypercache_telemetry::Event;
+use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::security::SharedStateFailed;
 
-use crate::membership::differences;
 use crate::stoppable::run_blocking;
 
 /// The time between two attempts at a step that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two checks of the cluster's status at the start.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The number of failed attempts between two warnings.
+const WARNING_INTERVAL: u64 = 300;
 /// The directory of the Raft files, which also holds the files that are valid only together with the Raft files.
 const DIRECTORY: &str = "cluster";
 
@@ -67,7 +69,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
 
 /// Brings the changes in the configuration to the cluster, once the node has applied the cluster's settings.
 async fn apply_configuration(state: Arc<NodeState>, cluster: Arc<Cluster>) {
-    let (version, mut logged) = (cluster.metadata().version, String::new());
+    let (version, mut failures) = (cluster.metadata().version, 0);
     while !shared::has_applied(&state, version) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -76,12 +78,15 @@ async fn apply_configuration(state: Arc<NodeState>, cluster: Arc<Cluster>) {
         match tokio::task::spawn_blocking(move || node.telemetry.scope(|| reconcile::run(&node, &cluster))).await {
             // The panic hook has logged a panic.
             Ok(Ok(true)) | Err(_) => return,
-            Ok(Err(reason)) if reason != logged => {
-                let message = format!("the cluster has not applied a change yet, and the node retries it: {reason}");
-                ConfigWarned { name: "", message: &message }.emit();
-                logged = reason;
+            Ok(Ok(false)) => {}
+            Ok(Err(reason)) => {
+                failures += 1;
+                // A first failure is usually a race with another node that has the same change.
+                if failures % WARNING_INTERVAL == 2 {
+                    let message = format!("the cluster has not applied a change yet, and the node retries it: {reason}");
+                    ConfigWarned { name: "", message: &message }.emit();
+                }
             }
-            Ok(_) => {}
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
