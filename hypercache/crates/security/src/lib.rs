@@ -7,6 +7,7 @@ pub mod catch_up;
 pub mod forwarded;
 pub mod guarded;
 pub mod renamed;
+pub mod seal;
 
 pub use authenticator::Authenticator;
 pub use guarded::Guarded;
