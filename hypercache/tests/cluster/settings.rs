@@ -108,25 +108,31 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
 
 #[test]
 fn every_parameter_follows_the_latest_change() {
-    settings::assert_every_parameter_follows_the_latest_change(&mut Cluster::builder().server_defaults().start());
+    settings::assert_every_parameter_follows_the_latest_change(
+        &mut Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").start(),
+    );
 }
 
 #[test]
 fn every_store_setting_follows_the_latest_change() {
-    settings::assert_every_store_setting_follows_the_latest_change(&mut Cluster::builder().server_defaults().start());
+    settings::assert_every_store_setting_follows_the_latest_change(
+        &mut Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").start(),
+    );
 }
 
 #[test]
 fn what_commands_have_set_survives_becoming_a_cluster() {
-    let mut cluster = Cluster::builder().server_defaults().build();
+    let mut cluster = Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").build();
     let mut alone = cluster.start_standalone(0);
     let cases = settings::cases(&alone);
     settings::set_all(&alone, &cases);
-    alone.query("SET job:1 a; SELECT 3; STORE ALTER 3 EVICTION none; STORE CREATE pages TTL 1h PERSISTENCE disabled");
+    alone.query(
+        "SET job:1 a; SELECT 3; STORE ALTER 3 EVICTION none; STORE CREATE pages TTL 1h PERSISTENCE disabled",
+    );
     alone.stop();
     // Its place in the file is taken, so it gets another index.
     cluster.configure(|options| options.yaml("stores: {a: {}, b: {}, c: {}}"));
-    cluster.start_all();
+    start_again(&mut cluster, &[0, 1, 2]);
     settings::assert_values(&cluster, &cases, "in the new cluster", settings::as_set);
     assert_eq!(cluster[1].query("CONFIG SET maxmemory-policy allkeys-lfu; GET job:1"), "OK\na");
     for node in cluster.running() {
@@ -137,7 +143,8 @@ fn what_commands_have_set_survives_becoming_a_cluster() {
 
 #[test]
 fn a_changed_file_replaces_an_override_on_each_node_as_it_restarts() {
-    let mut cluster = Cluster::builder().server_defaults().yaml("cache: {max_memory: 1MB}").start();
+    let mut cluster =
+        Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").yaml("cache: {max_memory: 1MB}").start();
     assert_eq!(cluster[0].query("CONFIG SET maxmemory 300000000"), "OK");
     cluster.configure(|options| options.yaml("cache: {max_memory: 200000000}"));
     for index in 0..3 {
@@ -162,7 +169,7 @@ fn persistence_that_is_turned_on_in_the_file_survives_a_full_restart() {
         cluster.wait_until_settled();
     }
     cluster.stop_all();
-    cluster.start_all();
+    start_again(&mut cluster, &[0, 1, 2]);
     assert_filled(&mut cluster[1].client(), "0");
 }
 
@@ -195,14 +202,22 @@ fn a_changed_configuration_takes_effect_and_keeps_keys_and_indexes() {
         }
         start_again(&mut cluster, restarted);
         wait_until("the cluster has the changes", || {
-            cluster.running().all(|node| setting(node, "3", "sharded") == "no" && setting(node, "pages", "eviction") == "lru")
+            cluster.running().all(|node| {
+                setting(node, "3", "sharded") == "no" && setting(node, "pages", "eviction") == "lru"
+            })
         });
         cluster.wait_until_settled();
         for node in cluster.running() {
             let stores = ["pages", "old", "db3", "extra", "more"];
             assert_eq!(stores.map(|it| setting(node, it, "index")), ["1", "2", "3", "16", "17"]);
-            assert_eq!(["0", "3", "pages"].map(|it| setting(node, it, "replication-factor")), ["3", "3", "2"]);
-            assert_eq!([setting(node, "more", "fsync"), setting(node, "old", "eviction")], ["always", "none"]);
+            assert_eq!(
+                ["0", "3", "pages"].map(|it| setting(node, it, "replication-factor")),
+                ["3", "3", "2"]
+            );
+            assert_eq!(
+                [setting(node, "more", "fsync"), setting(node, "old", "eviction")],
+                ["always", "none"]
+            );
             STORES.iter().for_each(|store| assert_filled(&mut node.client(), store));
         }
     }

@@ -32,8 +32,14 @@ fn scopes(page: &mut String) {
     page.push_str("\n### Scope of each parameter\n\n| Scope | Parameters |\n| --- | --- |\n");
     for (scope, title) in [
         (Scope::Node, "The node that receives the command"),
-        (Scope::Databases, "The numbered databases, except for their [own settings](../stores.md#numbered-databases)"),
-        (Scope::User, "The [default user](security.md#users-in-a-cluster); `CONFIG UNSET` does not accept it"),
+        (
+            Scope::Databases,
+            "The numbered databases, except for their [own settings](../stores.md#numbered-databases)",
+        ),
+        (
+            Scope::User,
+            "The [default user](security.md#users-in-a-cluster); `CONFIG UNSET` does not accept it",
+        ),
         (Scope::Cluster, "Every node"),
     ] {
         let names = config::scopes().into_iter().filter(|it| it.2 == scope).map(|(name, key, _)| {

@@ -118,7 +118,10 @@ fn a_store_that_is_added_to_the_file_does_not_take_the_index_of_a_database() {
     std::fs::write(directory.path().join("node.yaml"), "stores:\n  - name: default\n  - name: pages\n")
         .unwrap();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only", "--config", "node.yaml"]));
-    expect(&mut node.client(), &[("SELECT 1", "OK"), ("GET k", "1"), ("SELECT pages", "OK"), ("GET k", "(nil)")]);
+    expect(
+        &mut node.client(),
+        &[("SELECT 1", "OK"), ("GET k", "1"), ("SELECT pages", "OK"), ("GET k", "(nil)")],
+    );
     assert_eq!(setting(&node, "pages", "index"), "16");
     wait_for("the warning is logged", || {
         node.lines("node").into_iter().find(|line| line.to_string().contains("store pages has index 16"))

@@ -6,7 +6,12 @@ use crate::support::databases::{expect, setting};
 use crate::support::settings::{self, value};
 
 fn node() -> ClusterBuilder {
-    Cluster::builder().standalone().server_defaults()
+    Cluster::builder().standalone().env("HYPERCACHE_PERSISTENCE", "")
+}
+
+fn restart(cluster: &mut Cluster) {
+    cluster.restart(0);
+    cluster.wait_until_settled();
 }
 
 #[test]
@@ -27,7 +32,7 @@ fn unset_returns_every_parameter_to_the_configuration_for_good() {
     let names = Vec::from_iter(cases.iter().map(|case| case.name)).join(" ");
     assert_eq!(cluster[0].query(&format!("CONFIG UNSET {names}")), "OK");
     settings::assert_values(&cluster, &cases, "after CONFIG UNSET", |case, _| &case.initial);
-    cluster.restart(0);
+    restart(&mut cluster);
     settings::assert_values(&cluster, &cases, "after a restart", |case, _| &case.initial);
 }
 
@@ -44,7 +49,9 @@ fn on_a_full_disk_a_change_is_refused_whole() {
             let reply = text(&client.command(&["CONFIG", "SET", case.name, case.argument()]));
             assert!(reply == "OK" || reply.contains("No space left"), "{}: {reply}", case.name);
             assert_eq!(value(&cluster[0], case.name), *if reply == "OK" { &case.set } else { &case.initial });
-            assert!(reply != "OK" || ["stop-writes-on-bgsave-error", "save", "appendonly"].contains(&case.name));
+            assert!(
+                reply != "OK" || ["stop-writes-on-bgsave-error", "save", "appendonly"].contains(&case.name)
+            );
         }
         assert_eq!(value(&cluster[0], "stop-writes-on-bgsave-error"), "no");
         assert!(client.text("STORE ALTER default TTL 1h").starts_with("MISCONF"));
@@ -55,11 +62,12 @@ fn on_a_full_disk_a_change_is_refused_whole() {
 #[test]
 fn a_database_keeps_a_setting_that_it_was_given_although_the_default_store_had_it_too() {
     let mut cluster = node().start();
-    let commands = ["SELECT 3", "STORE ALTER 3 EVICTION none", "CONFIG SET maxmemory-policy allkeys-lru", "SELECT 4"];
+    let commands =
+        ["SELECT 3", "STORE ALTER 3 EVICTION none", "CONFIG SET maxmemory-policy allkeys-lru", "SELECT 4"];
     expect(&mut cluster[0].client(), &commands.map(|command| (command, "OK")));
     for _ in 0..2 {
         assert_eq!(["0", "3", "4"].map(|it| setting(&cluster[0], it, "eviction")), ["lru", "none", "lru"]);
-        cluster.restart(0);
+        restart(&mut cluster);
     }
 }
 
@@ -69,7 +77,7 @@ fn a_change_of_one_class_of_clients_keeps_the_others() {
     for limits in ["normal 100000000 0 0", "pubsub 5 6 7"] {
         cluster[0].client().command(&["CONFIG", "SET", "client-output-buffer-limit", limits]);
     }
-    cluster.restart(0);
+    restart(&mut cluster);
     let wanted = "normal 100000000 0 0 slave 268435456 67108864 60 pubsub 5 6 7";
     assert_eq!(value(&cluster[0], "client-output-buffer-limit"), wanted);
 }

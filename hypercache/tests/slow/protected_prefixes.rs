@@ -165,8 +165,9 @@ fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
         node.wait_until_ready();
         ["default", "db3"].map(|name| store(node, name)["no_evict_prefixes"].to_string())
     };
-    let has_warned =
-        |node: &TestNode| node.lines("node").iter().any(|it| it.to_string().contains("replaces the value that a command"));
+    let has_warned = |node: &TestNode| {
+        node.lines("node").iter().any(|it| it.to_string().contains("replaces the value that a command"))
+    };
     let mut node = start("");
     let mut client = node.client();
     client.query("STORE CREATE jobs EVICTION lru MAXMEMORY 4MB VALUECOMPRESSION no NOEVICTPREFIXES job:");

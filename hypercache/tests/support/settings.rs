@@ -57,7 +57,9 @@ fn texts(name: &str) -> Option<[&'static str; 2]> {
         "replica-empty-primary" => ["hold", "follow"],
         "save" => ["700 1", "800 1"],
         "value-compression" => ["no", "yes"],
-        "requirepass" | "tls-auth-clients" | "tls-ca-cert-file" | "tls-cert-file" | "tls-key-file" => return None,
+        "requirepass" | "tls-auth-clients" | "tls-ca-cert-file" | "tls-cert-file" | "tls-key-file" => {
+            return None;
+        }
         _ => panic!("add values for {name}"),
     })
 }
@@ -77,7 +79,8 @@ pub fn cases(node: &TestNode) -> Vec<Case> {
             Some(Kind::YesNo) => [if initial == "yes" { "no" } else { "yes" }; 2].map(str::to_owned),
             Some(Kind::Integer(least, most) | Kind::Memory(least, most)) => {
                 // Just below the default, or else so high that a limit does no harm.
-                let base = Some(initial.parse().unwrap()).filter(|it| *it > least + 2).unwrap_or(most.min(1 << 30));
+                let base =
+                    Some(initial.parse().unwrap()).filter(|it| *it > least + 2).unwrap_or(most.min(1 << 30));
                 [base - 1, base - 2].map(|number| number.to_string())
             }
             _ => texts(name)?.map(str::to_owned),
@@ -122,18 +125,24 @@ fn restart_with(cluster: &mut Cluster, file: &Value) {
     cluster.configure(|options| options.yaml(&file.to_string()));
     for index in 0..cluster.size() {
         cluster.restart(index);
-        wait_until("the node serves", || cluster[index].get("/health/ready").status == 200);
+        cluster.wait_until_settled();
     }
 }
 
 fn crash(cluster: &mut Cluster) {
     cluster.kill_all();
     cluster.start_all();
+    cluster.wait_until_settled();
 }
 
 /// Asserts the value of each parameter on each node, given the node's index.
 #[track_caller]
-pub fn assert_values(cluster: &Cluster, cases: &[Case], when: &str, wanted: impl Fn(&Case, usize) -> &String) {
+pub fn assert_values(
+    cluster: &Cluster,
+    cases: &[Case],
+    when: &str,
+    wanted: impl Fn(&Case, usize) -> &String,
+) {
     for (index, node) in cluster.running().enumerate() {
         for case in cases {
             assert_eq!(value(node, case.name), *wanted(case, index), "{} on node {index} {when}", case.name);
@@ -149,7 +158,12 @@ pub fn as_set(case: &Case, index: usize) -> &String {
 pub fn set_all(node: &TestNode, cases: &[Case]) {
     let mut client = node.client();
     for case in cases {
-        assert_eq!(text(&client.command(&["CONFIG", "SET", case.name, case.argument()])), "OK", "{}", case.name);
+        assert_eq!(
+            text(&client.command(&["CONFIG", "SET", case.name, case.argument()])),
+            "OK",
+            "{}",
+            case.name
+        );
     }
 }
 
@@ -213,31 +227,46 @@ pub fn assert_every_store_setting_follows_the_latest_change(cluster: &mut Cluste
     let words = values.iter().map(|(key, (word, ..))| (key.clone(), (*word).to_owned())).collect();
     let options = Store::default().with_words(&words).unwrap().options(&words).join(" ");
     let has_all = |cluster: &Cluster, store: &str| {
-        cluster.running().all(|node| values.values().all(|(_, field, shown)| setting(node, store, field) == *shown))
+        cluster
+            .running()
+            .all(|node| values.values().all(|(_, field, shown)| setting(node, store, field) == *shown))
     };
     let has_none = |cluster: &Cluster, store: &str| {
-        cluster.running().all(|node| values.values().all(|(_, field, shown)| setting(node, store, field) != *shown))
+        cluster
+            .running()
+            .all(|node| values.values().all(|(_, field, shown)| setting(node, store, field) != *shown))
     };
-    let exists = |cluster: &Cluster| cluster.running().all(|it| !it.client().text("STORE INFO edited").starts_with("NOSTORE"));
+    let exists = |cluster: &Cluster| {
+        cluster.running().all(|it| !it.client().text("STORE INFO edited").starts_with("NOSTORE"))
+    };
     let plain = json!({"stores": {"altered": {}, "edited": {}}});
     restart_with(cluster, &plain);
     wait_until("the new stores exist", || exists(cluster));
-    let setup = format!("SELECT 5; SET k 5; SELECT 6; STORE ALTER altered {options}; STORE ALTER 6 {options}");
+    let setup =
+        format!("SELECT 5; SET k 5; SELECT 6; STORE ALTER altered {options}; STORE ALTER 6 {options}");
     assert_eq!(cluster[0].query(&setup).replace("OK", "").trim(), "");
     cluster[0].query("STORE CREATE volatile PERSISTENCE disabled TTL 1h");
 
     let unusual = file(words);
     restart_with(cluster, &json!({"stores": {"default": unusual, "edited": unusual, "altered": {}}}));
-    wait_until("the stores follow the file", || ["default", "5", "edited"].iter().all(|it| has_all(cluster, it)));
+    wait_until("the stores follow the file", || {
+        ["default", "5", "edited"].iter().all(|it| has_all(cluster, it))
+    });
     restart_with(cluster, &plain);
-    wait_until("the stores follow it back", || ["default", "5", "edited"].iter().all(|it| has_none(cluster, it)));
+    wait_until("the stores follow it back", || {
+        ["default", "5", "edited"].iter().all(|it| has_none(cluster, it))
+    });
 
-    let for_all = "CONFIG SET maxmemory-policy allkeys-lru no-evict-prefixes a appendfsync no value-compression yes";
+    let for_all =
+        "CONFIG SET maxmemory-policy allkeys-lru no-evict-prefixes a appendfsync no value-compression yes";
     assert_eq!(cluster[0].query(for_all), "OK");
     crash(cluster);
     assert!(has_all(cluster, "altered") && has_all(cluster, "6"));
     for node in cluster.running() {
-        assert_eq!([setting(node, "5", "eviction"), setting(node, "volatile", "default-ttl-ms")], ["lru", "3600000"]);
+        assert_eq!(
+            [setting(node, "5", "eviction"), setting(node, "volatile", "default-ttl-ms")],
+            ["lru", "3600000"]
+        );
         assert_eq!([setting(node, "altered", "index"), setting(node, "edited", "index")], ["1", "2"]);
     }
     let mut client = cluster[0].client();

@@ -74,14 +74,12 @@ const CONFIG: &[Spec] = &[
             "parameter value [parameter value ...]",
             "O(N) where N is the number of parameters",
         ),
-    Spec::node("UNSET", -3, &change::UNSET)
-        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
-        .doc(
-            "7.2.0",
-            "Returns parameters to their configured values.",
-            "parameter [parameter ...]",
-            "O(N) where N is the number of parameters",
-        ),
+    Spec::node("UNSET", -3, &change::UNSET).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "7.2.0",
+        "Returns parameters to their configured values.",
+        "parameter [parameter ...]",
+        "O(N) where N is the number of parameters",
+    ),
 ];
 
 /// The prefix of the parameters that expose HyperCache's own startup configuration.

@@ -28,12 +28,13 @@ type Function = fn(&mut Context<'_>, Args<'_>, &mut ReplyWriter) -> Outcome;
 /// Commits a change to the cluster metadata. It may run on its own thread, so it has no access to the session.
 pub type ClusterEdit = fn(Args<'_>, &Editor, &NodeState, &mut ReplyWriter) -> Result<(), ReplyError>;
 
-
+/// Whether a request with these arguments changes the cluster metadata.
+type Condition = fn(Args<'_>) -> bool;
 
 /// The code of one admin command.
 pub struct Handler {
     function: Function,
-    cluster_edit: Option<ClusterEdit>,
+    cluster_edit: Option<(Condition, ClusterEdit)>,
 }
 
 impl ErasedHandler for Handler {}
@@ -45,7 +46,12 @@ impl Handler {
 
     /// In a cluster, runs `edit` instead. For commands that change the users, which are cluster metadata.
     pub const fn with_cluster_edit(self, edit: ClusterEdit) -> Self {
-        Self { cluster_edit: Some(edit), ..self }
+        self.with_cluster_edit_if(|_| true, edit)
+    }
+
+    /// As `with_cluster_edit`, for the requests that meet `condition`.
+    pub const fn with_cluster_edit_if(self, condition: Condition, edit: ClusterEdit) -> Self {
+        Self { cluster_edit: Some((condition, edit)), ..self }
     }
 
     /// The handler of an entry, or none if the entry is not an admin command.
@@ -58,8 +64,8 @@ impl Handler {
     }
 
     /// The edit that a request with these arguments makes in a cluster, if any.
-    pub(super) fn cluster_edit(&self) -> Option<ClusterEdit> {
-        self.cluster_edit
+    pub(super) fn cluster_edit(&self, args: Args<'_>) -> Option<ClusterEdit> {
+        self.cluster_edit.and_then(|(condition, edit)| condition(args).then_some(edit))
     }
 }
 

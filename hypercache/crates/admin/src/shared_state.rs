@@ -48,8 +48,6 @@ pub struct Editor {
     pub(super) id: u64,
     /// Whether it uses the cluster port.
     pub(super) is_cluster_client: bool,
-    /// Whether the command runs inside `EXEC`, which holds shard locks.
-    pub in_transaction: bool,
 }
 
 impl Editor {
@@ -60,8 +58,13 @@ impl Editor {
             address: session.client.address,
             id: session.client.id,
             is_cluster_client: session.redirected(),
-            in_transaction: session.in_transaction,
         }
+    }
+
+    /// Stands for the node's configuration in the audit log.
+    pub(super) fn of_configuration() -> Self {
+        let (user, address) = ("(configuration)".to_owned(), ([127, 0, 0, 1], 0).into());
+        Self { user, address, id: 0, is_cluster_client: false }
     }
 
     /// The user, address and ID, for an audit event.
@@ -94,7 +97,7 @@ pub fn is_edit(call: &Call<'_>, node: &NodeState) -> bool {
 }
 
 fn cluster_edit(call: &Call<'_>) -> Option<ClusterEdit> {
-    Handler::of(call.command.spec)?.cluster_edit()
+    Handler::of(call.command.spec)?.cluster_edit(call.args)
 }
 
 /// Runs an edit on this thread, for `EXEC` and HTTP, which cannot park a request.

@@ -22,6 +22,7 @@ use hypercache_store::lifecycle::{Altered, Refusal};
 use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};
 
 use crate::config::no_evict;
+use crate::config::stores::{self, Intent};
 use crate::config::values::memory;
 use crate::shared_state::Editor;
 use crate::{Context, Handler, NodeState, Outcome};
@@ -92,7 +93,7 @@ const ALIASES: [(&[u8], &[u8]); 2] =
 
 /// A change to the set of stores or to one store's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Operation {
+pub(crate) enum Operation {
     Create,
     Alter,
     Drop,
@@ -130,7 +131,12 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 
 fn create(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<usize, ReplyError> {
     let store = new_store(args, node)?;
-    local::create(node, store.clone(), None).map_err(refusal).inspect(|_| audit::created(&store, editor))
+    if node.registry.find_by_name(&store.name).is_some() {
+        return Err(error::STORE_EXISTS);
+    }
+    config::check_store(&store).map_err(ReplyError::text)?;
+    let created = stores::change(node, &Intent::Put(&store), || local::create(node, store.clone(), None));
+    created.map_err(refusal).inspect(|_| audit::created(&store, editor))
 }
 
 /// Parses the arguments of `STORE CREATE`.
@@ -155,15 +161,23 @@ fn alter(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyE
     if change.replication_factor.is_some_and(|factor| factor.0 > 1) {
         return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
     }
-    if let Some(store) = node.registry.find(&args[2]) {
-        let enabled = node.config.persistence.enabled;
-        change.check_persistence(&store.rules(), enabled).map_err(ReplyError::text)?;
-    }
-    let Altered { index, before, after } =
-        node.registry.alter(&args[2], |store| change.apply(store)).map_err(refusal)?;
-    if let Some(sharded) = change.sharded.filter(|_| config::database::is_numbered(index, &after.name)) {
-        node.registry.alter_databases(|store| store.sharded = sharded).map_err(refusal)?;
-    }
+    let store = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
+    change.check_persistence(&store.rules(), node.config.persistence.enabled).map_err(ReplyError::text)?;
+    let (index, mut wanted) = (store.index(), config::Store::clone(&store.rules()));
+    change.alter(index, &mut wanted);
+    config::check_store(&wanted).map_err(ReplyError::text)?;
+    let altered = stores::change(node, &Intent::Put(&wanted), || {
+        if wanted.persistence.mode != config::PersistenceMode::Disabled && node.durability.storage().is_none()
+        {
+            node.open_storage(None).map_err(|error| Refusal::Disk(error.to_string()))?;
+        }
+        let altered = node.registry.alter(&args[2], |store| change.alter(index, store))?;
+        if let Some(sharded) = change.sharded.filter(|_| index == 0) {
+            node.registry.alter_databases(|store| store.sharded = sharded)?;
+        }
+        Ok(altered)
+    });
+    let Altered { before, after, .. } = altered.map_err(refusal)?;
     let pairs = before.all_rules().into_iter().zip(after.all_rules());
     let (old, new): (Vec<_>, Vec<_>) = pairs.filter(|(old, new)| old != new).unzip();
     audit::altered(&after.name, &old, &new, editor);
@@ -171,7 +185,10 @@ fn alter(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyE
 }
 
 fn drop_store(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyError> {
-    let (rules, census) = local::remove(node, &args[2], editor.id).map_err(refusal)?;
+    let name = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?.name();
+    let dropped =
+        stores::change(node, &Intent::Drop(&name), || local::remove(node, name.as_bytes(), editor.id));
+    let (rules, census) = dropped.map_err(refusal)?;
     audit::dropped(&rules, census, editor);
     Ok(())
 }

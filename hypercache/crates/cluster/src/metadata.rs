@@ -160,8 +160,8 @@ impl ClusterMetadata {
             Change::Form { members, placements, common } => self.form(members, placements, common)?,
             Change::Found { members, placements, common, stores, settings, search_indexes, level } => {
                 self.form(members, placements, common)?;
-                self.stores = common.stores_with(stores);
-                self.shared.settings = Settings::founded(settings, members);
+                (self.stores, self.shared.settings) =
+                    (common.stores_with(stores), Settings::of(settings, members));
                 (self.search_indexes, self.feature_level) = (search_indexes.clone(), *level);
             }
             Change::Admit(member) => self.admit(member)?,

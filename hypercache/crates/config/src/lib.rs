@@ -77,7 +77,7 @@ pub use sections::search::Search;
 pub use sections::security::{Security, Tls};
 pub use sections::stores::{Store, StoreChange};
 pub use sections::telemetry::{CommandLogs, Log, Telemetry, Tracing};
-pub use store_change::{NO_EVICT_PREFIXES_KEY, OMITTED_RULES, VALUE_COMPRESSION_KEY};
+pub use store_change::{NO_EVICT_PREFIXES_KEY, OMITTED_RULES, PLACEMENT_KEYS, VALUE_COMPRESSION_KEY};
 pub use store_words::Words;
 pub use units::SizeOrShare;
 pub use user::User;

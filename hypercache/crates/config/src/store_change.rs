@@ -10,11 +10,13 @@ use super::read::{Read, Reader};
 use super::units::{HumanDuration, Size};
 use super::words::Word;
 use super::yaml::{Node, Value};
-use super::{Notice, PersistenceMode, Store, StoreChange, check_store, resolve, yaml};
+use super::{Notice, PersistenceMode, Store, StoreChange, check_store, database, resolve, yaml};
 use crate::setting::form::Form;
 
 pub const VALUE_COMPRESSION_KEY: &str = "value_compression";
 pub const NO_EVICT_PREFIXES_KEY: &str = "no_evict_prefixes";
+/// The settings whose change moves data between nodes.
+pub const PLACEMENT_KEYS: [&str; 2] = ["replication_factor", "sharded"];
 
 /// The keys that [`Store::rules`] omits when they have these values, so that a definition equals
 /// the one that an earlier release has stored.
@@ -90,7 +92,7 @@ impl StoreChange {
     }
 
     /// The keys that the update sets.
-    pub fn keys(&self) -> impl Iterator<Item = String> {
+    fn keys(&self) -> impl Iterator<Item = String> {
         Store::default().words().into_keys().filter(|key| self.sets(key))
     }
 
@@ -124,6 +126,14 @@ impl StoreChange {
             return Err(format!("persistence.mode: {}", resolve::MODE_MISSING));
         }
         Ok(())
+    }
+
+    /// Applies the update to the store at `index` alone. A numbered database notes the keys as its own.
+    pub fn alter(&self, index: usize, store: &mut Store) {
+        self.apply(store);
+        if index != 0 && database::is_numbered(index, &store.name) {
+            store.own.extend(self.keys().filter(|key| !PLACEMENT_KEYS.contains(&key.as_str())));
+        }
     }
 
     /// Applies the update to `store`, except for the name.

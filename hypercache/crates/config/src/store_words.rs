@@ -66,7 +66,9 @@ impl Store {
     pub fn inherit(&mut self, before: &Self, after: &Self) {
         let (mut changes, unshared) = (after.words_unlike(before), self.words_unlike(before));
         changes.retain(|key, _| !unshared.contains_key(key));
-        self.change_unless_own(|store| *store = store.with_words(&changes).expect("a store's words are valid"));
+        self.change_unless_own(|store| {
+            *store = store.with_words(&changes).expect("a store's words are valid")
+        });
         if self.eviction == Eviction::Session {
             self.no_evict_prefixes = NoEvictPrefixes::default();
         }

@@ -36,7 +36,9 @@ pub enum NodeError {
     /// A setting cannot be applied.
     #[error("{0}")]
     Settings(String),
-    #[error("cannot restore the settings that commands have changed: {reason}; correct the configuration, or delete {path} to discard them")]
+    #[error(
+        "cannot restore the settings that commands have changed: {reason}; correct the configuration, or delete {path} to discard them"
+    )]
     StoredSettings { path: PathBuf, reason: String },
     #[error("cannot create the Lua interpreter: {0}; give the process more memory")]
     Scripts(String),

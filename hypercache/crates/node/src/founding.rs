@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hypercache_admin::NodeState;
+use hypercache_admin::config::shared;
 use hypercache_cluster::founding::{Contents, Dataset, Inventory};
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::stores::Rules;
@@ -40,15 +41,16 @@ pub fn check_standalone(config: &Config, manifest: Option<&Manifest>) -> Result<
 
 /// Offers the loaded data to a cluster that may form, and stops the node if joining would discard it.
 pub fn offer(state: &NodeState, cluster: &Cluster) {
-    let is_configured = |(index, configured): (usize, &config::Store)| {
-        let store = state.registry.get(index);
-        store.is_some_and(|store| store.name() == configured.name && store.group() == configured.group(index))
+    let is_configured = |configured: &config::Store| {
+        let store = state.registry.find_by_name(&configured.name);
+        store.is_some_and(|store| store.group() == configured.group(store.index()))
     };
     cluster.founder().offer(Arc::new(Stores {
-        has_configured_layout: state.config.stores.iter().enumerate().all(is_configured),
+        has_configured_layout: state.config.stores.iter().all(is_configured),
         registry: Arc::clone(&state.registry),
         durability: Arc::clone(&state.durability),
-        configured: state.config.stores.len(),
+        configured: state.config.stores.clone(),
+        settings: shared::founding_settings(state),
         default_factor: state.config.cluster.replication_factor,
         default_sharded: state.config.cluster.sharded,
     }));
@@ -63,8 +65,9 @@ pub fn offer(state: &NodeState, cluster: &Cluster) {
 struct Stores {
     registry: Arc<Registry>,
     durability: Arc<Durability>,
-    /// The number of stores in the configuration. They have the lowest indexes.
-    configured: usize,
+    configured: Vec<config::Store>,
+    /// What the node brings to the cluster's settings.
+    settings: config::Words,
     /// False if the node has started with the stores of an earlier cluster, and they differ from the configuration.
     has_configured_layout: bool,
     default_factor: u8,
@@ -76,7 +79,7 @@ impl Stores {
     /// store with those settings gets the ones it would have if it were created now.
     fn rules_of(&self, store: &Store) -> config::Store {
         let mut rules = config::Store::clone(&store.rules());
-        if store.index() < self.configured || store.replication_factor() > 1 {
+        if self.configured.iter().any(|it| it.name == rules.name) || store.replication_factor() > 1 {
             return rules;
         }
         let default =
@@ -106,7 +109,7 @@ impl Dataset for Stores {
         for store in self.registry.all() {
             let (rules, keyspace) = (self.rules_of(store), store.keyspace());
             let group = rules.group(store.index());
-            if store.index() >= self.configured {
+            if self.configured.get(store.index()) != Some(&rules) {
                 stores.insert(store.index(), Rules::of(&rules));
             }
             for shard in 0..keyspace.shards() {
@@ -121,7 +124,7 @@ impl Dataset for Stores {
         let partitions = partitions.into_iter().filter(|(_, contents)| contents.keys > 0).collect();
         let indexed = self.registry.all().filter(|store| store.has_indexes());
         let search_indexes = indexed.map(|store| (store.index(), store.indexes().to_vec())).collect();
-        Inventory { stores, search_indexes, partitions, keep_fullest: false }
+        Inventory { stores, settings: self.settings.clone(), search_indexes, partitions, keep_fullest: false }
     }
 
     fn set_aside(&self) -> Result<PathBuf, String> {

@@ -275,7 +275,9 @@ impl Opened {
         let Self { parts, manifest, .. } = self;
         let state = Arc::clone(&parts.state);
         let recovering = tokio::task::spawn_blocking(move || {
-            state.telemetry.scope(|| persistence::recover(&state, manifest).map(|()| overrides::started(&state)))
+            state
+                .telemetry
+                .scope(|| persistence::recover(&state, manifest).map(|()| overrides::started(&state)))
         });
         recovering.await.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))?;
         let state = parts.state;

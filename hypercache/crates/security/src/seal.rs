@@ -25,7 +25,8 @@ pub fn seal(config: &Config, text: &str) -> String {
     let secrets = std::iter::once(config.cluster.secret.as_ref());
     let parts = secrets.chain(config.cluster.previous_secret.as_ref().map(Some)).map(|secret| {
         let mut bytes = text.as_bytes().to_vec();
-        let nonce = key(secret).seal_in_place_append_tag(Aad::empty(), &mut bytes).expect("the text is short");
+        let nonce =
+            key(secret).seal_in_place_append_tag(Aad::empty(), &mut bytes).expect("the text is short");
         BASE64_STANDARD.encode([&nonce.as_ref()[..], &bytes].concat())
     });
     format!("{MARK}{}", parts.collect::<Vec<_>>().join(":"))

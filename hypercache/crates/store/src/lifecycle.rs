@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use hypercache_config as config;
+use hypercache_data::keyspace::setup::Setup;
 use hypercache_data::keyspace::shard::Shard;
-use hypercache_data::keyspace::{Census, Keyspace, LockedShard, Setup};
+use hypercache_data::keyspace::{Census, Keyspace, LockedShard};
 use thiserror::Error;
 
 use crate::script_gate::{Denied, Overdue};

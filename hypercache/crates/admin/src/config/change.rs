@@ -20,12 +20,14 @@ use crate::config::{databases, no_evict, shared, tls};
 use crate::shared_state::Editor;
 use crate::{Handler, NodeState, certificates, shared_state, store};
 
-pub const SET: Handler =
-    Handler::new(|cx, args, reply| set(args, &Editor::of(cx.session), cx.node, reply).map(|()| Flow::Continue))
-        .with_cluster_edit(set);
-pub const UNSET: Handler =
-    Handler::new(|cx, args, reply| unset(args, &Editor::of(cx.session), cx.node, reply).map(|()| Flow::Continue))
-        .with_cluster_edit(unset);
+pub const SET: Handler = Handler::new(|cx, args, reply| {
+    set(args, &Editor::of(cx.session), cx.node, reply).map(|()| Flow::Continue)
+})
+.with_cluster_edit(set);
+pub const UNSET: Handler = Handler::new(|cx, args, reply| {
+    unset(args, &Editor::of(cx.session), cx.node, reply).map(|()| Flow::Continue)
+})
+.with_cluster_edit(unset);
 
 /// The size limit of a value. Only padding can make a valid value this long.
 const VALUE_BYTES_MAX: usize = 16 << 10;
@@ -109,11 +111,13 @@ impl<'a> Prepared<'a> {
             }
             wanted.push((known, value));
         }
-        let mut prepared = Self { node, values: Vec::new(), steps: Vec::new(), of_databases: Vec::new(), encryption: None };
+        let mut prepared =
+            Self { node, values: Vec::new(), steps: Vec::new(), of_databases: Vec::new(), encryption: None };
         let (mut of_tls, mut first_of_tls) = (Vec::new(), None);
         for (known, value) in wanted {
             let refused = |reason: String| Refused::value(known.name(), reason);
-            let text = std::str::from_utf8(value).map_err(|_| refused("argument is not valid UTF-8".to_owned()))?;
+            let text =
+                std::str::from_utf8(value).map_err(|_| refused("argument is not valid UTF-8".to_owned()))?;
             match known.check(node, text).map_err(refused)? {
                 Step::Apply(apply) => prepared.steps.push((known.scope(), apply)),
                 Step::Databases(change) => prepared.of_databases.push(change),
@@ -146,7 +150,10 @@ impl<'a> Prepared<'a> {
 
     /// The parameter that a refusal names, if it is not about one value.
     fn first(&self) -> &str {
-        self.of_scope(&[Scope::Databases]).next().or(self.values.first()).map_or("", |(known, _)| known.name())
+        self.of_scope(&[Scope::Databases])
+            .next()
+            .or(self.values.first())
+            .map_or("", |(known, _)| known.name())
     }
 
     /// What is stored for the parameters of these scopes. None ends an override.
@@ -178,7 +185,12 @@ fn set(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut ReplyWrite
     Ok(())
 }
 
-fn unset(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn unset(
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
     let mut values = config::Words::new();
     for name in args.from(2).iter() {
         let known = Known::declared(name).filter(|it| it.scope().is_some_and(|scope| scope != Scope::User));
@@ -193,7 +205,8 @@ fn unset(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut ReplyWri
 
 /// Applies all of the changes or none.
 fn change(pairs: &[Pair<'_>], is_unset: bool, editor: &Editor, node: &NodeState) -> Result<(), Refused> {
-    let _changing = node.overrides.begin_change().map_err(|refusal| Refused::because("", store::refusal(refusal)))?;
+    let _changing =
+        node.overrides.begin_change().map_err(|refusal| Refused::because("", store::refusal(refusal)))?;
     let prepared = Prepared::of(pairs, node)?;
     check_limits(&prepared, editor)?;
     let before = Vec::from_iter(prepared.values.iter().map(|(known, _)| (known.clone(), known.value(node))));
@@ -206,7 +219,14 @@ fn change(pairs: &[Pair<'_>], is_unset: bool, editor: &Editor, node: &NodeState)
         let new = known.value(node);
         // A secret is masked, so its old and new values look the same.
         if new != old || new == HIDDEN {
-            ConfigChanged { name: known.name(), old: &old, new: &new, user: &editor.user, client: editor.address }.emit();
+            ConfigChanged {
+                name: known.name(),
+                old: &old,
+                new: &new,
+                user: &editor.user,
+                client: editor.address,
+            }
+            .emit();
         }
     }
     Ok(())
@@ -217,13 +237,17 @@ fn check_limits(Prepared { node, values, .. }: &Prepared<'_>, editor: &Editor) -
     for (known, text) in values {
         let ceiling = node.settings.connections_ceiling();
         let checked = match known.canonical() {
-            _ if text.len() > VALUE_BYTES_MAX => Err(format!("argument must not be longer than {VALUE_BYTES_MAX} bytes")),
+            _ if text.len() > VALUE_BYTES_MAX => {
+                Err(format!("argument must not be longer than {VALUE_BYTES_MAX} bytes"))
+            }
             "maxclients" if text.parse().is_ok_and(|count: usize| count > ceiling) => Err(format!(
                 "The operating system is not able to handle the specified number of clients, try with {ceiling}"
             )),
-            no_evict::NAME => {
-                node.registry.databases().try_for_each(|it| no_evict::check_replaceable(it, editor, node)).map_err(str::to_owned)
-            }
+            no_evict::NAME => node
+                .registry
+                .databases()
+                .try_for_each(|it| no_evict::check_replaceable(it, editor, node))
+                .map_err(str::to_owned),
             _ => Ok(()),
         };
         checked.map_err(|reason| Refused::value(known.name(), reason))?;
@@ -234,6 +258,10 @@ fn check_limits(Prepared { node, values, .. }: &Prepared<'_>, editor: &Editor) -
 /// Changes the default user, if the command does that.
 fn set_password(prepared: &Prepared<'_>) -> Result<(), Refused> {
     prepared.of_scope(&[Scope::User]).try_for_each(|(known, password)| {
+        if prepared.node.cluster.is_none() {
+            prepared.node.authenticator.set_password(password);
+            return Ok(());
+        }
         let rules: [&[u8]; 2] = [b"resetpass", &password_rule(password.as_bytes())];
         let set = shared_state::users::set(prepared.node, DEFAULT_USER, &rules);
         set.map(drop).map_err(|reply| Refused::because(known.name(), reply))
@@ -250,7 +278,9 @@ fn store_first(
     let (node, mut values) = (prepared.node, prepared.stored(scopes, is_unset));
     // Setting a TLS file to its present path only reloads it.
     let is_reload = |name: &str, value: &Option<String>| {
-        prepared.of_scope(&[Scope::Node]).any(|(it, _)| it.canonical() == name && *value == Some(it.value(node)))
+        prepared
+            .of_scope(&[Scope::Node])
+            .any(|(it, _)| it.canonical() == name && *value == Some(it.value(node)))
     };
     values.retain(|name, value| !is_reload(name, value));
     if values.is_empty() && databases.is_empty() {
@@ -275,14 +305,19 @@ fn store_first(
 }
 
 fn warn_not_stored(name: &str) {
-    ConfigWarned { name, message: "the disk fails, so the change applies only to this node, until it restarts" }.emit();
+    ConfigWarned {
+        name,
+        message: "the disk fails, so the change applies only to this node, until it restarts",
+    }
+    .emit();
 }
 
 fn change_here(prepared: Prepared<'_>, is_unset: bool) -> Result<(), Refused> {
     let (node, change) = (prepared.node, |store: &mut config::Store| prepared.change_database(store));
     let refused = |reason: String| Refused::value(prepared.first(), reason);
     let changes_databases = !prepared.of_databases.is_empty();
-    let databases = if changes_databases { databases::prepare(node, &change).map_err(refused)? } else { Vec::new() };
+    let databases =
+        if changes_databases { databases::prepare(node, &change).map_err(refused)? } else { Vec::new() };
     store_first(&prepared, (&[Scope::Cluster, Scope::Node], is_unset), &databases, || {
         // The databases come before the other parameters, so that a lower limit cannot evict keys that become protected.
         if changes_databases {

@@ -24,8 +24,9 @@ impl Configured {
     pub fn of(node: &NodeState, values: &Words) -> Self {
         let mut parameters = values.clone();
         parameters.retain(|name, _| {
-            Known::declared(name.as_bytes())
-                .is_some_and(|it| matches!(it, Known::Real(_)) && matches!(it.scope(), Some(Scope::Cluster | Scope::Node)))
+            Known::declared(name.as_bytes()).is_some_and(|it| {
+                matches!(it, Known::Real(_)) && matches!(it.scope(), Some(Scope::Cluster | Scope::Node))
+            })
         });
         if node.config.cache.derives_max_memory {
             parameters.insert(MAX_MEMORY.to_owned(), "auto".to_owned());
@@ -33,7 +34,10 @@ impl Configured {
         if let Some(password) = &node.config.replicaof.password {
             parameters.insert("masterauth".to_owned(), Hash::of(password.0.as_bytes()).hex());
         }
-        Self { parameters, stores: node.config.stores.iter().map(|it| (it.name.clone(), words_of(it))).collect() }
+        Self {
+            parameters,
+            stores: node.config.stores.iter().map(|it| (it.name.clone(), words_of(it))).collect(),
+        }
     }
 
     /// Whether the configuration has changed a parameter since `earlier`.
@@ -54,5 +58,7 @@ pub fn words_of(store: &config::Store) -> Words {
 
 /// The inverse of `words_of`.
 pub fn store_of(name: &str, words: &Words) -> Result<config::Store, String> {
-    config::Store::named(name.to_owned()).with_words(words).map_err(|reason| format!("store {name}: {reason}"))
+    config::Store::named(name.to_owned())
+        .with_words(words)
+        .map_err(|reason| format!("store {name}: {reason}"))
 }

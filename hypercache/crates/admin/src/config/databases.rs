@@ -53,7 +53,12 @@ pub fn prepare(node: &NodeState, change: ForAll<'_>) -> Result<Vec<config::Store
 ///
 /// # Errors
 /// A database would get invalid settings.
-pub fn add_to(edit: &mut Edit, node: &NodeState, metadata: &ClusterMetadata, change: ForAll<'_>) -> Result<(), String> {
+pub fn add_to(
+    edit: &mut Edit,
+    node: &NodeState,
+    metadata: &ClusterMetadata,
+    change: ForAll<'_>,
+) -> Result<(), String> {
     let mut databases = Vec::new();
     for (index, rules) in &metadata.stores {
         if config::database::is_numbered(*index, &rules.name) {

@@ -85,7 +85,9 @@ impl Overrides {
     /// The values in effect for which `is_wanted` holds.
     pub(super) fn values(&self, is_wanted: impl Fn(&Known) -> bool) -> Words {
         let applied = self.applied.lock();
-        let wanted = applied.iter().filter(|(name, _)| Known::declared(name.as_bytes()).is_some_and(|it| is_wanted(&it)));
+        let wanted = applied
+            .iter()
+            .filter(|(name, _)| Known::declared(name.as_bytes()).is_some_and(|it| is_wanted(&it)));
         wanted.map(|(name, it)| (name.clone(), it.value.clone())).collect()
     }
 }
@@ -135,7 +137,8 @@ pub fn open(node: &NodeState, has_joined: bool) -> io::Result<()> {
     let (mut together, mut groups) = (Words::new(), Vec::new());
     for (name, value) in record.iter().flat_map(|record| &record.parameters) {
         let Some(known) = Known::declared(name.as_bytes()) else { continue };
-        let is_replaced = record.as_ref().is_some_and(|it| node.overrides.configured().has_changed(&it.configured, name));
+        let is_replaced =
+            record.as_ref().is_some_and(|it| node.overrides.configured().has_changed(&it.configured, name));
         if has_joined && known.scope() != Some(Scope::Node) {
             continue;
         }
@@ -154,7 +157,8 @@ pub fn open(node: &NodeState, has_joined: bool) -> io::Result<()> {
             }),
             // For example, a certificate has been moved. The configured one may be its successor.
             Err(reason) => {
-                let message = format!("a value of CONFIG SET no longer works, so the configured one applies: {reason}");
+                let message =
+                    format!("a value of CONFIG SET no longer works, so the configured one applies: {reason}");
                 ConfigWarned { name: "", message: &message }.emit();
             }
         }

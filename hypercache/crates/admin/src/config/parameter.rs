@@ -52,7 +52,16 @@ pub enum Change {
 
 /// A parameter with its own syntax.
 pub const fn text(name: &'static str, get: Get, change: Change) -> Parameter {
-    Parameter { name, canonical: name, key: None, get, change, is_secret: false, is_per_node: false, kind: Kind::Text }
+    Parameter {
+        name,
+        canonical: name,
+        key: None,
+        get,
+        change,
+        is_secret: false,
+        is_per_node: false,
+        kind: Kind::Text,
+    }
 }
 
 pub const fn live(name: &'static str, slot: Slot) -> Parameter {
@@ -87,7 +96,8 @@ impl Parameter {
     pub fn declared(mut self) -> impl Iterator<Item = Self> {
         if let Some(setting::Declared { key, setting, .. }) = setting::find(self.name) {
             assert!(setting.is_changeable, "{key} has a hook, so it must be declared `changeable`");
-            (self.name, self.canonical, self.key) = (setting.redis_names[0], setting.redis_names[0], Some(key));
+            (self.name, self.canonical, self.key) =
+                (setting.redis_names[0], setting.redis_names[0], Some(key.as_str()));
             (self.kind, self.is_per_node) = (setting.kind(), setting.is_per_node);
             self.is_secret |= setting.is_secret;
         } else if let Some(keyless) = KEYLESS.iter().find(|it| it.names[0] == self.name) {

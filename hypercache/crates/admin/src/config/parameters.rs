@@ -149,7 +149,8 @@ fn log_level(node: &NodeState) -> String {
 fn set_log_level<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
     // `CONFIG UNSET` returns to the configured filter, which may name targets.
     let configured = &node.config.telemetry.log.level;
-    let filter = choice(value, &LOG_LEVELS).or_else(|error| Some(&**configured).filter(|it| *it == value).ok_or(error))?;
+    let filter = choice(value, &LOG_LEVELS)
+        .or_else(|error| Some(&**configured).filter(|it| *it == value).ok_or(error))?;
     Ok(Box::new(move || node.telemetry.set_log_level(filter).expect("the filter is valid")))
 }
 

@@ -19,11 +19,7 @@ pub const PARAMETERS: &[Parameter] = &[
     text("appendonly", |node| format_bool(rules(node).mode.logs()), Change::Databases(set_logging)),
     text("save", save, Change::Databases(set_interval)),
     text("persistence.compression", compresses, Change::Databases(set_compression)),
-    text(
-        "persistence.fsync",
-        |node| rules(node).fsync.redis_name().to_owned(),
-        Change::Databases(set_fsync),
-    ),
+    text("persistence.fsync", |node| rules(node).fsync.redis_name().to_owned(), Change::Databases(set_fsync)),
 ];
 
 fn of_persistence(change: impl Fn(&mut Persistence) + 'static) -> DatabaseChange {

@@ -4,7 +4,7 @@ use hypercache_cluster::metadata::shared::settings::{Edit, Values};
 use hypercache_cluster::metadata::{Change, ClusterMetadata};
 use hypercache_cluster::{Cluster, features};
 use hypercache_config as config;
-use hypercache_config::{Eviction, Words};
+use hypercache_config::{Eviction, PLACEMENT_KEYS, Words};
 use hypercache_security::seal;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
@@ -13,10 +13,7 @@ use crate::NodeState;
 use crate::config::known::Known;
 use crate::config::shared::{self, COMMIT_TIMEOUT, Failure, Source};
 use crate::config::{databases, overrides};
-use crate::store::clustered;
-
-/// The settings whose change moves data between nodes.
-const PLACEMENT: [&str; 2] = ["replication_factor", "sharded"];
+use crate::store::{Operation, clustered};
 
 /// A configured store, and its settings that have changed in the file and differ from the cluster's.
 struct Difference<'a> {
@@ -32,7 +29,8 @@ fn differences<'a>(node: &'a NodeState, metadata: &ClusterMetadata) -> Result<Ve
         let name = &configured.name;
         let earlier = source.as_ref().map_or(Ok(None), |source| source.configured.store(name))?;
         let Some(current) = metadata.stores.values().find(|store| store.name == *name) else {
-            let was_founded = source.is_none() && metadata.founded_on.stores.iter().any(|it| it.name == *name);
+            let was_founded =
+                source.is_none() && metadata.founded_on.stores.iter().any(|it| it.name == *name);
             // Otherwise `STORE DROP` has removed it.
             if earlier.is_none() && !was_founded {
                 all.push(Difference { configured, current: None, changes: configured.words() });
@@ -42,7 +40,8 @@ fn differences<'a>(node: &'a NodeState, metadata: &ClusterMetadata) -> Result<Ve
         let current = databases::complete(node, &metadata.shared.settings, current)?;
         let mut changes = configured.words_unlike(&current);
         // Nothing has changed in a file that the cluster sees for the first time.
-        let in_file = source.as_ref().map(|_| earlier.map_or(configured.words(), |it| configured.words_unlike(&it)));
+        let in_file =
+            source.as_ref().map(|_| earlier.map_or(configured.words(), |it| configured.words_unlike(&it)));
         changes.retain(|key, _| in_file.as_ref().is_some_and(|it| it.contains_key(key)));
         if !changes.is_empty() {
             all.push(Difference { configured, current: Some(current), changes });
@@ -81,7 +80,8 @@ pub fn run(node: &NodeState, cluster: &Cluster) -> Result<bool, String> {
         warn_of_first_differences(node, &metadata)?;
     }
     let applied = differences(node, &metadata)?.iter().try_for_each(|difference| {
-        apply(node, cluster, difference).map_err(|reason| format!("store {}: {reason}", difference.configured.name))
+        apply(node, cluster, difference)
+            .map_err(|reason| format!("store {}: {reason}", difference.configured.name))
     });
     commit_source(node, cluster, applied.is_ok())?;
     if node.overrides.stored.get().is_some_and(|stored| stored.lock().is_some()) {
@@ -98,20 +98,33 @@ fn apply(node: &NodeState, cluster: &Cluster, difference: &Difference<'_>) -> Re
     let mut changes = changes.clone();
     if let Some(current) = current.as_ref().filter(|it| it.name == node.config.stores[0].name) {
         // Unlike `STORE ALTER default`, the file is about all numbered databases.
-        let placement = changes.extract_if(.., |key, _| PLACEMENT.contains(&key.as_str())).collect();
+        let placement = changes.extract_if(.., |key, _| PLACEMENT_KEYS.contains(&key.as_str())).collect();
         let after = current.with_words(&std::mem::replace(&mut changes, placement))?;
-        shared::commit(node, &Values::new(), &|store| store.inherit(current, &after)).map_err(|failure| match failure {
-            Failure::Invalid(reason) => reason,
-            Failure::Uncommitted(reply) => reply.text.into_owned(),
+        shared::commit(node, &Values::new(), &|store| store.inherit(current, &after)).map_err(|failure| {
+            match failure {
+                Failure::Invalid(reason) => reason,
+                Failure::Uncommitted(reply) => reply.text.into_owned(),
+            }
         })?;
-    } else if !changes.contains_key("persistence.mode") && configured.persistence.mode == config::PersistenceMode::Disabled {
+    } else if !changes.contains_key("persistence.mode")
+        && configured.persistence.mode == config::PersistenceMode::Disabled
+    {
         // The metadata does not have the other settings of the mode `disabled`.
         changes.retain(|key, _| !key.starts_with("persistence."));
     }
     if changes.is_empty() {
         return Ok(());
     }
-    clustered::configure(node, cluster, configured, current.is_none(), &changes).map_err(|it| it.text.into_owned())
+    let mut options = configured.options(&changes);
+    let position = node.config.stores.iter().position(|it| it.name == configured.name);
+    if let Some(index) =
+        position.filter(|at| current.is_none() && !cluster.metadata().stores.contains_key(at))
+    {
+        options.extend(["INDEX".to_owned(), index.to_string()]);
+    }
+    let operation = if current.is_some() { Operation::Alter } else { Operation::Create };
+    clustered::configure(node, cluster, (operation, &configured.name), &options)
+        .map_err(|it| it.text.into_owned())
 }
 
 /// A node that joins a cluster, or is upgraded, adopts the cluster's stores.

@@ -56,7 +56,9 @@ impl Record {
         let Some(json) = if_found(RealDisk.read(&path, BYTES_MAX))? else { return Ok(None) };
         let File { format, mut record } = serde_json::from_slice(&json)?;
         if format != FORMAT {
-            return Err(io::Error::other(format!("format {format} was written by a newer version of HyperCache")));
+            return Err(io::Error::other(format!(
+                "format {format} was written by a newer version of HyperCache"
+            )));
         }
         record.parameters = record.parameters.iter().filter_map(|it| unseal(config, it)).collect();
         Ok(Some(record))
@@ -65,7 +67,8 @@ impl Record {
     /// Replaces the file atomically.
     pub fn write(&self, config: &Config) -> io::Result<()> {
         let parameters = self.parameters.iter().map(|it| seal(config, it)).collect();
-        let json = serde_json::to_vec_pretty(&File { format: FORMAT, record: Self { parameters, ..self.clone() } })?;
+        let json =
+            serde_json::to_vec_pretty(&File { format: FORMAT, record: Self { parameters, ..self.clone() } })?;
         manifest::replace(&RealDisk, &config.node.data_dir, layout::SETTINGS, &json)
     }
 

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use hypercache_cluster::features;
 use hypercache_cluster::metadata::shared::settings::{Edit, Settings, Values};
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Refused};
 use hypercache_cluster::raft::ProposeError;
-use hypercache_cluster::features;
 use hypercache_command::ReplyError;
 use hypercache_config::Words;
 use hypercache_telemetry::Event;
@@ -66,7 +66,8 @@ impl Source {
     /// This node's source as of its present configuration.
     pub fn present(node: &NodeState, settings: &Settings, start_revision: Option<u64>) -> Self {
         let configured = node.overrides.configured().clone();
-        let Some(Self { configured: earlier, mut replaced }) = Self::of(&node.config.node.id, settings) else {
+        let Some(Self { configured: earlier, mut replaced }) = Self::of(&node.config.node.id, settings)
+        else {
             return Self { configured, ..Self::default() };
         };
         let changed = configured.parameters.keys().filter(|name| configured.has_changed(&earlier, name));
@@ -99,7 +100,9 @@ pub(super) fn commit(node: &NodeState, values: &Values, change: ForAll<'_>) -> R
     loop {
         let metadata = cluster.metadata();
         let mut edit = Edit::new(cluster.me(), None, values.clone());
-        for (name, value) in edit.values.iter_mut().filter(|_| metadata.feature_level >= features::SAFE_DEFAULTS) {
+        for (name, value) in
+            edit.values.iter_mut().filter(|_| metadata.feature_level >= features::SAFE_DEFAULTS)
+        {
             *value = value.as_ref().map(|value| overrides::seal(&node.config, (name, value)).1);
         }
         databases::add_to(&mut edit, node, &metadata, change).map_err(Failure::Invalid)?;
@@ -170,7 +173,8 @@ fn apply_parameters(node: &NodeState, settings: &Settings) {
         let new = entry.and_then(|(value, revision)| {
             Some(Override { value: overrides::unseal(&node.config, (&name, value))?.1, revision })
         });
-        let value = new.as_ref().map_or_else(|| node.overrides.configured_value(&name), |it| it.value.clone());
+        let value =
+            new.as_ref().map_or_else(|| node.overrides.configured_value(&name), |it| it.value.clone());
         node.overrides.note(&name, new);
         if let Err(reason) = overrides::apply(node, &[(name.clone(), value)].into()) {
             let message = format!("this node cannot apply the cluster's change to {reason}");

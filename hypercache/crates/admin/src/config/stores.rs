@@ -57,7 +57,9 @@ pub fn restore(node: &NodeState, manifest: Option<&Manifest>) -> Result<(), Stri
     for store in registry.all().skip(1) {
         let (index, name) = (store.index(), store.name());
         if layout.get(&index).is_none_or(|wanted| wanted.name != name) {
-            registry.remove(name.as_bytes(), |_| meters.name_store(index, None)).map_err(|it| it.to_string())?;
+            registry
+                .remove(name.as_bytes(), |_| meters.name_store(index, None))
+                .map_err(|it| it.to_string())?;
         }
     }
     for (index, mut store) in layout {
@@ -65,13 +67,19 @@ pub fn restore(node: &NodeState, manifest: Option<&Manifest>) -> Result<(), Stri
         if !node.config.persistence.enabled {
             store.persistence.mode = PersistenceMode::Disabled;
         }
-        if let Some(position) = node.config.stores.iter().position(|it| it.name == name).filter(|it| *it != index) {
-            let message = format!("store {name} has index {index}, not {position}, so that no index changes its meaning");
+        if let Some(position) =
+            node.config.stores.iter().position(|it| it.name == name).filter(|it| *it != index)
+        {
+            let message = format!(
+                "store {name} has index {index}, not {position}, so that no index changes its meaning"
+            );
             ConfigWarned { name: "stores", message: &message }.emit();
         }
         let installed = match registry.get(index) {
             Some(_) => registry.alter(name.as_bytes(), |present| *present = store).map(drop),
-            None => registry.create_at(Some(index), None, store, |at, name| meters.name_store(at, Some(name))).map(drop),
+            None => registry
+                .create_at(Some(index), None, store, |at, name| meters.name_store(at, Some(name)))
+                .map(drop),
         };
         installed.map_err(|refusal| format!("store {name}: {refusal}"))?;
     }
@@ -85,9 +93,14 @@ fn record_of_release(config: &Config, manifest: Option<&Manifest>) -> Result<Rec
         let (name, Some(manifest)) = (&configured.name, manifest) else { break };
         let Some(persisted) = manifest.stores.iter().find(|it| it.name == *name) else { continue };
         let with = |prefixes: Option<&String>| {
-            configured.with_words(&[(NO_EVICT_PREFIXES_KEY.to_owned(), prefixes.cloned().unwrap_or_default())].into())
+            configured.with_words(
+                &[(NO_EVICT_PREFIXES_KEY.to_owned(), prefixes.cloned().unwrap_or_default())].into(),
+            )
         };
-        record.configured.stores.insert(name.clone(), words_of(&with(manifest.configured_prefixes.get(name))?));
+        record
+            .configured
+            .stores
+            .insert(name.clone(), words_of(&with(manifest.configured_prefixes.get(name))?));
         let had = with(persisted.rules.get(NO_EVICT_PREFIXES_KEY))?;
         record.stores.insert(name.clone(), StoreRecord::of(persisted.index, &had));
     }
@@ -103,7 +116,9 @@ fn layout(
     let mut stores = config.stores.iter().map(|it| merged(it, record)).collect::<Result<Vec<_>, _>>()?;
     let default = stores[0].clone();
     let earlier_default = record.stores.get(&default.name).map(|it| it.store(&default.name)).transpose()?;
-    for (name, recorded) in record.stores.iter().filter(|(name, _)| config.stores.iter().all(|it| it.name != **name)) {
+    for (name, recorded) in
+        record.stores.iter().filter(|(name, _)| config.stores.iter().all(|it| it.name != **name))
+    {
         let mut store = recorded.store(name)?;
         let is_database = recorded.index.is_some_and(|index| database::is_numbered(index, name));
         if let Some(earlier) = earlier_default.as_ref().filter(|_| is_database) {
@@ -111,13 +126,16 @@ fn layout(
                 store.inherit(earlier, &default);
                 stores.push(store);
             }
-        } else if store.persistence.mode == PersistenceMode::Disabled && !record.configured.stores.contains_key(name) {
+        } else if store.persistence.mode == PersistenceMode::Disabled
+            && !record.configured.stores.contains_key(name)
+        {
             stores.push(store);
         }
     }
     // The indexes of the stores with data come first, then those of the others, then the order of the file.
     let persisted = manifest.iter().flat_map(|it| &it.stores).map(|it| (it.name.as_str(), it.index));
-    let recorded = stores.iter().filter_map(|it| Some((it.name.as_str(), record.stores.get(&it.name)?.index)));
+    let recorded =
+        stores.iter().filter_map(|it| Some((it.name.as_str(), record.stores.get(&it.name)?.index)));
     let in_order = config.stores.iter().enumerate().map(|(position, it)| (it.name.as_str(), Some(position)));
     let mut names = BTreeMap::from([(0, default.name.as_str())]);
     for (name, index) in persisted.chain(recorded).chain(in_order) {
@@ -128,8 +146,10 @@ fn layout(
     let mut layout = BTreeMap::new();
     for store in &stores {
         let found = names.iter().find(|(_, name)| **name == store.name).map(|(index, _)| *index);
-        let vacancy = || (config.cache.databases..config::STORES_MAX).find(|index| !names.contains_key(index));
-        let index = found.or_else(vacancy).ok_or_else(|| format!("store {}: {}", store.name, Refusal::Full))?;
+        let vacancy =
+            || (config.cache.databases..config::STORES_MAX).find(|index| !names.contains_key(index));
+        let index =
+            found.or_else(vacancy).ok_or_else(|| format!("store {}: {}", store.name, Refusal::Full))?;
         names.insert(index, &store.name);
         layout.insert(index, store.clone());
     }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::{Change, Refused};
 use hypercache_cluster::raft::ProposeError;
 use hypercache_cluster::stores::Rules;
+use hypercache_cluster::{Cluster, features};
 use hypercache_command::{Call, Flow, ReplyError, error};
 use hypercache_config as config;
-use hypercache_config::{Eviction, StoreChange};
+use hypercache_config::Eviction;
 use hypercache_data::keyspace::Census;
-use hypercache_resp::{Args, ReplyWriter};
+use hypercache_resp::{Args, OwnedArgs, ReplyWriter};
 use hypercache_session::Session;
 use hypercache_store::Registry;
 
@@ -52,7 +52,11 @@ impl Request {
         let placement = Placement::take(&mut change, rate);
         change.check_persistence(&before, node.config.persistence.enabled).map_err(ReplyError::text)?;
         let mut after = config::Store::clone(&before);
-        change.apply(&mut after);
+        change.alter(known.index(), &mut after);
+        if node.cluster.as_ref().is_some_and(|it| it.metadata().feature_level < features::SAFE_DEFAULTS) {
+            // 0.5.0 cannot read this rule.
+            after.own.clear();
+        }
         config::check_store(&after).map_err(ReplyError::text)?;
         if (before.eviction == Eviction::Session) != (after.eviction == Eviction::Session) {
             return Err(SESSION_EVICTION_CHANGE);
@@ -112,15 +116,7 @@ impl Request {
                         logged.push(("sharded".to_owned(), group.is_sharded().to_string()));
                     }
                 } else {
-                    propose(Change::AlterStore { name: name.to_owned(), rules: rules.clone() })?;
-                }
-                if !rules.is_empty() {
-                    // If `CONFIG SET` had overridden a setting here, the metadata may have had the new value all along.
-                    let changes =
-                        rules.iter().filter_map(|(key, word)| StoreChange::from_rule(key, word).ok());
-                    let altered =
-                        registry.alter(name.as_bytes(), |local| changes.for_each(|it| it.apply(local)));
-                    altered.map_err(store::refusal)?;
+                    propose(Change::AlterStore { name: name.to_owned(), rules })?;
                 }
                 audit::altered(name, &old, &new, editor);
             }
@@ -131,6 +127,20 @@ impl Request {
         }
         ok(reply)
     }
+}
+
+/// Creates or alters a store as the configuration asks. Blocks the thread.
+pub(crate) fn configure(
+    node: &NodeState,
+    cluster: &Cluster,
+    (operation, name): (Operation, &str),
+    options: &[String],
+) -> Result<(), ReplyError> {
+    let args = OwnedArgs::new(["STORE", "", name].into_iter().chain(options.iter().map(String::as_str)));
+    let request = Request::parse(operation, args.view(), node)?;
+    request
+        .commit((cluster, &node.registry), &Editor::of_configuration(), &mut ReplyWriter::default())
+        .map(drop)
 }
 
 /// `SWAPDB` of two numbered databases. Replies once every reachable node has swapped them.

@@ -107,7 +107,8 @@ fn values(config: &Config) -> Vec<u64> {
     let keyed = changeable.map(|(_, setting, printed)| {
         given(setting.redis_names[0]).unwrap_or(setting.to_redis(printed.number().unwrap_or(0)))
     });
-    let keyless = KEYLESS.iter().map(|it| given(it.names[0]).unwrap_or(it.default.unwrap_or(0).cast_unsigned()));
+    let keyless =
+        KEYLESS.iter().map(|it| given(it.names[0]).unwrap_or(it.default.unwrap_or(0).cast_unsigned()));
     keyed.chain(keyless).collect()
 }
 

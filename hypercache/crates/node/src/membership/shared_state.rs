@@ -75,7 +75,9 @@ async fn apply_configuration(state: Arc<NodeState>, cluster: Arc<Cluster>) {
     }
     loop {
         let (node, cluster) = (Arc::clone(&state), Arc::clone(&cluster));
-        match tokio::task::spawn_blocking(move || node.telemetry.scope(|| reconcile::run(&node, &cluster))).await {
+        match tokio::task::spawn_blocking(move || node.telemetry.scope(|| reconcile::run(&node, &cluster)))
+            .await
+        {
             // The panic hook has logged a panic.
             Ok(Ok(true)) | Err(_) => return,
             Ok(Ok(false)) => {}
@@ -83,7 +85,9 @@ async fn apply_configuration(state: Arc<NodeState>, cluster: Arc<Cluster>) {
                 failures += 1;
                 // A first failure is usually a race with another node that has the same change.
                 if failures % WARNING_INTERVAL == 2 {
-                    let message = format!("the cluster has not applied a change yet, and the node retries it: {reason}");
+                    let message = format!(
+                        "the cluster has not applied a change yet, and the node retries it: {reason}"
+                    );
                     ConfigWarned { name: "", message: &message }.emit();
                 }
             }

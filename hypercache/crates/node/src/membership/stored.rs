@@ -13,9 +13,9 @@ use hypercache_cluster::{ClusterError, identity, raft};
 use hypercache_config as config;
 use hypercache_config::{Config, PersistenceMode};
 use hypercache_persistence::RecoveryError;
-use hypercache_persistence_files::{Manifest, layout};
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::manifest::StoreEntry;
+use hypercache_persistence_files::{Manifest, layout};
 
 use crate::NodeError;
 
@@ -55,7 +55,8 @@ pub fn adopt(
     is_writable: bool,
 ) -> Result<(), NodeError> {
     let data_dir = &state.config.node.data_dir;
-    let unrestored = |reason: String| NodeError::StoredSettings { path: data_dir.join(layout::SETTINGS), reason };
+    let unrestored =
+        |reason: String| NodeError::StoredSettings { path: data_dir.join(layout::SETTINGS), reason };
     let stored = stored.filter(|metadata| metadata.map.has_formed());
     if is_writable {
         overrides::open(state, stored.is_some()).map_err(|error| unrestored(error.to_string()))?;
@@ -71,7 +72,9 @@ pub fn adopt(
         reconcile::check(state, metadata).map_err(NodeError::Settings)?;
         install_all(state, metadata, persisted)?;
         shared::start_from(state, metadata);
-    } else if stores::are_recorded(state) || !identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)? {
+    } else if stores::are_recorded(state)
+        || !identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)?
+    {
         stores::restore(state, manifest).map_err(unrestored)?;
     } else if let Some(metadata) = persisted_layout(&state.config, persisted) {
         install_all(state, &metadata, persisted)?;

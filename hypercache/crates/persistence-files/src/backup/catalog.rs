@@ -100,7 +100,8 @@ impl StoreInfo {
 
     /// Parses and validates the settings.
     pub fn parse(&self) -> Result<config::Store, String> {
-        config::Store::from_rules(&self.name, &self.settings).map_err(|reason| format!("store {}: {reason}", self.name))
+        config::Store::from_rules(&self.name, &self.settings)
+            .map_err(|reason| format!("store {}: {reason}", self.name))
     }
 }
 

@@ -62,7 +62,7 @@ impl Edit {
 
 impl Settings {
     /// The settings of a new cluster.
-    pub(in crate::metadata) fn founded(values: &BTreeMap<String, String>, members: &[Member]) -> Self {
+    pub(in crate::metadata) fn of(values: &BTreeMap<String, String>, members: &[Member]) -> Self {
         let Some(first) = members.first().filter(|_| !values.is_empty()) else { return Self::default() };
         let entry = |value: &String| Entry { value: Some(value.clone()), revision: 1, node: first.id };
         Self { revision: 1, entries: values.iter().map(|(name, it)| (name.clone(), entry(it))).collect() }
@@ -120,7 +120,10 @@ mod tests {
         let edit = |revision, present: &[&str]| {
             let rewrite = present.iter().map(|value| ((*value).to_owned(), "lru".to_owned())).collect();
             let values = [("maxmemory".to_owned(), Some("1gb".to_owned()))].into();
-            Edit { databases: [("eviction".to_owned(), rewrite)].into(), ..Edit::new(NodeId(1), revision, values) }
+            Edit {
+                databases: [("eviction".to_owned(), rewrite)].into(),
+                ..Edit::new(NodeId(1), revision, values)
+            }
         };
         let before = metadata.clone();
         for stale in [edit(None, &["none"]), edit(Some(1), &["none", "random"])] {
