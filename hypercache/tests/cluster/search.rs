@@ -2,7 +2,9 @@
 
 use hypercache_test_support::{Cluster, wait_until};
 
-use crate::support::search::{CREATE, agrees_under_writes, assert_agrees, fill, info, metric, search};
+use crate::support::search::{
+    CREATE, agrees_under_writes, assert_agrees, assert_exact, fill, info, metric, search,
+};
 
 #[test]
 fn searches_agree_through_every_node_and_after_a_failover() {
@@ -38,6 +40,7 @@ fn a_sharded_store_merges_its_partitions_and_a_missing_one_is_an_error() {
     assert_eq!(cluster.running().map(counted).sum::<f64>(), 1.0);
     agrees_under_writes(client, 2, 5);
     cluster.running().for_each(|node| assert_agrees(&mut node.client()));
+    assert_exact(client);
     assert_eq!(client.text("FT.CREATE brands PREFIX 1 brand: SCHEMA b TAG SORTABLE"), "OK");
     for (index, brand) in ["Sony", "sony", "SONY"].iter().enumerate() {
         assert_eq!(client.text(&format!("HSET brand:{} b {brand}", cluster.tag_led_by(index))), "1");

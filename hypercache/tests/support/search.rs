@@ -111,3 +111,36 @@ pub fn info(client: &mut Client, field: &str) -> String {
     let fields = items(client.command_when_served(&["FT.INFO", "docs"]));
     text(&fields.chunks(2).find(|pair| text(&pair[0]) == field).unwrap()[1])
 }
+
+/// Checks values that differ only in a detail: after 256 bytes of a text, and beyond single precision.
+pub fn assert_exact(client: &mut Client) {
+    let create =
+        "FT.CREATE exact PREFIX 1 exact: SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT64 DIM 1 DISTANCE_METRIC L2";
+    assert_eq!(client.text(create), "OK");
+    // The order of the keys is unrelated to that of the values.
+    let key = |rank: u32| format!("exact:{}", rank * 7 % 30);
+    let vector = |rank: u32| (1.0 + f64::from(rank) * 0.5_f64.powi(40)).to_le_bytes();
+    for rank in 0..30 {
+        let value = format!("{} {}{rank:02}", rank / 10, "word ".repeat(60));
+        let key = key(rank);
+        client.send(wire(&[&b"HSET"[..], key.as_bytes(), b"t", value.as_bytes(), b"v", &vector(rank)]));
+        assert_eq!(text(&client.reply()), "2");
+    }
+    let lines = |ranks: [u32; 4], label: &str| ranks.map(|rank| format!("{label}{}", key(rank))).join("\n");
+    for (command, expected) in [
+        ("FT.SEARCH exact * TIMEOUT 0 NOCONTENT SORTBY t LIMIT 8 4", lines([8, 9, 10, 11], "")),
+        ("FT.SEARCH exact * TIMEOUT 0 NOCONTENT SORTBY t DESC LIMIT 0 4", lines([29, 28, 27, 26], "")),
+    ] {
+        assert_eq!(client.query(command), format!("30\n{expected}"), "{command}");
+    }
+    let rows = client.query("FT.AGGREGATE exact * TIMEOUT 0 LOAD 1 @__key SORTBY 2 @t DESC MAX 4");
+    let keys: Vec<_> = rows.lines().filter(|line| line.starts_with("exact:")).collect();
+    assert_eq!(keys.join("\n"), lines([29, 28, 27, 26], ""));
+    let nearest = vector(29);
+    let words = "TIMEOUT 0 DIALECT 2 RETURN 1 d PARAMS 2 v".split(' ');
+    let command = ["FT.SEARCH", "exact", "*=>[KNN 2 @v $v AS d]"].into_iter().chain(words).map(str::as_bytes);
+    client.send(wire(&Vec::from_iter(command.chain([&nearest[..]]))));
+    let found = items(client.reply());
+    assert_eq!([text(&found[1]), text(&found[3])], [key(29), key(28)]);
+    assert_eq!(text(&items(found[4].clone())[1]), "8.27180612553e-25");
+}

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 use crate::definition::field::{Field, Kind};
 use crate::definition::{Definition, KeyType};
 use crate::geo;
+use crate::vector::ElementType;
 
 /// The content of each field, or the position of the first field whose value does not fit its type. Such a
 /// document matches nothing.
@@ -24,11 +25,16 @@ pub enum Content {
     Strings(SmallVec<Box<[u8]>, 1>),
     /// Numbers, or the geohash scores of points.
     Numbers(SmallVec<f64, 1>),
-    /// The elements of any number of vectors.
+    /// The words of any number of vectors; see `ElementType`.
     Vectors(Vec<f32>),
 }
 
 impl Document {
+    /// Whether every value fits its field's type.
+    pub fn is_valid(&self) -> bool {
+        self.0.is_ok()
+    }
+
     /// A hash of the indexed content.
     pub fn fingerprint(&self) -> u64 {
         let fields = match &self.0 {
@@ -125,15 +131,15 @@ fn read_json(field: &Field, json: &Json) -> Option<Content> {
             });
             Content::Numbers(scores.collect::<Option<_>>()?)
         }
-        Kind::Vector(vector) => Content::Vectors(read_vectors(&nodes, vector.dimension)?),
+        Kind::Vector(vector) => Content::Vectors(read_vectors(&nodes, vector.element, vector.dimension)?),
     })
 }
 
-fn read_vectors(nodes: &[&Node], dimension: usize) -> Option<Vec<f32>> {
+fn read_vectors(nodes: &[&Node], element_type: ElementType, dimension: usize) -> Option<Vec<f32>> {
     let mut elements = Vec::with_capacity(dimension);
     for node in nodes.iter().filter(|node| !matches!(node, Node::Null)) {
         for element in node.as_array().filter(|array| array.len() == dimension)?.iter() {
-            elements.push(Some(element.as_float()? as f32).filter(|element| element.is_finite())?);
+            element_type.push(element.as_float()?, &mut elements)?;
         }
     }
     Some(elements)

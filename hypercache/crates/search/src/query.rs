@@ -69,7 +69,7 @@ pub struct VectorQuery {
     pub field: usize,
     pub vector: Vec<f32>,
     /// Set for a range.
-    pub radius: Option<f32>,
+    pub radius: Option<f64>,
     /// The name of the distance in `RETURN`, `SORTBY` and the reply.
     pub alias: Option<Box<[u8]>>,
     pub ef_runtime: Option<usize>,

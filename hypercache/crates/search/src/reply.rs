@@ -49,7 +49,7 @@ impl Layout {
 /// The value of a returned field.
 pub enum Shown<'a> {
     Bytes(Element<'a>),
-    Distance(f32),
+    Distance(f64),
     Node(&'a Node),
     Nodes(SmallVec<&'a Node, 1>),
     Failed(json::Error),
@@ -168,7 +168,7 @@ impl Shown<'_> {
     fn write(self, reply: &mut ReplyWriter) {
         match self {
             Self::Bytes(bytes) => write_element(reply, bytes),
-            Self::Distance(distance) => reply.bulk(number_text(distance.into())),
+            Self::Distance(distance) => reply.bulk(number_text(distance)),
             Self::Node(Node::Null) => reply.null(),
             Self::Node(Node::Bool(truth)) => reply.bulk_integer(i64::from(*truth)),
             Self::Node(Node::String(text)) => reply.bulk(text.bytes()),

@@ -10,6 +10,7 @@ use crate::arguments::{OptionValues, keyword};
 use crate::definition::field::Kind;
 use crate::definition::{Definition, FIELDS_MAX, KeyType};
 use crate::error::{Error, excerpt, invalid};
+use crate::index::ranking::WholeTexts;
 use crate::query::{Clause, Query, Settings};
 use crate::selector::Selector;
 use crate::text::Language;
@@ -41,6 +42,7 @@ pub struct Request {
     /// The keys of `INKEYS`.
     pub(crate) keys: Option<Vec<Box<[u8]>>>,
     pub(crate) sort: Option<Sort>,
+    pub(crate) whole_texts: WholeTexts,
     /// The fields of `RETURN`. `None` returns the whole document, and an empty list no content.
     pub(crate) returned: Option<Vec<Returned>>,
     /// The field of `SORTBY`. When the whole document is returned, this field comes first.
@@ -102,6 +104,7 @@ impl Request {
             filters: Vec::new(),
             keys: None,
             sort: None,
+            whole_texts: WholeTexts::new(),
             returned: None,
             sort_field: None,
             with_scores: false,

@@ -51,7 +51,7 @@ pub enum HybridPolicy {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Neighbor {
     pub document: u32,
-    pub distance: f32,
+    pub distance: f64,
 }
 
 #[derive(Debug)]
@@ -65,21 +65,21 @@ pub struct VectorIndex {
 }
 
 impl VectorIndex {
-    pub fn new(algorithm: Algorithm, metric: Metric, dimension: usize) -> Self {
+    pub fn new(algorithm: Algorithm, metric: Metric, element: ElementType, dimension: usize) -> Self {
         let graph = match algorithm {
             Algorithm::Flat => None,
             Algorithm::Hnsw { m, ef_construction, ef_runtime, epsilon } => {
                 Some(Graph::new(m, ef_construction, ef_runtime, epsilon))
             }
         };
-        Self { storage: Storage::new(metric, dimension), graph }
+        Self { storage: Storage::new(metric, element, dimension), graph }
     }
 
     /// Replaces a document's vectors, which are concatenated in `vectors`. Unchanged ones keep their place in
     /// the graph. New ones are scanned by every search until `maintain` has linked them.
     pub fn put(&mut self, document: u32, vectors: &[f32]) {
         let mut nodes = SmallVec::<u32, 4>::new();
-        for vector in vectors.chunks_exact(self.storage.dimension()) {
+        for vector in vectors.chunks_exact(self.storage.width()) {
             let (node, is_new) = self.storage.intern(vector);
             if is_new && let Some(graph) = &mut self.graph {
                 graph.add(node);
@@ -130,7 +130,7 @@ impl VectorIndex {
     pub fn within(
         &self,
         query: &[f32],
-        radius: f32,
+        radius: f64,
         options: &Options<'_>,
     ) -> Result<Vec<Neighbor>, Stopped> {
         Query::new(&self.storage, query, usize::MAX, Some(radius), options).run(self.graph.as_ref())

@@ -202,6 +202,16 @@ impl LiveIndex {
             && self.built[shard].load(Relaxed)
     }
 
+    /// Adds the valid documents among the next few keys of a shard to `documents`. Returns where to continue.
+    pub fn count_from(&self, data: &Shard, position: Position, documents: &mut u64) -> Option<Position> {
+        let now = data.time(unix_millis());
+        data.scan(position, SCANNED_PER_STEP, |entry| {
+            let entry = self.keys.covers(entry.key()).then_some(entry);
+            let is_valid = self.with_document(entry, now, |document, _| Some(document.is_valid()));
+            *documents += u64::from(matches!(is_valid, Ok(Some(true))));
+        })
+    }
+
     /// Indexes some of a shard's changed or existing keys.
     pub fn follow_shard(&self, shards: &mut Shards<'_>, shard: usize) -> Step {
         match shards.read(shard, LOCK_WAIT, |data| self.is_current(data, shard)) {

@@ -6,9 +6,10 @@ use hypercache_search::Request;
 /// One result, already encoded in the client's protocol.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Row<'a> {
-    pub key: &'a [u8],
+    /// Decides between equal distances; see `Hit::rank`.
+    pub rank: &'a [u8],
     pub order: &'a [u8],
-    /// The distance by which KNN selects.
+    /// The distance by which KNN selects, in the precision that nodes exchange.
     pub distance: f32,
     pub encoded: &'a [u8],
 }
@@ -33,7 +34,7 @@ impl<'a> Page<'a> {
         bytes.extend(self.nearest.unwrap_or(f32::NAN).to_le_bytes());
         for row in &self.rows {
             bytes.extend(row.distance.to_le_bytes());
-            for field in [row.key, row.order, row.encoded] {
+            for field in [row.rank, row.order, row.encoded] {
                 bytes.extend((field.len() as u64).to_le_bytes());
                 bytes.extend(field);
             }
@@ -52,7 +53,7 @@ impl<'a> Page<'a> {
                 let length = usize::try_from(u64::from_le_bytes(take(bytes)?)).ok()?;
                 bytes.split_off(..length)
             };
-            rows.push(Row { distance, key: field()?, order: field()?, encoded: field()? });
+            rows.push(Row { distance, rank: field()?, order: field()?, encoded: field()? });
         }
         Some(Self { total, nearest, rows })
     }
@@ -67,7 +68,7 @@ impl<'a> Page<'a> {
         }
         if let Some(k) = request.knn() {
             all.rows
-                .sort_by(|one, other| one.distance.total_cmp(&other.distance).then(one.key.cmp(other.key)));
+                .sort_by(|one, other| one.distance.total_cmp(&other.distance).then(one.rank.cmp(other.rank)));
             all.rows.truncate(k);
             all.total = all.total.min(k as u64);
         }
@@ -87,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_part_survives_encoding_and_a_truncated_row_is_refused() {
-        let row = Row { key: b"k", order: b"", distance: 0.25, encoded: b"$1\r\nk\r\n" };
+        let row = Row { rank: b"k", order: b"", distance: 0.25, encoded: b"$1\r\nk\r\n" };
         for nearest in [None, Some(0.25)] {
             let page = Page { total: 7, nearest, rows: vec![row] };
             let bytes = page.encode();

@@ -63,9 +63,9 @@ impl Parsed {
         request
     }
 
-    fn widen(&mut self) {
+    fn request_mut(&mut self) -> &mut Request {
         let (Self::Search(request) | Self::Aggregation(Aggregation { request, .. })) = self;
-        request.widen();
+        request
     }
 }
 
@@ -122,10 +122,10 @@ impl<'a> Query<'a> {
         }
         let mut parsed = self.parse(&index, args)?;
         if is_part {
-            parsed.widen();
+            parsed.request_mut().widen();
         }
         let began = Instant::now();
-        let result = self.search(&index, &parsed, is_part, reply);
+        let result = self.search(&index, &mut parsed, is_part, reply);
         let mut measurements = index.measurements.lock();
         measurements.duration.record(began.elapsed().as_secs_f64());
         measurements.timeouts += u64::from(matches!(result, Err(Failure::Timeout { .. })));
@@ -140,12 +140,14 @@ impl<'a> Query<'a> {
 
     /// Waits for the index as a search does, but for half as long, and then reports the progress instead of failing.
     fn info(&mut self, index: &LiveIndex, is_part: bool, reply: &mut ReplyWriter) -> Result<(), Failure> {
-        let timeout = self.timeout;
-        self.timeout = timeout / 2;
+        self.timeout /= 2;
         let progress_max = if self.catch_up(index).is_ok() { 1.0 } else { PROGRESS_BEHIND };
-        (self.began, self.timeout) = (Instant::now(), timeout);
-        let stats = self.lock(index)?.stats(|shard| self.led[shard]);
-        let stats = Stats { queries: index.measurements.lock().queries, ..stats };
+        self.timeout = Duration::ZERO;
+        let mut stats = self.lock(index)?.stats(|shard| self.led[shard]);
+        stats.queries = index.measurements.lock().queries;
+        if progress_max < 1.0 {
+            stats.documents = self.count_documents(index)?;
+        }
         let progress = self.progress(index).min(progress_max);
         if is_part {
             reply.bulk([&progress.to_le_bytes()[..], &stats.encode()].concat());
@@ -155,17 +157,32 @@ impl<'a> Query<'a> {
         Ok(())
     }
 
+    /// The number of documents that the index will have once it has caught up. Counting is much faster than indexing.
+    fn count_documents(&self, index: &LiveIndex) -> Result<u64, Failure> {
+        let (mut is_current, mut documents) = (vec![false; self.led.len()], 0);
+        for shard in (0..self.led.len()).filter(|shard| self.led[*shard]) {
+            is_current[shard] = self.read_shard(index, shard, |data| index.is_current(data, shard))?;
+            let mut next = (!is_current[shard]).then(|| self.shards.keyspace.first_position(shard));
+            while let Some(position) = next {
+                next =
+                    self.read_shard(index, shard, |data| index.count_from(data, position, &mut documents))?;
+            }
+        }
+        Ok(documents + self.lock(index)?.stats(|shard| is_current[shard]).documents)
+    }
+
     fn search(
         &mut self,
         index: &LiveIndex,
-        parsed: &Parsed,
+        parsed: &mut Parsed,
         is_part: bool,
         reply: &mut ReplyWriter,
     ) -> Result<(), Failure> {
-        let (request, is_large) = (parsed.request(), matches!(parsed, Parsed::Aggregation(_)));
+        let is_large = matches!(parsed, Parsed::Aggregation(_));
+        let request = parsed.request_mut();
         let mut attempts = 1;
         let (total, nearest, Loaded { hits, encoded }) = loop {
-            let Matches { total, hits, nearest } = self.find(index, request, is_large)?;
+            let Matches { total, hits, nearest, .. } = self.find_sorted(index, request, is_large)?;
             let found = hits.len();
             let loaded = self.load(index, request, hits, reply.protocol())?;
             let lost = found - loaded.hits.len();
@@ -181,13 +198,14 @@ impl<'a> Query<'a> {
         BUDGET
             .check(Purpose::Reply, hits.len() * size_of::<Row<'_>>() + part_bytes)
             .map_err(Failure::Refused)?;
-        let rows = hits.iter().map(|(hit, place)| Row {
-            key: &hit.key,
+        let ranks: Vec<_> = hits.iter().filter(|_| is_part).map(|(hit, _)| hit.rank()).collect();
+        let rows = hits.iter().enumerate().map(|(at, (hit, place))| Row {
+            rank: ranks.get(at).map_or(&[], Vec::as_slice),
             order: &hit.order,
-            distance: hit.distance.unwrap_or(0.0),
+            distance: hit.distance.unwrap_or(0.0) as f32,
             encoded: &encoded[place.clone()],
         });
-        let mut page = Page { total, nearest, rows: rows.collect() };
+        let mut page = Page { total, nearest: nearest.map(|it| it as f32), rows: rows.collect() };
         page.rows.sort_by_key(|row| row.order);
         if is_part {
             reply.bulk(page.encode());
@@ -210,6 +228,53 @@ impl<'a> Query<'a> {
         }
         page.write(parsed.request(), reply);
         Ok(())
+    }
+
+    /// As `find`, and reads the texts that the order depends on and that the index lacks.
+    fn find_sorted(
+        &mut self,
+        index: &LiveIndex,
+        request: &mut Request,
+        is_large: bool,
+    ) -> Result<Matches, Failure> {
+        let keyspace = self.shards.keyspace;
+        for _ in 0..ATTEMPTS {
+            let matches = self.find(index, request, is_large)?;
+            if matches.unsorted.is_empty() {
+                return Ok(matches);
+            }
+            let mut unchecked_bytes = 0;
+            for (key, shard) in matches.unsorted {
+                let read = |data: &Shard| {
+                    index.with_document(data.see(keyspace.hashed(&key)), data.time(unix_millis()), |it, _| {
+                        Some(it)
+                    })
+                };
+                let document = self.read_shard(index, shard, read)?.map_err(|_| Failure::Damaged(key))?;
+                unchecked_bytes += document.map_or(0, |document| request.learn_text(&document));
+                if unchecked_bytes >= FREE_BYTES_MIN {
+                    BUDGET
+                        .check(Purpose::Reply, std::mem::take(&mut unchecked_bytes))
+                        .map_err(Failure::Refused)?;
+                }
+            }
+        }
+        // Only keys that were written during this command can still be out of order.
+        self.find(index, request, is_large)
+    }
+
+    fn read_shard<R>(
+        &self,
+        index: &LiveIndex,
+        shard: usize,
+        mut read: impl FnMut(&Shard) -> R,
+    ) -> Result<R, Failure> {
+        loop {
+            self.check(index)?;
+            if let Some(result) = self.shards.read(shard, LOCK_WAIT, &mut read) {
+                return Ok(result);
+            }
+        }
     }
 
     fn find(&mut self, index: &LiveIndex, request: &Request, is_large: bool) -> Result<Matches, Failure> {

@@ -103,7 +103,7 @@ fn write_shown(shown: Option<Shown<'_>>, is_numeric: bool, row: &mut ReplyWriter
             Some(number) => write_number(number, row),
             None => write_text(&text.bytes(), row),
         },
-        Some(Shown::Distance(distance)) => write_number(distance.into(), row),
+        Some(Shown::Distance(distance)) => write_number(distance, row),
         Some(Shown::Node(Node::Null)) => row.raw(&[NULL]),
         Some(Shown::Node(Node::Bool(truth))) => write_number(u8::from(*truth).into(), row),
         Some(Shown::Node(Node::String(text))) => write_text(text.bytes(), row),

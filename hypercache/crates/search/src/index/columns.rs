@@ -17,8 +17,8 @@ use crate::vector::VectorIndex;
 
 /// Separates the values of a text field, so that no phrase spans two.
 const BREAK: u32 = u32::MAX;
-/// A `TEXT` field that is not `SORTABLE` sorts by only this many bytes, so that the index holds no full copy of it.
-const SORTED_BYTES_MAX: usize = 256;
+/// The index has only this many bytes of a `TEXT` field that is not `SORTABLE`. A search reads the rest from the store.
+pub const SORTED_BYTES_MAX: usize = 256;
 
 /// A field of an indexed document.
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl Columns {
     pub fn new(definition: &Definition) -> Self {
         let column = |field: &Field| {
             let Kind::Vector(vector) = field.kind else { return Column::default() };
-            let vectors = VectorIndex::new(vector.algorithm, vector.metric, vector.dimension);
+            let vectors = VectorIndex::new(vector.algorithm, vector.metric, vector.element, vector.dimension);
             Column { vectors: Some(vectors), ..Column::default() }
         };
         Self {

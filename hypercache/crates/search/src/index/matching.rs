@@ -258,7 +258,7 @@ impl<'a> Matcher<'a> {
             for neighbor in found {
                 self.meter.spend(1)?;
                 let key = self.index.entries.get(neighbor.document).map(|entry| &*entry.key);
-                ranked.push(((ordered(neighbor.distance.into()), key), neighbor));
+                ranked.push(((ordered(neighbor.distance), key), neighbor));
             }
             ranked.select_nth_unstable_by_key(k, |(rank, _)| *rank);
             found = ranked.into_iter().map(|(_, neighbor)| neighbor).collect();
@@ -268,7 +268,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// The distance that a vector query found for a document.
-    pub fn distance(&self, query: usize, id: u32) -> Option<f32> {
+    pub fn distance(&self, query: usize, id: u32) -> Option<f64> {
         let neighbors = self.neighbors.get(query)?.get()?;
         neighbors
             .binary_search_by_key(&id, |neighbor| neighbor.document)
@@ -277,19 +277,19 @@ impl<'a> Matcher<'a> {
     }
 
     /// The smallest distance among the matches: of KNN, or else of any range.
-    pub fn smallest_distance(&self, matches: &RoaringBitmap) -> Option<f32> {
+    pub fn smallest_distance(&self, matches: &RoaringBitmap) -> Option<f64> {
         let queries = if self.query.knn.is_some() { 1 } else { usize::MAX };
         let neighbors = self.neighbors.iter().rev().take(queries).filter_map(OnceCell::get).flatten();
         neighbors
             .filter(|found| matches.contains(found.document))
             .map(|found| found.distance)
-            .min_by(f32::total_cmp)
+            .min_by(f64::total_cmp)
     }
 
     fn within(
         &self,
         query: &VectorQuery,
-        radius: f32,
+        radius: f64,
         filter: Option<&RoaringBitmap>,
     ) -> Result<Vec<Neighbor>, Error> {
         let Some(vectors) = &self.index.columns.fields[query.field].vectors else { return Ok(Vec::new()) };

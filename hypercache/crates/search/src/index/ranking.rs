@@ -1,14 +1,15 @@
 //! Runs a search, and selects the window of its matches.
 
 use std::borrow::Cow;
-use std::collections::BinaryHeap;
+use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 
-use crate::document::Document;
+use crate::document::{Content, Document};
 use crate::error::Error;
+use crate::index::columns::SORTED_BYTES_MAX;
 use crate::index::matching::Matcher;
 use crate::index::{Entry, Index, ordered};
 use crate::query::Clause;
@@ -24,8 +25,16 @@ pub struct Matches {
     /// The window, in order.
     pub hits: Vec<Hit>,
     /// The smallest vector distance among all matches.
-    pub nearest: Option<f32>,
+    pub nearest: Option<f64>,
+    /// The keys, with their shards, whose order depends on more text than the index has. If there are any, pass their
+    /// documents to `Request::learn_text`, and search again.
+    pub unsorted: Vec<KeyAndShard>,
 }
+
+type KeyAndShard = (Box<[u8]>, usize);
+
+/// The whole `SORTBY` texts of documents, by fingerprint.
+pub type WholeTexts = HashMap<u64, Box<[u8]>>;
 
 /// A document in the window.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,12 +44,20 @@ pub struct Hit {
     /// The fingerprint of the document as it was indexed.
     pub fingerprint: u64,
     /// The distance of KNN, which selects by distance and then by key.
-    pub distance: Option<f32>,
+    pub distance: Option<f64>,
     /// Hits sort by these bytes, also across nodes. They end with the key, so no two are equal.
     pub order: Vec<u8>,
     pub(crate) score: f64,
     /// The distance that each vector query found.
-    pub(crate) distances: SmallVec<Option<f32>, 1>,
+    pub(crate) distances: SmallVec<Option<f64>, 1>,
+}
+
+impl Hit {
+    /// Bytes that order hits as KNN selects them.
+    pub fn rank(&self) -> Vec<u8> {
+        let distance = self.distance.into_iter().flat_map(|distance| ordered(distance).to_be_bytes());
+        distance.chain(self.key.iter().copied()).collect()
+    }
 }
 
 impl Index {
@@ -52,10 +69,15 @@ impl Index {
         shards: &dyn Fn(usize) -> bool,
         stop: &dyn Fn() -> bool,
     ) -> Result<Matches, Error> {
-        let search = Search { request, matcher: Matcher::new(self, &request.query, stop) };
+        let search = Search {
+            request,
+            texts: &request.whole_texts,
+            matcher: Matcher::new(self, &request.query, stop),
+        };
         let matches = search.matches(shards)?;
         let nearest = search.matcher.smallest_distance(&matches);
-        Ok(Matches { total: matches.len(), hits: search.window(&matches)?, nearest })
+        let hits = search.window(&matches)?;
+        Ok(Matches { total: matches.len(), unsorted: search.unsorted(&matches, &hits)?, hits, nearest })
     }
 }
 
@@ -63,15 +85,39 @@ impl Request {
     /// For a hit whose key has changed since it was indexed, returns the hit for the new document, or `None`
     /// if that does not match. The hit keeps its score, which depends on the rest of the index.
     pub fn recheck(&self, hit: &Hit, document: Document) -> Option<Hit> {
+        let texts = &WholeTexts::from_iter(self.whole_text(&document));
         let mut index = Index::new(Arc::clone(&self.definition));
         index.put(&hit.key, hit.shard, None, document);
-        let search = Search { request: self, matcher: Matcher::new(&index, &self.query, &|| false) };
+        let search = Search { request: self, texts, matcher: Matcher::new(&index, &self.query, &|| false) };
         search.hit(search.matches(&|_| true).ok()?.min()?, hit.score)
+    }
+
+    /// Lets later searches sort a document by its whole text. Returns the size of that text.
+    pub fn learn_text(&mut self, document: &Document) -> usize {
+        let Some((fingerprint, text)) = self.whole_text(document) else { return 0 };
+        let bytes = text.len();
+        self.whole_texts.insert(fingerprint, text);
+        bytes
+    }
+
+    fn whole_text(&self, document: &Document) -> Option<(u64, Box<[u8]>)> {
+        let Content::Strings(strings) = &document.0.as_ref().ok()?[self.truncated_sort_field()?] else {
+            return None;
+        };
+        Some((document.fingerprint(), strings.first()?.clone()))
+    }
+
+    /// The field of `SORTBY`, if the index has only the start of its values.
+    fn truncated_sort_field(&self) -> Option<usize> {
+        let SortKey::Field(at) = self.sort?.by else { return None };
+        let field = &self.definition.fields[at];
+        (field.is_text() && !field.sortable).then_some(at)
     }
 }
 
 struct Search<'a> {
     request: &'a Request,
+    texts: &'a WholeTexts,
     matcher: Matcher<'a>,
 }
 
@@ -133,6 +179,31 @@ impl Search<'_> {
         Ok(hits)
     }
 
+    /// The matches whose whole text is unknown, and whose truncated text is that of a hit. No others can change the
+    /// window.
+    fn unsorted(&self, matches: &RoaringBitmap, hits: &[Hit]) -> Result<Vec<KeyAndShard>, Error> {
+        let Matcher { index, meter, .. } = &self.matcher;
+        let Some(at) = self.request.truncated_sort_field() else { return Ok(Vec::new()) };
+        let truncated = |id: u32| {
+            let entry = index.entries.get(id)?;
+            let start = index.columns.sorted(&index.definition, at, &entry.fields()[at])?;
+            (start.len() == SORTED_BYTES_MAX).then_some((start, entry))
+        };
+        let starts: HashSet<_> =
+            hits.iter().filter_map(|hit| Some(truncated(*index.ids.get(&*hit.key)?)?.0)).collect();
+        let mut unsorted = Vec::new();
+        for id in matches.iter().take_while(|_| !starts.is_empty()) {
+            meter.spend(16)?;
+            if let Some((start, entry)) = truncated(id)
+                && starts.contains(start)
+                && !self.texts.contains_key(&entry.fingerprint)
+            {
+                unsorted.push(((*entry.key).into(), entry.shard));
+            }
+        }
+        Ok(unsorted)
+    }
+
     /// The first `count` documents in order, with their scores.
     fn top(&self, scored: impl Iterator<Item = (u32, f64)>, count: usize) -> Result<Vec<(u32, f64)>, Error> {
         let Matcher { index, meter, .. } = &self.matcher;
@@ -179,7 +250,7 @@ impl Search<'_> {
     /// Writes the `SORTBY` value, or else the descending score and the distance, and then the key.
     fn write_order(&self, id: u32, entry: &Entry, score: f64, order: &mut Vec<u8>) {
         let Matcher { index, query, .. } = &self.matcher;
-        let distance = |at| self.matcher.distance(at, id).map(f64::from);
+        let distance = |at| self.matcher.distance(at, id);
         let write_number = |number: Option<f64>, order: &mut Vec<u8>| {
             order.push(u8::from(number.is_none()));
             order.extend(number.into_iter().flat_map(|number| ordered(number).to_be_bytes()));
@@ -192,7 +263,8 @@ impl Search<'_> {
             Some(SortKey::Distance(at)) => write_number(distance(at), order),
             Some(SortKey::Field(at)) => {
                 let stored = &entry.fields()[at];
-                match index.columns.sorted(&index.definition, at, stored) {
+                let whole = self.texts.get(&entry.fingerprint).map(|text| &**text);
+                match whole.or_else(|| index.columns.sorted(&index.definition, at, stored)) {
                     Some(text) => write_text(text, order),
                     None => write_number(stored.numbers().first().copied(), order),
                 }

@@ -46,12 +46,12 @@ impl Parser<'_> {
         if radius < 0.0 {
             return Err(invalid!("Error parsing vector similarity query: negative radius ({radius}) given"));
         }
-        let at = self.add_vector_query(named, Some(radius as f32))?;
+        let at = self.add_vector_query(named, Some(radius))?;
         self.scanner.expect("]").map(|()| Clause::VectorRange(at))
     }
 
     /// Reads `$vector`, and returns the position of the new query.
-    fn add_vector_query(&mut self, named: Named<'_>, radius: Option<f32>) -> Result<usize, Error> {
+    fn add_vector_query(&mut self, named: Named<'_>, radius: Option<f64>) -> Result<usize, Error> {
         Error::check_limit("The number of vector clauses", self.vectors.len() + 1, CLAUSES_MAX)?;
         let Kind::Vector(field) = self.definition.fields[named.field].kind else {
             return Err(named.place.error("Expected a VECTOR field"));

@@ -124,8 +124,12 @@ impl Record {
         hash(fields.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))))
     }
 
-    pub fn distance(&self, to: [f32; 2]) -> Option<f32> {
-        self.points.iter().map(|[x, y]| (x - to[0]).powi(2) + (y - to[1]).powi(2)).min_by(f32::total_cmp)
+    pub fn distance(&self, to: [f32; 2]) -> Option<f64> {
+        self.points
+            .iter()
+            .map(|[x, y]| (x - to[0]).powi(2) + (y - to[1]).powi(2))
+            .min_by(f32::total_cmp)
+            .map(f64::from)
     }
 
     /// The weighted number of words in `fields` that are one of `words`.
@@ -314,7 +318,9 @@ impl Node {
                 record.numbers.iter().any(|number| (*min, *max).contains(number)).then_some(0.0)
             }
             Self::Missing => record.numbers.is_empty().then_some(0.0),
-            Self::Near(radius) => record.distance(CENTER).filter(|distance| distance <= radius).map(|_| 0.0),
+            Self::Near(radius) => {
+                record.distance(CENTER).filter(|distance| *distance <= f64::from(*radius)).map(|_| 0.0)
+            }
         }
     }
 }

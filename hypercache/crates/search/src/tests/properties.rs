@@ -68,7 +68,7 @@ impl Search {
         fixture.request(&query, &options).unwrap_or_else(|error| panic!("{query}: {error}"))
     }
 
-    fn distance(&self, record: &Record) -> Option<f32> {
+    fn distance(&self, record: &Record) -> Option<f64> {
         record.distance(self.knn?.1)
     }
 
@@ -76,7 +76,7 @@ impl Search {
     fn compare(&self, (field, is_descending): (&str, bool), left: &Record, right: &Record) -> Ordering {
         let value = |record: &Record| match field {
             "n" => record.numbers.first().map(|number| (*number, String::new())),
-            "d" => self.distance(record).map(|distance| (distance.into(), String::new())),
+            "d" => self.distance(record).map(|distance| (distance, String::new())),
             _ => record.sort_text(field).map(|text| (0.0, text)),
         };
         match (value(left), value(right)) {
@@ -133,7 +133,7 @@ impl World {
             .filter_map(|(key, (record, _))| Some((&**key, search.node.score(record, &all)?)))
             .collect();
         if let Some((k, _)) = search.knn {
-            let distance = |key: &str| search.distance(&self.records[key].0).map(f32::to_bits);
+            let distance = |key: &str| search.distance(&self.records[key].0).map(f64::to_bits);
             found.retain(|(key, _)| distance(key).is_some());
             found.sort_by_key(|(key, _)| distance(key));
             found.truncate(k);
@@ -158,7 +158,7 @@ impl World {
             assert_eq!((hit.distance, hit.shard), (search.distance(record(hit)), shard_of(&text(&hit.key))));
         }
         for pair in found.hits.windows(2) {
-            let distance = |hit: &Hit| hit.distances.last().copied().flatten().unwrap_or(f32::MAX);
+            let distance = |hit: &Hit| hit.distances.last().copied().flatten().unwrap_or(f64::MAX);
             let order = match search.sort {
                 Some(sort) => search.compare(sort, record(&pair[0]), record(&pair[1])),
                 None => (pair[1].score, distance(&pair[0]))
@@ -173,7 +173,7 @@ impl World {
         if search.knn.is_some() || matches!(search.node, Node::Near(_)) {
             let point = search.knn.map_or(CENTER, |(_, point)| point);
             let distances = found.hits.iter().filter_map(|hit| record(hit).distance(point));
-            assert_eq!(found.nearest, distances.min_by(f32::total_cmp), "{search:?}");
+            assert_eq!(found.nearest, distances.min_by(f64::total_cmp), "{search:?}");
         }
         found.hits
     }
@@ -195,7 +195,7 @@ impl World {
         let mut merged: Vec<_> =
             (0..SHARDS).flat_map(|shard| self.run(&request, search.shards & 1 << shard).hits).collect();
         if let Some(k) = request.knn() {
-            merged.sort_by_key(|hit| (hit.distance.map(f32::to_bits), hit.key.clone()));
+            merged.sort_by_key(|hit| (hit.distance.map(f64::to_bits), hit.key.clone()));
             merged.truncate(k);
         }
         merged.sort_by(|left, right| left.order.cmp(&right.order));

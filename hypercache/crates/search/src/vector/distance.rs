@@ -4,6 +4,8 @@ use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, f32x8};
 use hypercache_base::named_enum;
 
+use super::element::{ElementType, doubles, join, split};
+
 named_enum! {
     /// The distances are Redis's: 1 - cosine, 1 - inner product, and the squared Euclidean distance.
     pub enum Metric as name {
@@ -16,18 +18,31 @@ named_enum! {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Space {
     metric: Metric,
+    /// Whether the elements are `FLOAT64`. All others are compared in single precision.
+    is_double: bool,
     level: Level,
 }
 
 impl Space {
-    pub(super) fn new(metric: Metric) -> Self {
-        Self { metric, level: Level::new() }
+    pub(super) fn new(metric: Metric, element: ElementType) -> Self {
+        Self { metric, is_double: element == ElementType::Float64, level: Level::new() }
+    }
+
+    /// Rounds a number to the precision of the distances.
+    pub(super) fn round(self, number: f64) -> f64 {
+        if self.is_double { number } else { (number as f32).into() }
     }
 
     /// The form that `distance` takes. For cosine it has length 1, or is all NaN for the zero vector.
     pub(super) fn prepare(self, vector: &[f32]) -> Vec<f32> {
         if self.metric != Metric::Cosine {
             return vector.to_vec();
+        }
+        if self.is_double {
+            // Relative to the largest element, the squares neither overflow nor vanish.
+            let largest = doubles(vector).map(f64::abs).fold(0.0, f64::max);
+            let length = doubles(vector).map(|element| (element / largest).powi(2)).sum::<f64>().sqrt();
+            return doubles(vector).flat_map(|element| split(element / largest / length)).collect();
         }
         // In f64, the squares neither overflow nor vanish.
         let scale = vector.iter().map(|&element| f64::from(element).powi(2)).sum::<f64>().sqrt().recip();
@@ -36,22 +51,40 @@ impl Space {
 
     /// Never NaN.
     #[inline]
-    pub(super) fn distance(self, a: &[f32], b: &[f32]) -> f32 {
+    pub(super) fn distance(self, a: &[f32], b: &[f32]) -> f64 {
         match self.metric {
             // For unit vectors this equals 1 - cosine. It is exactly 0 for equal ones, and precise near 0.
             Metric::Cosine => {
-                let distance = 0.5 * self.sum::<true>(a, b);
+                let distance = self.round(0.5 * self.sum::<true>(a, b));
                 if distance.is_nan() { 1.0 } else { distance.min(2.0) }
             }
             // `min` replaces the NaN of a sum that overflows in both directions.
-            Metric::InnerProduct => (1.0 - self.sum::<false>(a, b)).min(f32::INFINITY),
+            Metric::InnerProduct => self.round(1.0 - self.sum::<false>(a, b)).min(f64::INFINITY),
             Metric::L2 => self.sum::<true>(a, b),
         }
     }
 
-    fn sum<const DIFFERENCES: bool>(self, a: &[f32], b: &[f32]) -> f32 {
-        dispatch!(self.level, simd => sum::<_, DIFFERENCES>(simd, a, b))
+    fn sum<const DIFFERENCES: bool>(self, a: &[f32], b: &[f32]) -> f64 {
+        if self.is_double {
+            return dispatch!(self.level, _simd => double_sum::<DIFFERENCES>(a, b));
+        }
+        f64::from(dispatch!(self.level, simd => sum::<_, DIFFERENCES>(simd, a, b)))
     }
+}
+
+/// As `sum`, for `FLOAT64`. The compiler vectorizes the independent sums.
+#[inline(always)]
+fn double_sum<const DIFFERENCES: bool>(a: &[f32], b: &[f32]) -> f64 {
+    let term = |(a, b): (&[f32; 2], &[f32; 2])| {
+        if DIFFERENCES { (join(a) - join(b)).powi(2) } else { join(a) * join(b) }
+    };
+    let ((a, a_rest), (b, b_rest)) =
+        (a.as_chunks::<2>().0.as_chunks::<8>(), b.as_chunks::<2>().0.as_chunks::<8>());
+    let mut sums = [0.0; 8];
+    for (a, b) in a.iter().zip(b) {
+        sums.iter_mut().zip(a.iter().zip(b)).for_each(|(sum, pair)| *sum += term(pair));
+    }
+    sums.into_iter().chain(a_rest.iter().zip(b_rest).map(term)).sum()
 }
 
 /// The sum of the squared differences, or of the products.
@@ -89,26 +122,26 @@ fn accumulate<S: Simd, const DIFFERENCES: bool>(
 
 /// A node or document with its distance, packed so that one integer comparison orders by distance and then by id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Ranked(u64);
+pub(super) struct Ranked(u128);
 
 impl Ranked {
     pub(super) const FIRST: Self = Self(0);
-    pub(super) const LAST: Self = Self(u64::MAX);
-    const SIGN: u32 = 1 << 31;
+    pub(super) const LAST: Self = Self(u128::MAX);
+    const SIGN: u64 = 1 << 63;
 
-    pub(super) fn new(distance: f32, id: u32) -> Self {
+    pub(super) fn new(distance: f64, id: u32) -> Self {
         // The addition turns -0 into 0.
         let bits = (distance + 0.0).to_bits();
         let ordered = if bits & Self::SIGN == 0 { bits | Self::SIGN } else { !bits };
-        Self(u64::from(ordered) << 32 | u64::from(id))
+        Self(u128::from(ordered) << 64 | u128::from(id))
     }
 
     pub(super) fn id(self) -> u32 {
         self.0 as u32
     }
 
-    pub(super) fn distance(self) -> f32 {
-        let ordered = (self.0 >> 32) as u32;
-        f32::from_bits(if ordered & Self::SIGN == 0 { !ordered } else { ordered & !Self::SIGN })
+    pub(super) fn distance(self) -> f64 {
+        let ordered = (self.0 >> 64) as u64;
+        f64::from_bits(if ordered & Self::SIGN == 0 { !ordered } else { ordered & !Self::SIGN })
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Query<'a> {
     options: &'a Options<'a>,
     vector: Vec<f32>,
     k: usize,
-    radius: Option<f32>,
+    radius: Option<f64>,
     found: BTreeSet<Ranked>,
     /// A document that ranks after this cannot be a result.
     bound: Ranked,
@@ -33,7 +33,7 @@ impl<'a> Query<'a> {
         storage: &'a Storage,
         vector: &[f32],
         k: usize,
-        radius: Option<f32>,
+        radius: Option<f64>,
         options: &'a Options<'a>,
     ) -> Self {
         Self {
@@ -41,7 +41,7 @@ impl<'a> Query<'a> {
             options,
             vector: storage.space.prepare(vector),
             k,
-            radius,
+            radius: radius.map(|radius| storage.space.round(radius)),
             found: BTreeSet::new(),
             bound: Ranked::LAST,
             compared: HashSet::new(),
@@ -50,7 +50,7 @@ impl<'a> Query<'a> {
     }
 
     pub(super) fn run(mut self, graph: Option<&Graph>) -> Result<Vec<Neighbor>, Stopped> {
-        if self.k == 0 || self.radius.is_some_and(f32::is_nan) {
+        if self.k == 0 || self.radius.is_some_and(f64::is_nan) {
             return Ok(Vec::new());
         }
         let storage = self.storage;
@@ -91,7 +91,7 @@ impl<'a> Query<'a> {
         let documents = storage.documents();
         let matching = options.filter.map_or(documents, |filter| documents.min(filter.len() as usize));
         let ef = options.ef_runtime.unwrap_or(graph.ef_runtime);
-        let epsilon = options.epsilon.unwrap_or(graph.epsilon).max(0.0) as f32;
+        let epsilon = options.epsilon.unwrap_or(graph.epsilon).max(0.0);
         // A range is searched without the filter, because its size does not depend on what matches.
         let (mut ef, reach, filter) = match self.radius {
             Some(radius) => {
@@ -167,8 +167,8 @@ impl<'a> Query<'a> {
         Ok(())
     }
 
-    fn smallest_distance(&mut self, nodes: &[u32]) -> Result<f32, Stopped> {
-        let mut smallest = f32::INFINITY;
+    fn smallest_distance(&mut self, nodes: &[u32]) -> Result<f64, Stopped> {
+        let mut smallest = f64::INFINITY;
         for &node in nodes {
             self.spend(1)?;
             smallest = smallest.min(self.storage.space.distance(&self.vector, self.storage.vector(node)));
@@ -176,7 +176,7 @@ impl<'a> Query<'a> {
         Ok(smallest)
     }
 
-    fn offer_node(&mut self, row: usize, distance: f32) -> Result<(), Stopped> {
+    fn offer_node(&mut self, row: usize, distance: f64) -> Result<(), Stopped> {
         match self.storage.owners_at(row) {
             Owners::None => Ok(()),
             Owners::One(document) => self.offer(*document, distance),
@@ -193,7 +193,7 @@ impl<'a> Query<'a> {
     }
 
     /// `distance` is that of one of the document's vectors.
-    fn offer(&mut self, document: u32, distance: f32) -> Result<(), Stopped> {
+    fn offer(&mut self, document: u32, distance: f64) -> Result<(), Stopped> {
         self.spend(1)?;
         if self.options.filter.is_some_and(|filter| !filter.contains(document)) {
             return Ok(());

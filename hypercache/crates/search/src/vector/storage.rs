@@ -9,6 +9,7 @@ use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 
 use super::distance::{Metric, Space};
+use super::element::ElementType;
 use super::rows::{Rows, shrink};
 
 /// Estimates of the heap memory of `Owners::Many`: for the bitmap, and for each document in it.
@@ -112,11 +113,12 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn new(metric: Metric, dimension: usize) -> Self {
+    pub(super) fn new(metric: Metric, element: ElementType, dimension: usize) -> Self {
+        let width = dimension * element.words();
         Self {
-            space: Space::new(metric),
-            distances_per_step: (1 << 20) / (dimension + 64) + 1,
-            vectors: Rows::new(dimension.max(1)),
+            space: Space::new(metric, element),
+            distances_per_step: (1 << 20) / (width + 64) + 1,
+            vectors: Rows::new(width.max(1)),
             nodes: Rows::new(1),
             row_of_node: Slots::default(),
             free_ids: RoaringBitmap::new(),
@@ -129,7 +131,8 @@ impl Storage {
         }
     }
 
-    pub(super) fn dimension(&self) -> usize {
+    /// The words of a vector.
+    pub(super) fn width(&self) -> usize {
         self.vectors.width
     }
 
@@ -189,7 +192,7 @@ impl Storage {
         self.owners(node).any_in(None)
     }
 
-    pub(super) fn between(&self, a: u32, b: u32) -> f32 {
+    pub(super) fn between(&self, a: u32, b: u32) -> f64 {
         self.space.distance(self.vector(a), self.vector(b))
     }
 

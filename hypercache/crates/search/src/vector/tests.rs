@@ -23,7 +23,7 @@ struct Pair {
 
 impl Pair {
     fn new(algorithm: Algorithm, metric: Metric, dimension: usize) -> Self {
-        let index = VectorIndex::new(algorithm, metric, dimension);
+        let index = VectorIndex::new(algorithm, metric, ElementType::Float32, dimension);
         Self { index, model: BTreeMap::new(), metric, dimension, draws: 0 }
     }
 
@@ -91,7 +91,7 @@ impl Pair {
         assert!(found.is_sorted_by_key(|one| (one.distance, one.document)));
         assert_eq!(found.iter().map(|one| one.document).collect::<BTreeSet<_>>().len(), found.len());
         for one in found {
-            assert!((f64::from(one.distance) - self.distance(one.document, query)).abs() < 1e-4);
+            assert!((one.distance - self.distance(one.document, query)).abs() < 1e-4);
             assert!(options.filter.is_none_or(|filter| filter.contains(one.document)));
         }
     }
@@ -105,8 +105,7 @@ impl Pair {
                 (self.index.nearest(&query, k, options).unwrap(), self.expected(&query, options));
             assert_eq!(found.len(), k.min(expected.len()));
             self.check(&found, &query, options);
-            right +=
-                found.iter().filter(|one| f64::from(one.distance) < expected[found.len() - 1] + 1e-4).count();
+            right += found.iter().filter(|one| one.distance < expected[found.len() - 1] + 1e-4).count();
             all += found.len();
         }
         if all == 0 { 1.0 } else { right as f64 / all as f64 }
@@ -118,10 +117,10 @@ impl Pair {
         for _ in 0..queries {
             let query = self.random(1);
             let expected = self.expected(&query, options);
-            let radius = expected.get(size - 1).map_or(1e9, |distance| distance + 1e-4) as f32;
+            let radius = expected.get(size - 1).map_or(1e9, |distance| distance + 1e-4);
             let found = self.index.within(&query, radius, options).unwrap();
             self.check(&found, &query, options);
-            assert!(found.iter().all(|one| one.distance <= radius));
+            assert!(found.iter().all(|one| one.distance <= f64::from(radius as f32)));
             right += found.len().min(size);
             all += expected.len().min(size);
         }
@@ -144,12 +143,14 @@ fn elements_are_decoded_or_refused() {
         (ElementType::Uint8, &[1, 0xfe], [1.0, 254.0]),
     ];
     for (element, blob, vector) in cases {
-        assert_eq!(element.decode(blob, 2).unwrap(), vector);
+        let mut words = Vec::new();
+        vector.iter().for_each(|value| element.push((*value).into(), &mut words).unwrap());
+        assert_eq!(element.decode(blob, 2).unwrap(), words);
         assert_eq!(element.decode(&blob[1..], 2), None);
         assert_eq!(element.decode(blob, usize::MAX), None);
     }
     assert_eq!(ElementType::Float32.decode(&f32::NAN.to_le_bytes(), 1), None);
-    assert_eq!(ElementType::Float64.decode(&1e300_f64.to_le_bytes(), 1), None);
+    assert_eq!(ElementType::Float64.decode(&f64::INFINITY.to_le_bytes(), 1), None);
 }
 
 #[test]
@@ -164,9 +165,37 @@ fn flat_is_exact_for_every_metric_and_dimension() {
 }
 
 #[test]
+fn doubles_that_differ_beyond_single_precision_have_their_own_distances() {
+    let step = 0.5_f64.powi(40);
+    // The first and the last element differ, so that both the blocks and the rest of a sum count.
+    let vector = |steps: u32| {
+        let ends = 1.0 + f64::from(steps) * step;
+        let elements = [&[ends][..], &[1.0; 9], &[ends]].concat();
+        ElementType::Float64
+            .decode(&Vec::from_iter(elements.iter().flat_map(|it| it.to_le_bytes())), 11)
+            .unwrap()
+    };
+    for (algorithm, metric) in
+        [Algorithm::Flat, Algorithm::HNSW].into_iter().flat_map(|a| METRICS.map(|m| (a, m)))
+    {
+        let mut index = VectorIndex::new(algorithm, metric, ElementType::Float64, 11);
+        (0..8).for_each(|document| index.put(document, &vector(document)));
+        while index.needs_maintenance() {
+            index.maintain();
+        }
+        let found = index.nearest(&vector(7), 3, &GRAPH).unwrap();
+        assert_eq!(Vec::from_iter(found.iter().map(|one| one.document)), [7, 6, 5], "{metric:?}");
+        assert_eq!(index.within(&vector(7), found[1].distance, &GRAPH).unwrap(), found[..2], "{metric:?}");
+        if metric == Metric::L2 {
+            assert_eq!(found[1].distance, 2.0 * step * step);
+        }
+    }
+}
+
+#[test]
 fn extreme_vectors_have_a_distance() {
     let distance = |metric, stored: [f32; 2], query: [f32; 2]| {
-        let mut index = VectorIndex::new(Algorithm::HNSW, metric, 2);
+        let mut index = VectorIndex::new(Algorithm::HNSW, metric, ElementType::Float32, 2);
         index.put(0, &stored);
         index.maintain();
         index.nearest(&query, 1, &GRAPH).unwrap()[0].distance
@@ -175,9 +204,9 @@ fn extreme_vectors_have_a_distance() {
     assert_eq!(distance(Metric::Cosine, [0.0, 0.0], [0.3, 0.7]), 1.0);
     assert_eq!(distance(Metric::Cosine, [0.3, 0.7], [0.0, 0.0]), 1.0);
     assert_eq!(distance(Metric::Cosine, [1e-44, 0.0], [-f32::MAX, 0.0]), 2.0);
-    assert_eq!(distance(Metric::InnerProduct, [f32::MAX, f32::MAX], [f32::MAX, -f32::MAX]), f32::INFINITY);
-    assert_eq!(distance(Metric::InnerProduct, [f32::MAX, 0.0], [f32::MAX, 0.0]), f32::NEG_INFINITY);
-    assert_eq!(distance(Metric::L2, [f32::MAX, 0.0], [-f32::MAX, 0.0]), f32::INFINITY);
+    assert_eq!(distance(Metric::InnerProduct, [f32::MAX, f32::MAX], [f32::MAX, -f32::MAX]), f64::INFINITY);
+    assert_eq!(distance(Metric::InnerProduct, [f32::MAX, 0.0], [f32::MAX, 0.0]), f64::NEG_INFINITY);
+    assert_eq!(distance(Metric::L2, [f32::MAX, 0.0], [-f32::MAX, 0.0]), f64::INFINITY);
 }
 
 /// With a beam as wide as the graph, a search is exact if and only if it can reach every node. The steps of
