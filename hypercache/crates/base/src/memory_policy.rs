@@ -89,6 +89,8 @@ pub const EVAL_SCRIPTS: Share = Share::one_in(16);
 pub const TRACKING: Share = Share::one_in(16);
 /// All search cursors.
 pub const CURSORS: Share = Share::one_in(16);
+/// Each of the slow log, the two other command logs and the ACL log.
+pub const LOG: Share = Share::one_in(64);
 /// A node's counts of the other nodes' subscribers.
 pub const SUBSCRIBER_MIRROR: Share = Share::one_in(8);
 /// The messages that wait to be relayed to the other nodes.

@@ -28,6 +28,8 @@ pub enum Table {
     SubscriberMirror,
     /// The messages that wait to be relayed to the other nodes. When the table is full, new messages are dropped.
     RelayQueues,
+    /// One command log, or the ACL log. The oldest entries are dropped.
+    Log,
     /// Aggregation cursors.
     Cursors,
 }
@@ -44,6 +46,7 @@ impl Table {
             Self::Subscriptions => memory_policy::SUBSCRIPTIONS,
             Self::SubscriberMirror => memory_policy::SUBSCRIBER_MIRROR,
             Self::RelayQueues => memory_policy::RELAY_QUEUES,
+            Self::Log => memory_policy::LOG,
             Self::Cursors => memory_policy::CURSORS,
         }
     }

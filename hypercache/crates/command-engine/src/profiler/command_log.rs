@@ -5,6 +5,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
+use hypercache_base::budget::BUDGET;
+use hypercache_base::budget::tables::Table;
+use hypercache_base::size_class::size_class;
 use hypercache_command::error::Cause;
 use hypercache_command::spec::Flags;
 use hypercache_command::{Call, Command, Execution, ReplyError};
@@ -56,6 +59,17 @@ pub struct LogEntry {
     pub client_name: String,
     /// The trace ID, if the client has supplied one.
     pub trace_id: Option<u128>,
+}
+
+impl LogEntry {
+    fn bytes(&self) -> usize {
+        let own = [
+            self.args.capacity() * size_of::<Box<[u8]>>(),
+            self.client.capacity(),
+            self.client_name.capacity(),
+        ];
+        size_of::<Self>() + self.args.iter().map(|it| it.len()).chain(own).map(size_class).sum::<usize>()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -168,7 +182,7 @@ impl CommandLog {
     }
 }
 
-/// A bounded log.
+/// A log that is bounded by its number of entries, and by a share of the memory limit.
 #[derive(Debug, Default)]
 pub struct Log {
     threshold: AtomicU64,
@@ -181,6 +195,13 @@ struct State {
     next_id: u64,
     /// The newest first.
     entries: VecDeque<LogEntry>,
+    bytes: usize,
+}
+
+impl State {
+    fn remove(&mut self, at: usize) {
+        self.bytes -= self.entries.remove(at).map_or(0, |entry| entry.bytes());
+    }
 }
 
 impl Log {
@@ -220,15 +241,21 @@ impl Log {
         let (mut state, entries_max) = (self.state.lock(), self.entries_max());
         let id = state.next_id;
         state.next_id += 1;
+        state.bytes += entry.bytes();
         state.entries.push_front(LogEntry { id, ..entry });
-        if state.entries.len() > entries_max
+        let bytes_max = BUDGET.share_bytes(Table::Log);
+        let is_overfull = |state: &State| state.entries.len() > entries_max || state.bytes > bytes_max;
+        if is_overfull(&state)
             && state.entries[0].has_only_waited
-            && state.entries.iter().filter(|it| it.has_only_waited).count() * 2 > entries_max
+            && state.entries.iter().filter(|it| it.has_only_waited).count() * 2 >= state.entries.len()
             && let Some(oldest) = state.entries.iter().rposition(|it| it.has_only_waited)
         {
-            state.entries.remove(oldest);
+            state.remove(oldest);
         }
-        state.entries.truncate(entries_max);
+        while is_overfull(&state) {
+            let oldest = state.entries.len() - 1;
+            state.remove(oldest);
+        }
     }
 
     /// None if the log is disabled.
@@ -265,7 +292,8 @@ impl Log {
 
     /// Removes all entries. IDs are not reset.
     pub fn clear(&self) {
-        self.state.lock().entries = VecDeque::new();
+        let mut state = self.state.lock();
+        *state = State { next_id: state.next_id, ..State::default() };
     }
 }
 

@@ -4,6 +4,9 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
+use hypercache_base::budget::BUDGET;
+use hypercache_base::budget::tables::Table;
+use hypercache_base::size_class::size_class;
 use hypercache_config::words;
 use parking_lot::Mutex;
 
@@ -67,10 +70,25 @@ pub struct Entry {
     pub updated_ms: u64,
 }
 
-/// The log, newest entry first.
+impl Entry {
+    fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + [self.object.len(), self.user.len(), self.client.len()].map(size_class).iter().sum::<usize>()
+    }
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The newest first.
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    next_id: u64,
+}
+
+/// The log. It is bounded by its number of entries, and by a share of the memory limit.
 #[derive(Debug)]
 pub struct AclLog {
-    entries: Mutex<(VecDeque<Entry>, u64)>,
+    state: Mutex<State>,
     entries_max: AtomicUsize,
     counts: [AtomicU64; 5],
 }
@@ -78,7 +96,7 @@ pub struct AclLog {
 impl Default for AclLog {
     fn default() -> Self {
         Self {
-            entries: Mutex::default(),
+            state: Mutex::default(),
             entries_max: AtomicUsize::new(ENTRIES_MAX),
             counts: Default::default(),
         }
@@ -108,12 +126,13 @@ impl AclLog {
 
     /// Removes all entries.
     pub fn clear(&self) {
-        self.entries.lock().0.clear();
+        let mut state = self.state.lock();
+        *state = State { next_id: state.next_id, ..State::default() };
     }
 
     /// Up to `count` entries, newest first.
     pub fn newest(&self, count: usize) -> Vec<Entry> {
-        self.entries.lock().0.iter().take(count).cloned().collect()
+        self.state.lock().entries.iter().take(count).cloned().collect()
     }
 
     /// Records a denial at `now_ms`, in Unix milliseconds.
@@ -130,7 +149,7 @@ impl AclLog {
         self.counts[reason as usize].fetch_add(1, Relaxed);
         let cut = |bytes: &[u8]| -> Box<[u8]> { bytes[..bytes.len().min(OBJECT_BYTES_MAX)].into() };
         let (object, user) = (cut(object), cut(user));
-        let (entries, next_id) = &mut *self.entries.lock();
+        let State { entries, bytes, next_id } = &mut *self.state.lock();
         let same = |entry: &Entry| {
             entry.reason == reason
                 && entry.scene == scene
@@ -140,14 +159,18 @@ impl AclLog {
         };
         let known = entries.iter().take(ENTRIES_COMPARED).position(same).and_then(|at| entries.remove(at));
         let entry = if let Some(entry) = known {
+            *bytes -= entry.bytes();
             Entry { count: entry.count + 1, client, updated_ms: now_ms, ..entry }
         } else {
             let (id, created_ms, updated_ms) = (*next_id, now_ms, now_ms);
             *next_id += 1;
             Entry { count: 1, reason, scene, object, user, client, id, created_ms, updated_ms }
         };
+        *bytes += entry.bytes();
         entries.push_front(entry);
-        entries.truncate(self.entries_max());
+        while entries.len() > self.entries_max() || *bytes > BUDGET.share_bytes(Table::Log) {
+            *bytes -= entries.pop_back().map_or(0, |oldest| oldest.bytes());
+        }
     }
 }
 
