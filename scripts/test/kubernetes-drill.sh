@@ -192,7 +192,7 @@ create_sharded_store() {
   # shellcheck disable=SC2016 # the shell in the pod expands it
   replies=$(k exec client -- timeout 30 bash -c 'exec 3<>/dev/tcp/hypercache/8080 &&
     printf "AUTH %s\r\nSTORE CREATE sharded SHARDED YES\r\nQUIT\r\n" "$LOADGEN_PASSWORD" >&3 && cat <&3')
-  [[ $replies == *$'\n:1\r'* ]] || { echo "$replies"; return 1; }
+  [[ $replies == *$'\n:16\r'* ]] || { echo "$replies"; return 1; }
 }
 all_are_there() { # node
   local report store

@@ -7,7 +7,7 @@ fn an_evicting_store_accepts_every_write_although_replicas_use_memory() {
     let cluster = Cluster::builder().yaml(STABLE_LEADERS).start();
     let mut client = cluster[0].client();
     assert_eq!(
-        client.text("STORE CREATE pages MAXMEMORY 512kb EVICTION lru REPLICAS 2 VALUECOMPRESSION no"),
+        client.text("STORE CREATE pages MAXMEMORY 512kb EVICTION lru REPLICAS 2 VALUECOMPRESSION no INDEX 1"),
         "1"
     );
     assert_eq!(client.text("SELECT 1"), "OK");

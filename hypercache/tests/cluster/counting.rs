@@ -24,7 +24,7 @@ fn observed(collector: &Collector) -> Cluster {
 /// A cluster whose default store is unsharded, and whose store `pages` is sharded.
 fn start(collector: &Collector) -> Cluster {
     let cluster = observed(collector);
-    assert_eq!(cluster[0].client().text("STORE CREATE pages SHARDED YES"), "1");
+    assert_eq!(cluster[0].client().text("STORE CREATE pages SHARDED YES INDEX 1"), "1");
     for node in cluster.running() {
         wait_until("the store exists", || node.client().text("STORE LIST").contains("pages"));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypercache_test_support::{Cluster, STABLE_LEADERS, TestNode, text, wait_for, wire};
+use hypercache_test_support::{Cluster, STABLE_LEADERS, TestNode, text, wait_for, wait_until, wire};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -143,4 +143,31 @@ fn swaps_survive_failovers_with_persistence() {
 #[test]
 fn swaps_survive_failovers_without_persistence() {
     swaps_survive_failovers("disabled", 2);
+}
+
+#[test]
+fn named_stores_leave_the_databases_alone_and_every_node_counts_all_their_keys() {
+    let mut cluster = Cluster::builder().sharded(true).factor(1).start();
+    crate::support::databases::leave_databases_to_their_clients(&cluster[1]);
+    let mut client = cluster[1].client();
+    expect(&mut client, &[("STORE CREATE single SHARDED NO", "18")]);
+    for (store, index) in [("pages", 16), ("single", 18)] {
+        expect(&mut client, &[(&format!("SELECT {store}"), "OK")]);
+        (0..100).for_each(|key| expect(&mut client, &[(&format!("SET k{key} v EX 1000"), "OK")]));
+        for node in cluster.running() {
+            // A node that answers late is reported as missing.
+            wait_until("all nodes are counted", || {
+                let listed = format!("name\n{store}\nindex\n{index}\nkeys\n100\nexpiring-keys\n100\n");
+                [format!("STORE INFO {store}"), "STORE LIST".to_owned()]
+                    .iter()
+                    .all(|it| node.query(it).contains(&listed))
+                    && node.query("INFO stores").contains(&format!("name={store},keys=100,expires=100,"))
+                    && node.get(&format!("/api/stores/{store}")).json()["keys"] == 100
+            });
+        }
+    }
+    cluster.kill(2);
+    assert!(cluster[0].query("STORE INFO pages").contains("missing-partitions"));
+    assert!(cluster[0].query("INFO stores").contains("missing_partitions="));
+    assert!(cluster[0].get("/api/stores/pages").json()["missing_partitions"].is_u64());
 }

@@ -119,7 +119,7 @@ fn a_read_stops_waiting_for_a_stalled_fsync_when_the_leader_has_handed_over() {
     let mut writer = cluster[leader].client();
     assert_eq!(writer.text_when_served("SET key value"), "OK");
     // The node goes on leading its partitions of this store.
-    assert_eq!(writer.text_when_served("STORE CREATE single SHARDED yes REPLICAS 1"), "1");
+    assert_eq!(writer.text_when_served("STORE CREATE single SHARDED yes REPLICAS 1 INDEX 1"), "1");
     cluster.set_disk(leader, Disk::StalledFsync);
     writer.send("INCR writes\r\n");
     wait_until("the leader has handed over", || {

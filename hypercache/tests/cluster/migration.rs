@@ -170,7 +170,7 @@ fn the_databases_keep_every_key_through_migrations_and_crashes() {
 
     // A node dies during the copy, and returns after the switch with the old stores on its disk.
     let writer = Writer::start(cluster[0].resp, Written::new(), 1);
-    alter(&cluster[1], "2 SHARDED NO REPLICAS 3 RATE 1kb");
+    alter(&cluster[1], "default SHARDED NO REPLICAS 3 RATE 1kb");
     assert_eq!(wait_until_halfway(&cluster[1])["stores"], serde_json::json!(["default", "db2"]));
     cluster.fail_over(2);
     alter(&cluster[1], "0 SHARDED NO REPLICAS 3 RATE 100mb");
@@ -274,7 +274,7 @@ fn refusals_change_nothing(node: &TestNode) {
 }
 
 fn a_session_store_migrates_through_http(node: &TestNode) {
-    expect(&mut node.client(), &[("STORE CREATE visits EVICTION session REPLICAS 1", "2")]);
+    expect(&mut node.client(), &[("STORE CREATE visits EVICTION session REPLICAS 1 INDEX 2", "2")]);
     let mut client = client(node, "visits");
     expect(
         &mut client,
@@ -320,7 +320,7 @@ fn a_node_gets_the_partitions_that_a_migration_has_left_empty() {
 fn a_standalone_node_only_records_the_setting() {
     let node = TestNode::start();
     let mut client = client(&node, "1");
-    expect(&mut client, &[("SET k v", "OK"), ("STORE ALTER 1 SHARDED NO REPLICAS 1", "OK"), ("GET k", "v")]);
+    expect(&mut client, &[("SET k v", "OK"), ("STORE ALTER 0 SHARDED NO REPLICAS 1", "OK"), ("GET k", "v")]);
     assert_eq!(["0", "1"].map(|store| setting(&node, store, "sharded")), ["no"; 2]);
-    assert!(client.text("STORE ALTER 1 REPLICAS 2").starts_with("ERR replication_factor"));
+    assert!(client.text("STORE ALTER 0 REPLICAS 2").starts_with("ERR replication_factor"));
 }

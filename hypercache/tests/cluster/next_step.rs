@@ -100,7 +100,7 @@ fn two_of_three_disks_are_lost() {
 fn of_two_survivors_the_one_with_the_latest_entry_is_started_and_forced() {
     let mut cluster = filled(durable(5, 5));
     cluster.fail_over(0);
-    assert_eq!(cluster[1].client().text_when_served("STORE CREATE later"), "1");
+    assert_eq!(cluster[1].client().text_when_served("STORE CREATE later"), "16");
     cluster.kill_all();
     (2..5).for_each(|index| cluster.wipe(index));
     cluster.start_nodes(&[0, 2, 3, 4]);

@@ -27,7 +27,7 @@ fn wait_until_cut_off(cluster: &Cluster, node: usize, leader: usize) -> Value {
 fn a_follower_is_not_ready_while_either_direction_to_the_leader_is_cut() {
     let cluster = builder().sharded(false).faults().start();
     // Each store gets another leader, so one of them is not the Raft leader.
-    assert_eq!(cluster[0].query("STORE CREATE jobs"), "1");
+    assert_eq!(cluster[0].query("STORE CREATE jobs"), "16");
     cluster.wait_until_settled();
     let [raft_leader, ..] = raft_roles(&cluster);
     let (store, leader) = (["default", "jobs"].map(|store| (store, cluster.leader_of(store, 0))).into_iter())

@@ -95,7 +95,7 @@ fn definitions_outlast_founding_resharding_failures_and_a_restore() {
         assert!(cluster[0].query(&format!("STORE CREATE {store}")).parse::<u8>().is_ok());
     }
     create_all(&cluster[2], "0/a 3/b pages/c again/gone");
-    assert_eq!(cluster[0].query("SWAPDB 0 3;STORE DROP again;STORE CREATE again"), "2");
+    assert_eq!(cluster[0].query("SWAPDB 0 3;STORE DROP again;STORE CREATE again"), "17");
     assert_eq!(cluster[1].query("STORE ALTER default SHARDED YES"), "OK");
     let mut last = String::new();
     wait_until("the store is sharded", || {

@@ -152,7 +152,7 @@ fn clients_are_sent_to_the_leader_and_never_to_a_stale_one() {
     let leader = agreed_master(&nodes, "mymaster");
     assert_eq!(nodes[0].status()["partitions"][0]["leader"], format!("node-{}", leader + 1));
     check_healthy(&nodes, leader);
-    assert_eq!(nodes[0].client().text("STORE CREATE spread SHARDED YES"), "1");
+    assert_eq!(nodes[0].client().text("STORE CREATE spread SHARDED YES INDEX 1"), "1");
     agreed_master(&nodes, "spread");
     let single = create_store_led_by(&nodes, leader);
 

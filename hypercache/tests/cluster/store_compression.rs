@@ -13,7 +13,10 @@ fn all_nodes_share_the_setting_and_keep_it_over_a_restart() {
         wait_until(expected, || cluster.running().all(|node| settings(node, "0 a b 3 4") == expected));
     };
     let mut client = cluster[1].client();
-    expect(&mut client, &[("STORE CREATE a", "1"), ("STORE CREATE b VALUECOMPRESSION yes", "2")]);
+    expect(
+        &mut client,
+        &[("STORE CREATE a INDEX 1", "1"), ("STORE CREATE b VALUECOMPRESSION yes INDEX 2", "2")],
+    );
     expect(
         &mut client,
         &[("SELECT 3", "OK"), ("CONFIG SET value-compression auto", "OK"), ("SELECT 4", "OK")],

@@ -26,9 +26,9 @@ fn each_named_store_has_one_leader_and_the_leaders_are_spread() {
     expect(
         &mut node.client(),
         &[
-            ("STORE CREATE jobs", "1"),
-            ("STORE CREATE carts REPLICAS 2", "2"),
-            ("STORE CREATE pages SHARDED YES", "3"),
+            ("STORE CREATE jobs INDEX 1", "1"),
+            ("STORE CREATE carts REPLICAS 2 INDEX 2", "2"),
+            ("STORE CREATE pages SHARDED YES INDEX 3", "3"),
             ("SELECT 4", "OK"),
         ],
     );
@@ -48,7 +48,7 @@ fn each_named_store_has_one_leader_and_the_leaders_are_spread() {
 #[test]
 fn the_partition_of_a_dropped_store_needs_no_leader() {
     let mut cluster = Cluster::builder().factor(3).sharded(false).start();
-    expect(&mut cluster[0].client(), &[("STORE CREATE scratch REPLICAS 1", "1")]);
+    expect(&mut cluster[0].client(), &[("STORE CREATE scratch REPLICAS 1 INDEX 1", "1")]);
     let leader = cluster.leader_of("scratch", 0);
     expect(&mut cluster[0].client(), &[("STORE DROP scratch", "OK")]);
     cluster.fail_over(leader);

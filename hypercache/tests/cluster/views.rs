@@ -150,7 +150,7 @@ fn check_permissions(node: &TestNode) {
     check(
         &mut node.client(),
         &[
-            ("STORE CREATE own", "1", true),
+            ("STORE CREATE own INDEX 1", "1", true),
             ("ACL SETUSER tenant on >password ~* +@all db=own", "OK", true),
             ("AUTH tenant password", "OK", true),
             ("HOTKEYS TOP NODE node-2", "NOPERM", true),

@@ -26,7 +26,7 @@ fn every_node_and_port_counts_the_replicas_of_the_selected_store() {
         ("one", "SHARDED NO REPLICAS 1", 0),
         ("pairs", "SHARDED YES REPLICAS 2", 1),
     ];
-    for (index, (name, settings, _)) in (1..).zip(stores) {
+    for (index, (name, settings, _)) in (16..).zip(stores) {
         assert_eq!(cluster[0].query(&format!("STORE CREATE {name} {settings}")), format!("{index}"));
     }
     cluster.wait_until_settled();
@@ -74,7 +74,7 @@ fn a_replica_counts_only_after_its_fsync() {
 #[test]
 fn no_replica_fsyncs_a_store_without_a_wal() {
     let cluster = builder().sharded(false).start();
-    assert_eq!(cluster[0].query("STORE CREATE pages PERSISTENCE disabled"), "1");
+    assert_eq!(cluster[0].query("STORE CREATE pages PERSISTENCE disabled"), "16");
     cluster.wait_until_settled();
     let mut client = cluster[cluster.leader_of("pages", 0)].client();
     assert_eq!(info(&mut client, "persistence", "aof_enabled"), "1");

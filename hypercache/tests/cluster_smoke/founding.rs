@@ -19,7 +19,7 @@ fn a_standalone_node_grows_into_a_cluster_with_its_stores_and_functions() {
     assert_eq!(client.text("FLUSHDB"), "OK");
     fill(&alone, "in-snapshot");
     client.command(&["FUNCTION", "LOAD", LIBRARY]);
-    assert_eq!(client.text("STORE CREATE pages EVICTION lru"), "1");
+    assert_eq!(client.text("STORE CREATE pages EVICTION lru INDEX 1"), "1");
     assert_eq!(client.text("SAVE"), "OK");
     fill(&alone, "in-wal");
     // These span partitions that the standalone node did not have.

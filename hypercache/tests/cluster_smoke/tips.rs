@@ -6,7 +6,7 @@ use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, wait_until};
 fn a_client_that_follows_the_tips_counts_each_key_once() {
     let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
     let mut writer = cluster[0].client();
-    assert_eq!(writer.text("STORE CREATE jobs SHARDED NO"), "1");
+    assert_eq!(writer.text("STORE CREATE jobs SHARDED NO"), "16");
     let status = cluster[0].status();
     let ports =
         status["nodes"].as_array().unwrap().iter().map(|node| node["addresses"]["cluster"].as_str().unwrap());

@@ -141,7 +141,7 @@ fn http_uses_the_same_users() {
 fn a_user_limited_to_a_store_sees_nothing_of_the_others() {
     let node = TestNode::start();
     let (mut admin, mut tenant) = (node.client(), node.client());
-    for line in ["STORE CREATE own", "STORE CREATE foreign", "SELECT foreign", "SET key value"] {
+    for line in ["STORE CREATE own", "STORE CREATE foreign INDEX 2", "SELECT foreign", "SET key value"] {
         assert!(!admin.text(line).starts_with("ERR"), "{line}");
     }
     assert_eq!(admin.text("ACL SETUSER tenant on >secret +@all ~* &* db=own"), "OK");

@@ -68,7 +68,7 @@ fn check_formation(cluster: &mut Cluster) {
 
 fn check_shared_stores(cluster: &Cluster) {
     let mut client = cluster[1].client();
-    assert_eq!(client.text("STORE CREATE pages EVICTION lru"), "1");
+    assert_eq!(client.text("STORE CREATE pages EVICTION lru"), "16");
     wait_until("every node has the store", || {
         cluster.running().all(|node| node.query("STORE INFO pages").contains("lru"))
     });

@@ -42,7 +42,7 @@ fn every_command_of_a_pipeline_waits_for_its_fsync() {
 #[test]
 fn counters_of_rules_and_panels_exist_from_the_start() {
     let node = start_with_fsync();
-    assert_eq!(node.client().text("STORE CREATE pages"), "1");
+    assert_eq!(node.client().text("STORE CREATE pages"), "16");
     let is_standalone =
         |name: &str| !["_cluster_", "_replication_", "_gossip_", "_rpc_"].iter().any(|it| name.contains(it));
     for store in ["default", "pages"] {
@@ -57,7 +57,7 @@ fn a_first_burst_of_oom_replies_and_evictions_is_an_increase() {
     expect(
         &mut client,
         &[
-            ("STORE CREATE pages MAXMEMORY 256kb EVICTION none VALUECOMPRESSION no", "1"),
+            ("STORE CREATE pages MAXMEMORY 256kb EVICTION none VALUECOMPRESSION no", "16"),
             ("SELECT pages", "OK"),
         ],
     );

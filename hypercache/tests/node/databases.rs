@@ -4,7 +4,9 @@ use std::process::Command;
 
 use hypercache_test_support::{TestNode, hypercache, temp_dir, text, wait_for, wire};
 
-use crate::support::databases::{expect, setting, use_through_every_command};
+use crate::support::databases::{
+    expect, leave_databases_to_their_clients, setting, use_through_every_command,
+};
 
 const OUT_OF_RANGE: &str = "ERR DB index is out of range";
 
@@ -31,16 +33,62 @@ fn every_command_that_names_a_database_creates_it() {
 }
 
 #[test]
+fn a_numbered_database_is_no_other_store() {
+    leave_databases_to_their_clients(&TestNode::start());
+}
+
+#[test]
+fn neither_a_restore_nor_an_import_puts_a_database_into_a_named_store() {
+    let (directory, source, target) = (temp_dir(), TestNode::start(), TestNode::start());
+    let [archive, rdb] =
+        ["all.hcb", "dump.rdb"].map(|name| directory.path().join(name).display().to_string());
+    assert_eq!(source.query("SELECT 2;SELECT 1;SET job 1"), "OK");
+    source.cli(&["backup", &archive]).success();
+    source.cli(&["export", &rdb]).success();
+    expect(
+        &mut target.client(),
+        &[("STORE CREATE pages INDEX 1", "1"), ("STORE CREATE other INDEX 2", "2"), ("SET own 1", "OK")],
+    );
+    let output = target.cli(&["restore", &archive, "--replace"]).text();
+    assert!(output.contains("database 1 would go into the store pages"), "{output}");
+    assert_eq!([target.query("GET own"), target.query("SELECT pages;DBSIZE")], ["1", "0"]);
+    // Database 2 has no keys, so it needs no store.
+    assert_eq!(target.query("STORE DROP pages"), "OK");
+    target.cli(&["restore", &archive, "--replace"]).success();
+    assert_eq!([target.query("SELECT 1;GET job"), setting(&target, "2", "name")], ["1", "other"]);
+
+    std::fs::write(directory.path().join("node.yaml"), "stores: [{name: default}, {name: pages}]").unwrap();
+    let mut import = hypercache(directory.path());
+    let output =
+        import.args(["import", &rdb, "--persistence=aof_only", "--config=node.yaml"]).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && errors.contains("the store pages has its index"), "{errors}");
+}
+
+#[test]
 fn unused_databases_do_not_exist() {
     let node = TestNode::start();
     let mut client = node.client();
     assert!(!node.metrics().contains("store=\"db"));
-    assert!(node.get("/api/stores/3").text().contains("NO_SUCH_STORE"));
+    for (path, expected) in [
+        ("/api/stores/3", "NO_SUCH_STORE"),
+        ("/api/stores/3/mrc", "NO_SUCH_STORE"),
+        ("/api/prefixes?store=3", "NO_SUCH_STORE"),
+        ("/api/queues?store=3", "NO_SUCH_STORE"),
+        ("/api/hotkeys?store=3", "NO_SUCH_STORE"),
+        ("/api/filter/3", "NO_SUCH_STORE"),
+        ("/api/cache/k?store=3", "NO_SUCH_KEY"),
+        ("/api/stores/3/hashes/k", "NO_SUCH_KEY"),
+        ("/api/stores/3/keys", r#""items":[]"#),
+    ] {
+        let body = node.get(path).text();
+        assert!(body.contains(expected), "{path}: {body}");
+    }
     assert!(!client.text("STORE LIST").contains("db"));
-    expect(&mut client, &[("STORE CREATE pages", "1"), ("SELECT 2", "OK"), ("STORE CREATE db4", "3")]);
+    expect(&mut client, &[("STORE CREATE pages", "16"), ("SELECT 2", "OK"), ("STORE CREATE db4", "17")]);
     expect(&mut client, &[("SELECT 4", "OK"), ("SET k 4", "OK"), ("SELECT db4", "OK"), ("GET k", "(nil)")]);
     assert_eq!(
-        ["1", "2", "3", "4"].map(|index| setting(&node, index, "name")),
+        ["16", "2", "17", "4"].map(|index| setting(&node, index, "name")),
         ["pages", "db2", "db4", "db4-2"]
     );
     assert!(node.metrics().contains("store=\"db2\""));
@@ -54,6 +102,9 @@ fn unused_databases_do_not_exist() {
 fn the_number_of_databases_is_configurable() {
     let node = TestNode::start_with(with(&["--databases", "64"]));
     expect(&mut node.client(), &[("SELECT 63", "OK"), ("SELECT 64", OUT_OF_RANGE)]);
+    assert!(
+        node.query("STORE CREATE pages").starts_with("ERR no index above the numbered databases is free")
+    );
     let node = TestNode::start_with(with(&["--databases", "1"]));
     expect(
         &mut node.client(),
@@ -66,7 +117,7 @@ fn config_set_applies_to_all_numbered_databases_and_no_named_store() {
     let directory = temp_dir();
     let mut node = TestNode::start_in(&directory, with(&[]));
     let mut client = node.client();
-    expect(&mut client, &[("STORE CREATE pages EVICTION lfu", "1"), ("SELECT 2", "OK")]);
+    expect(&mut client, &[("STORE CREATE pages EVICTION lfu INDEX 1", "1"), ("SELECT 2", "OK")]);
     expect(
         &mut client,
         &[("CONFIG SET maxmemory-policy volatile-ttl appendonly yes", "OK"), ("SELECT 3", "OK")],

@@ -22,7 +22,7 @@ fn administrative_changes_are_logged() {
     assert!(client.text("ACL LOAD").starts_with("ERR"));
     assert!(client.text("CONFIG SET maxmemory nonsense").starts_with("ERR"));
     assert_eq!(client.text("CONFIG SET loglevel debug"), "OK");
-    assert_eq!(client.text("STORE CREATE pages"), "1");
+    assert_eq!(client.text("STORE CREATE pages"), "16");
     assert_eq!(client.text("STORE ALTER pages EVICTION lru"), "OK");
     wait_for_events(&node, &["user-changed", "user-deleted", "users-loaded", "users-file-failed"]);
     wait_for_events(&node, &["config-change-refused", "telemetry-log-level-changed", "store-altered"]);

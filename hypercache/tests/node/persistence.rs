@@ -56,8 +56,8 @@ fn functions_stores_and_ttls_are_recovered() {
     assert_eq!(text(&client.command(&["FUNCTION", "LOAD", library])), "lib");
     assert_eq!(client.text("FCALL f 0"), "1");
     assert_eq!(client.text("SET t 1 EX 1000"), "OK");
-    assert_eq!(client.text("STORE CREATE brief PERSISTENCE disabled"), "1");
-    assert_eq!(client.text("STORE CREATE made PERSISTENCE aof_only"), "2");
+    assert_eq!(client.text("STORE CREATE brief PERSISTENCE disabled INDEX 1"), "1");
+    assert_eq!(client.text("STORE CREATE made PERSISTENCE aof_only INDEX 2"), "2");
     assert_eq!(client.text("SELECT made"), "OK");
     assert_eq!(client.text("SET m 1"), "OK");
     node.kill();

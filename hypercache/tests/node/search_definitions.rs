@@ -96,7 +96,7 @@ fn definitions_stay_with_their_store_through_a_crash() {
     assert_eq!(node.query("SET k 1;FLUSHDB;SELECT 6;FT.DROPINDEX dropped"), "OK");
     create_all(node, "0/a");
     assert_eq!(node.query("SWAPDB 0 5;STORE ALTER late PERSISTENCE aof_only;STORE DROP again"), "OK");
-    assert_eq!(node.query("STORE CREATE again PERSISTENCE aof_only"), "2");
+    assert_eq!(node.query("STORE CREATE again PERSISTENCE aof_only"), "17");
     assert_eq!(node.query("DEBUG RELOAD;DEBUG LOADAOF"), "OK");
     let (stores, expected) = ("0 late again 5 6", "0/a late/b 5/c");
     assert_eq!(listed(node, stores), expected);
@@ -136,7 +136,7 @@ fn a_definition_that_does_not_parse_is_kept_until_it_is_dropped() {
 fn a_restore_creates_the_indexes_of_its_stores() {
     let (work, source, target) = (temp_dir(), TestNode::start(), TestNode::start());
     let [file, rdb] = ["all.hcb", "dump.rdb"].map(|name| work.path().join(name).display().to_string());
-    assert_eq!(source.query("SET k 1;STORE CREATE pages"), "1");
+    assert_eq!(source.query("SET k 1;STORE CREATE pages"), "16");
     create_all(&source, "0/a pages/b 7/c");
     source.cli(&["backup", &file]).success();
     let output = source.cli(&["export", &rdb]).text();
@@ -151,4 +151,27 @@ fn a_restore_creates_the_indexes_of_its_stores() {
     let output = target.cli(&["restore", &file, "--replace"]).success();
     assert!(output.contains("search indexes: 3 new"), "{output}");
     assert_eq!(listed(&target, "0 pages 7"), "0/a pages/b 7/c");
+}
+
+#[test]
+fn long_texts_and_doubles_are_compared_in_full() {
+    crate::support::search::assert_exact(&mut TestNode::start().client());
+}
+
+#[test]
+fn the_number_of_documents_includes_those_that_wait_to_be_indexed() {
+    use crate::support::search::{CREATE, fill, info};
+
+    let node = TestNode::start();
+    let client = &mut node.client();
+    fill(client, 0..3000);
+    for other in ["HSET doc:invalid n text", "SETNX doc:string 1", "HSET other n 1"] {
+        assert_eq!(client.text(other), "1");
+    }
+    // `FT.INFO` has almost no time to wait for the index, as on a busy machine.
+    assert_eq!(client.query(&format!("CONFIG SET search-timeout 1;{CREATE}")), "OK");
+    assert_eq!(info(client, "num_docs"), "3000");
+    fill(client, 3000..6000);
+    assert_eq!(client.query("DEL doc:1 doc:5999"), "2");
+    assert_eq!(info(client, "num_docs"), "5998");
 }

@@ -58,7 +58,7 @@ fn node_yaml_sets_the_limit_the_ttl_and_persistence() {
     assert_eq!(node.query("SET fresh value"), "OK");
     let ttl: u32 = node.query("TTL fresh").parse().unwrap();
     assert!((3500..=3600).contains(&ttl), "{ttl}");
-    assert_eq!(node.query("STORE CREATE later"), "1");
+    assert_eq!(node.query("STORE CREATE later"), "16");
     assert_store(&node, "later", "eviction=session default-ttl-ms=3600000 persistence=aof+snapshot");
     assert_eq!(survivors(directory.path(), "node.yaml", node), [true]);
     assert!(directory.path().join("data/node-1/manifest.json").exists());

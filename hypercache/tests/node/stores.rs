@@ -112,7 +112,7 @@ fn a_store_that_reuses_an_index_starts_with_empty_statistics() {
     let mut client = node.client();
     assert_eq!(
         client.text("STORE CREATE old MAXMEMORY 300kb EVICTION lru FILTER ON VALUECOMPRESSION no"),
-        "1"
+        "16"
     );
     client.run("SELECT old");
     let value = "x".repeat(1000);
@@ -155,7 +155,7 @@ fn a_store_that_reuses_an_index_starts_with_empty_statistics() {
 
     // A client's commands are counted for the index that it has selected.
     client.run("SELECT 0");
-    assert_eq!(client.text("STORE CREATE new EVICTION lru FILTER ON"), "1");
+    assert_eq!(client.text("STORE CREATE new EVICTION lru FILTER ON"), "16");
     let page = node.metrics();
     let series = lines(&page, "new");
     assert!(!series.is_empty() && lines(&page, "old").is_empty());

@@ -179,7 +179,7 @@ fn a_full_node_restarts_from_its_wal_and_from_its_snapshot() {
 #[test]
 fn snapshots_that_do_not_fit_together_are_loaded_in_turn() {
     let mut cluster = node_within(limit_with(48 * MB), "aof+snapshot");
-    assert_eq!(cluster[0].query("STORE CREATE later PERSISTENCE aof+snapshot"), "1");
+    assert_eq!(cluster[0].query("STORE CREATE later PERSISTENCE aof+snapshot INDEX 1"), "1");
     fill(&cluster[0], strings);
     assert_eq!(cluster[0].query("SAVE; FLUSHDB SYNC"), "OK");
     wait_until("writes are accepted", || cluster[0].query("SET key 1") == "OK");

@@ -20,7 +20,10 @@ fn run_cli(directory: &Path, line: &str, node: &TestNode) -> String {
 fn config_set_changes_the_numbered_databases_and_store_alter_one_store() {
     let node = TestNode::configured("cache: {value_compression: false}");
     let mut client = node.client();
-    expect(&mut client, &[("STORE CREATE a", "1"), ("STORE CREATE b valuecompression AUTO", "2")]);
+    expect(
+        &mut client,
+        &[("STORE CREATE a INDEX 1", "1"), ("STORE CREATE b valuecompression AUTO INDEX 2", "2")],
+    );
     expect(
         &mut client,
         &[("SELECT 3", "OK"), ("CONFIG SET value-compression YES", "OK"), ("SELECT 4", "OK")],
@@ -68,7 +71,7 @@ fn after_a_restart_only_inherited_settings_follow_the_configuration() {
         })
     };
     let mut node = start("yes");
-    expect(&mut node.client(), &[("STORE CREATE a", "1"), ("SELECT 2", "OK"), ("SELECT 3", "OK")]);
+    expect(&mut node.client(), &[("STORE CREATE a INDEX 1", "1"), ("SELECT 2", "OK"), ("SELECT 3", "OK")]);
     expect(&mut node.client(), &[("STORE ALTER 3 VALUECOMPRESSION no", "OK")]);
     for (value, expected) in [("auto", "auto yes auto no"), ("yes", "yes yes yes no")] {
         node.kill();
@@ -83,7 +86,11 @@ fn a_restore_creates_stores_with_their_setting() {
     let mut client = source.client();
     expect(
         &mut client,
-        &[("SET k v", "OK"), ("STORE CREATE a", "1"), ("STORE CREATE b VALUECOMPRESSION yes", "2")],
+        &[
+            ("SET k v", "OK"),
+            ("STORE CREATE a INDEX 1", "1"),
+            ("STORE CREATE b VALUECOMPRESSION yes INDEX 2", "2"),
+        ],
     );
     expect(
         &mut client,

@@ -44,3 +44,30 @@ pub fn use_through_every_command(node: &TestNode) {
     node.request("PUT", "/api/stores/9/strings/k").body("text/plain", "web").send();
     expect(&mut client, &[("SELECT 8", "OK"), ("GET k", "web"), ("SELECT 9", "OK"), ("GET k", "web")]);
 }
+
+/// Checks that neither a new store nor a change to one database affects the clients of the others.
+pub fn leave_databases_to_their_clients(node: &TestNode) {
+    let mut client = node.client();
+    expect(&mut client, &[("STORE CREATE pages TTL 1h", "16"), ("STORE CREATE asked INDEX 40", "40")]);
+    expect(&mut client, &[("STORE CREATE late INDEX 40", "ERR another store has this index")]);
+    for (body, status) in [
+        (r#"{"name": "web"}"#, 201),
+        (r#"{"name": "high", "index": 63}"#, 201),
+        (r#"{"name": "late", "index": 63}"#, 409),
+        (r#"{"name": "late", "index": 64}"#, 400),
+    ] {
+        assert_eq!(node.request("POST", "/api/stores").json(body).send().status, status, "{body}");
+    }
+    assert_eq!(["web", "high"].map(|store| setting(node, store, "index")), ["17", "63"]);
+    assert_eq!(node.query("CONFIG GET databases"), "databases\n16");
+    for database in ["1", "2"] {
+        expect(&mut client, &[(&format!("SELECT {database}"), "OK"), ("SET job 1", "OK"), ("TTL job", "-1")]);
+    }
+    let placement = || ["sharded", "replication-factor"].map(|field| setting(node, "0", field));
+    let before = placement();
+    for change in ["db1 SHARDED YES", "1 SHARDED NO", "1 REPLICAS 1 TTL 1h"] {
+        let reply = client.text(&format!("STORE ALTER {change}"));
+        assert!(reply.contains("would also change default,db2;"), "{change}: {reply}");
+    }
+    assert_eq!((placement(), setting(node, "1", "default-ttl-ms")), (before, "0".to_owned()));
+}

@@ -1,9 +1,9 @@
 //! `INFO`.
 
 mod blocked;
-mod census;
+pub(crate) mod census;
 mod commands;
-mod keyspace;
+pub(crate) mod keyspace;
 mod measurements;
 mod node;
 mod persistence;
@@ -11,7 +11,6 @@ mod replication;
 
 use std::cell::LazyCell;
 use std::fmt::Write;
-use std::time::Instant;
 
 pub use census::CensusResponder;
 use hypercache_command::Flow;
@@ -20,9 +19,8 @@ use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::Session;
 pub use measurements::{Memory, client_bytes};
 
-use crate::background::{ParkedReply, can_wait};
-use crate::info::census::Census;
-use crate::info::keyspace::{Count, WriteStore};
+use crate::info::census::Counted;
+use crate::info::keyspace::WriteStore;
 use crate::statistics::Counts;
 use crate::{Context, Handler, NodeState, Outcome, source_sentinel};
 
@@ -109,10 +107,10 @@ struct Draft {
 }
 
 impl Draft {
-    fn complete(mut self, stores: &[(usize, Count)]) -> String {
+    fn complete(mut self, stores: &[Counted<'_>]) -> String {
         for (offset, write) in self.gaps.into_iter().rev() {
             let mut page = Page { text: String::with_capacity(512) };
-            stores.iter().for_each(|(index, count)| write(&mut page, *index, count));
+            stores.iter().for_each(|(store, count)| write(&mut page, store, count));
             self.text.insert_str(offset, &page.text);
         }
         self.text
@@ -139,7 +137,7 @@ const SECTIONS: [Section; 15] = [
     section("Cluster", true, node::cluster),
     Section { title: "Keyspace", default: true, content: Content::Keys(keyspace::keyspace) },
     Section { title: "Keysizes", default: true, content: Content::Keys(keyspace::key_sizes) },
-    section("Stores", true, node::stores),
+    Section { title: "Stores", default: true, content: Content::Keys(node::store) },
 ];
 
 /// The sections on the Sentinel port.
@@ -158,26 +156,15 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         reply.null();
         return Ok(Flow::Continue);
     }
-    let began = Instant::now();
     let draft = render(cx.session, cx.node, args);
     if draft.gaps.is_empty() {
         reply.verbatim("txt", &draft.text);
         return Ok(Flow::Continue);
     }
-    let stores = match Census::plan(cx.node, cx.session) {
-        None => keyspace::local(cx.node, cx.session),
-        Some(census) if !can_wait(cx.session) => census.wait(),
-        Some(census) => {
-            let (took, mut answer) = (began.elapsed(), ParkedReply::park(cx.call, cx.session, None));
-            census.start(move |stores| {
-                answer.reply.verbatim("txt", &draft.complete(&stores));
-                answer.finish(Ok(Flow::Continue), took);
-            });
-            return Ok(Flow::Wait);
-        }
-    };
-    reply.verbatim("txt", &draft.complete(&stores));
-    Ok(Flow::Continue)
+    let stores = cx.node.visible_stores(cx.session);
+    census::reply_with(cx, &stores, reply, move |counts, reply| {
+        reply.verbatim("txt", &draft.complete(counts))
+    })
 }
 
 fn render(session: &Session, node: &NodeState, args: Args<'_>) -> Draft {

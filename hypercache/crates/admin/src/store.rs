@@ -24,6 +24,7 @@ use hypercache_telemetry::meters::{MISS_REASONS, StoreTotals, Totals};
 use crate::config::no_evict;
 use crate::config::stores::{self, Intent};
 use crate::config::values::memory;
+use crate::info::census::{self, Counted};
 use crate::shared_state::Editor;
 use crate::{Context, Handler, NodeState, Outcome};
 
@@ -56,8 +57,9 @@ const STORE: &[Spec] = &[
     ),
     change("CREATE", -3, &Handler::new(|cx, args, reply| apply(Operation::Create, cx, args, reply))).stores(StoreAccess::Named(argument::<2>)).doc(
         "7.2.0",
-        "Creates a store and returns its index.",
-        "name [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
+        "Creates a store and returns its index. Without INDEX, that is the lowest free one above the numbered \
+         databases.",
+        "name [INDEX index] [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [PERSISTENCE mode] [FSYNC <ALWAYS | \
          PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
          [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
@@ -105,11 +107,9 @@ fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut
     let log =
         |refused: &ReplyError| audit::refused(&String::from_utf8_lossy(&args[2]), &refused.text, &editor);
     if operation == Operation::Alter
-        && rules(args).is_ok_and(|(change, _)| change.no_evict_prefixes.is_some())
         && let Some(store) = node.registry.find(&args[2])
     {
-        let checked = no_evict::check_replaceable(store, &editor, node);
-        checked.map_err(|reason| ReplyError::new("NOPERM", reason)).inspect_err(log)?;
+        check_alteration(store, args, &editor, node).inspect_err(log)?;
     }
     if let Some(cluster) = &node.cluster {
         let request = clustered::Request::parse(operation, args, node).inspect_err(log)?;
@@ -125,23 +125,59 @@ fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut
 
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let store = cx.node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
-    describe(store, &cx.node.telemetry.meters().totals(), &cx.node.viewer(cx.session), reply);
-    Ok(Flow::Continue)
+    let (totals, viewer) = (cx.node.telemetry.meters().totals(), cx.node.viewer(cx.session));
+    census::reply_with(cx, &[store], reply, move |counts, reply| {
+        describe(&counts[0], &totals, &viewer, reply)
+    })
+}
+
+/// The checks of `STORE ALTER` that do not depend on whether the node is in a cluster.
+fn check_alteration(
+    store: &Store,
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+) -> Result<(), ReplyError> {
+    let Options { change, index: None, .. } = options(args)? else { return Err(error::SYNTAX) };
+    if change.no_evict_prefixes.is_some() {
+        no_evict::check_replaceable(store, editor, node)
+            .map_err(|reason| ReplyError::new("NOPERM", reason))?;
+    }
+    let moves_along = |other: &Store| other.is_database() && other.group() == store.group();
+    // A database with another placement than the default store's can be moved only under its own name.
+    if (change.sharded.is_some() || change.replication_factor.is_some())
+        && store.index() != 0
+        && store.is_database()
+        && node.registry.get(0).is_some_and(moves_along)
+    {
+        let others = node.registry.names_where(|other| moves_along(other) && other.index() != store.index());
+        return Err(ReplyError::text(format!(
+            "the numbered databases share SHARDED and REPLICAS, so this would also change {others}; to change them \
+             all, run STORE ALTER default"
+        )));
+    }
+    Ok(())
 }
 
 fn create(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<usize, ReplyError> {
-    let store = new_store(args, node)?;
+    let (store, index) = new_store(args, node)?;
     if node.registry.find_by_name(&store.name).is_some() {
         return Err(error::STORE_EXISTS);
     }
     config::check_store(&store).map_err(ReplyError::text)?;
-    let created = stores::change(node, &Intent::Put(&store), || local::create(node, store.clone(), None));
+    match index {
+        Some(index) if node.registry.get(index).is_some() => return Err(error::STORE_INDEX_TAKEN),
+        None if node.registry.vacancy_for_named().is_none() => return Err(error::NO_STORE_LEFT),
+        _ => {}
+    }
+    let create = || local::create(node, store.clone(), index, None);
+    let created = stores::change(node, &Intent::Put(&store), create);
     created.map_err(refusal).inspect(|_| audit::created(&store, editor))
 }
 
-/// Parses the arguments of `STORE CREATE`.
-fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyError> {
-    let (change, None) = rules(args)? else { return Err(error::SYNTAX) };
+/// Parses the arguments of `STORE CREATE`: the store, and the index that is asked for.
+fn new_store(args: Args<'_>, node: &NodeState) -> Result<(config::Store, Option<usize>), ReplyError> {
+    let Options { change, rate: None, index } = options(args)? else { return Err(error::SYNTAX) };
     let name = std::str::from_utf8(&args[2]).map_err(|_| ReplyError::err("name: must be valid UTF-8"))?;
     if config::shadow::owner(name).is_some() {
         return Err(ReplyError::err("name: a name that starts with ~ is reserved for migrations"));
@@ -153,11 +189,11 @@ fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyErr
     if store.replication_factor > 1 && !node.config.cluster.enabled {
         return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
     }
-    Ok(store)
+    Ok((store, index))
 }
 
 fn alter(args: Args<'_>, editor: &Editor, node: &NodeState) -> Result<(), ReplyError> {
-    let (change, _) = rules(args)?;
+    let change = options(args)?.change;
     if change.replication_factor.is_some_and(|factor| factor.0 > 1) {
         return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
     }
@@ -200,6 +236,7 @@ pub fn refusal(refusal: Refusal) -> ReplyError {
         Refusal::Busy(overdue) => ReplyError::busy(overdue),
         Refusal::Full => error::NO_STORE_LEFT,
         Refusal::Taken => error::STORE_EXISTS,
+        Refusal::IndexTaken => error::STORE_INDEX_TAKEN,
         Refusal::Unknown => error::UNKNOWN_STORE,
         Refusal::Default => error::DEFAULT_STORE_STAYS,
         Refusal::InUse => error::STORE_IN_USE,
@@ -211,9 +248,17 @@ pub fn refusal(refusal: Refusal) -> ReplyError {
     }
 }
 
-/// Parses the settings after the store name, and the rate limit of a resharding.
-fn rules(args: Args<'_>) -> Result<(StoreChange, Option<u64>), ReplyError> {
-    let (mut change, mut rate, mut keys) = (StoreChange::default(), None, BTreeSet::new());
+/// The options after the store name.
+struct Options {
+    change: StoreChange,
+    /// The rate limit of a resharding.
+    rate: Option<u64>,
+    /// The index of a new store.
+    index: Option<usize>,
+}
+
+fn options(args: Args<'_>) -> Result<Options, ReplyError> {
+    let (mut change, mut rate, mut index, mut keys) = (StoreChange::default(), None, None, BTreeSet::new());
     let options = args.from(3);
     if !options.len().is_multiple_of(2) {
         return Err(error::SYNTAX);
@@ -223,6 +268,13 @@ fn rules(args: Args<'_>) -> Result<(StoreChange, Option<u64>), ReplyError> {
         let value = std::str::from_utf8(value).map_err(|_| error::SYNTAX)?;
         if option.eq_ignore_ascii_case(b"RATE") && rate.is_none() {
             rate = Some(placement::rate(value)?);
+            continue;
+        }
+        if option.eq_ignore_ascii_case(b"INDEX") && index.is_none() {
+            let invalid = || ReplyError::text(format!("index: must be 1 to {}", config::STORES_MAX - 1));
+            index = Some(
+                value.parse().ok().filter(|it| (1..config::STORES_MAX).contains(it)).ok_or_else(invalid)?,
+            );
             continue;
         }
         let alias = ALIASES.iter().find(|(alias, _)| option.eq_ignore_ascii_case(alias));
@@ -235,7 +287,7 @@ fn rules(args: Args<'_>) -> Result<(StoreChange, Option<u64>), ReplyError> {
     if rate.is_some() && change.replication_factor.is_none() && change.sharded.is_none() {
         return Err(ReplyError::err("RATE applies only to a change of REPLICAS or SHARDED"));
     }
-    Ok((change, rate))
+    Ok(Options { change, rate, index })
 }
 
 /// Parses the value of an option, which may have a few more forms than its configuration key.
@@ -263,23 +315,23 @@ fn rule(key: &str, value: &str) -> Result<StoreChange, String> {
 
 fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let stores = cx.node.visible_stores(cx.session);
-    let totals = cx.node.telemetry.meters().totals();
-    reply.array(stores.len());
-    let viewer = cx.node.viewer(cx.session);
-    stores.into_iter().for_each(|store| describe(store, &totals, &viewer, reply));
-    Ok(Flow::Continue)
+    let (totals, viewer) = (cx.node.telemetry.meters().totals(), cx.node.viewer(cx.session));
+    census::reply_with(cx, &stores, reply, move |counts, reply| {
+        reply.array(counts.len());
+        counts.iter().for_each(|counted| describe(counted, &totals, &viewer, reply));
+    })
 }
 
 /// Writes a store's settings, sizes and cumulative counters. Times are in milliseconds and sizes in bytes.
-fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWriter) {
+fn describe((store, count): &Counted<'_>, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWriter) {
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(30);
+    reply.map(30 + usize::from(count.missing_partitions > 0));
     reply.field("name").bulk(&rules.name);
     reply.field("index").count(store.index());
-    reply.field("keys").count(census.keys);
-    reply.field("expiring-keys").count(census.expiring);
+    reply.field("keys").count(count.keys);
+    reply.field("expiring-keys").count(count.expiring);
     reply.field("memory-bytes").count(census.total_bytes());
     reply.field("max-memory").number(rules.max_memory);
     reply.field("eviction").bulk(rules.eviction.word());
@@ -289,7 +341,7 @@ fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWr
     reply.field("key-journal").count(rules.key_journal);
     describe_persistence(&rules.persistence, reply);
     reply.field("replication-factor").count(rules.replication_factor.into());
-    let sessions = store.keyspace().by_session().then_some(census.sessions);
+    let sessions = store.keyspace().by_session().then_some(count.sessions);
     reply.field("sessions").optional(sessions, ReplyWriter::count);
     reply.field("expired-keys").number(counts.expired_keys.iter().sum::<u64>());
     reply.field("evicted-keys").number(store.evictions.evicted_keys());
@@ -306,6 +358,9 @@ fn describe(store: &Store, totals: &Totals, viewer: &Viewer, reply: &mut ReplyWr
     reply.field("no-evict-prefixes").bulk(viewer.prefixes(&rules.no_evict_prefixes.to_string()));
     reply.field("protected-keys").count(store.keyspace().protected().keys);
     reply.field("protected-bytes").number(store.protected_bytes());
+    if count.missing_partitions > 0 {
+        reply.field("missing-partitions").count(count.missing_partitions);
+    }
 }
 
 fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {

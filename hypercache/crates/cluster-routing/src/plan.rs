@@ -361,7 +361,7 @@ pub fn with_cross_slot_advice(error: ReplyError, store: Option<&Store>) -> Reply
 
 /// Appends advice on how to place the keys of a request on one node.
 pub fn with_advice(error: &ReplyError, store: &Store) -> ReplyError {
-    let (text, name) = (&error.text, store.name());
+    let (text, name) = (&error.text, if store.is_database() { "default".to_owned() } else { store.name() });
     let text = format!("{text}; give the keys the same {{hash tag}}, or run STORE ALTER {name} SHARDED NO");
     error.reworded(text)
 }

@@ -21,6 +21,7 @@ pub mod starts;
 pub mod stops;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 pub use change::{Change, Outcome, Proposal, Refused};
 use hypercache_cluster_transport::lineage::Lineage;
@@ -175,12 +176,7 @@ impl ClusterMetadata {
             Change::Govern { term } if *term < self.term => return Err(Refused::Superseded),
             Change::Govern { term } => self.term = *term,
             Change::Down { term, .. } if *term != self.term => return Err(Refused::Superseded),
-            Change::Down { nodes, .. } => {
-                for node in nodes {
-                    self.member(*node)?.standing = MemberStatus::Down;
-                }
-                self.settle();
-            }
+            Change::Down { nodes, .. } => self.note_down(nodes)?,
             Change::Returned { node, kept } => self.note_return(*node, *kept)?,
             Change::Started { node, number, previous, is_rolled_back } => {
                 self.note_start(*node, *number, *previous, *is_rolled_back)?
@@ -204,7 +200,8 @@ impl ClusterMetadata {
             Change::RaiseFeatureLevel { level, .. } => self.feature_level = self.feature_level.max(*level),
             Change::CreateDatabase { index } => self.create_database(*index)?,
             Change::SwapDatabases { left, right } => self.swap_databases(*left, *right)?,
-            Change::MakeStore(rules) => self.make_store(rules)?,
+            Change::MakeStore(rules) => self.make_store(rules, 0..STORES_MAX)?,
+            Change::CreateStore { rules, indexes } => self.make_store(rules, indexes.clone())?,
             Change::AlterStore { name, rules } => self.alter_store(name, rules)?,
             Change::Reshard { name, factor, is_sharded, rate, rules } => {
                 self.reshard(name, (*factor, *is_sharded), *rate)?;
@@ -242,6 +239,14 @@ impl ClusterMetadata {
         Ok(())
     }
 
+    fn note_down(&mut self, nodes: &[NodeId]) -> Result<(), Refused> {
+        for node in nodes {
+            self.member(*node)?.standing = MemberStatus::Down;
+        }
+        self.settle();
+        Ok(())
+    }
+
     fn note_return(&mut self, node: NodeId, kept: bool) -> Result<(), Refused> {
         self.member(node)?.standing = MemberStatus::Up;
         self.map.stops.nodes.remove(&node);
@@ -263,11 +268,6 @@ impl ClusterMetadata {
         }
     }
 
-    /// The index that the next named store gets.
-    pub fn free_index(&self) -> Option<usize> {
-        (0..STORES_MAX).find(|index| !self.stores.contains_key(index))
-    }
-
     /// Records in the map which placement groups have no store.
     fn note_unused_groups(&mut self) {
         if self.has_placement_groups() {
@@ -276,11 +276,12 @@ impl ClusterMetadata {
         }
     }
 
-    fn make_store(&mut self, rules: &Rules) -> Result<(), Refused> {
+    fn make_store(&mut self, rules: &Rules, indexes: Range<usize>) -> Result<(), Refused> {
         if self.store_mut(&rules.name).is_some() {
             return Err(Refused::StoreExists);
         }
-        let free = self.free_index().ok_or(Refused::StoresFull)?;
+        let is_free = |index: &usize| indexes.contains(index) && !self.stores.contains_key(index);
+        let free = (0..STORES_MAX).find(is_free).ok_or(Refused::StoresFull)?;
         if !self.map.placements.contains_key(&rules.group(free)) {
             return Err(Refused::NotLaid(rules.group(free)));
         }
@@ -415,6 +416,19 @@ mod tests {
         }
         let full = metadata.apply(&Proposal { token: 5000, change: Change::MakeStore(rules("one-more")) });
         assert_eq!(full, Err(Refused::StoresFull));
+    }
+
+    #[test]
+    fn a_store_takes_only_an_index_that_it_was_offered() {
+        let mut metadata = formed();
+        let cases = [(16..64, Some(16)), (16..64, Some(17)), (3..4, Some(3)), (3..4, None), (64..99, None)];
+        for (token, (indexes, expected)) in (1..).zip(cases) {
+            let name = format!("s{token}");
+            let change = Change::CreateStore { rules: rules(&name), indexes };
+            let outcome = metadata.apply(&Proposal { token, change });
+            assert_eq!(outcome.err(), expected.is_none().then_some(Refused::StoresFull));
+            assert_eq!(metadata.store_mut(&name).map(|(index, _)| index), expected);
+        }
     }
 
     #[test]

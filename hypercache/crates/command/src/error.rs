@@ -268,8 +268,13 @@ pub const UNKNOWN_STORE: ReplyError = ReplyError::new("NOSTORE", "There is no su
 pub const STORE_EXISTS: ReplyError =
     ReplyError::err("a store of this name exists already").caused_by(Cause::Conflict);
 /// There is no index left for another store.
-pub const NO_STORE_LEFT: ReplyError =
-    ReplyError::err("the node has reached its limit on the number of stores").caused_by(Cause::Conflict);
+pub const NO_STORE_LEFT: ReplyError = ReplyError::err(
+    "no index above the numbered databases is free; drop a store, lower cache.databases, or pass INDEX",
+)
+.caused_by(Cause::Conflict);
+/// A store has the index that was asked for.
+pub const STORE_INDEX_TAKEN: ReplyError =
+    ReplyError::err("another store has this index").caused_by(Cause::Conflict);
 /// The default store cannot be dropped.
 pub const DEFAULT_STORE_STAYS: ReplyError =
     ReplyError::err("the default store cannot be dropped").caused_by(Cause::Conflict);

@@ -213,7 +213,7 @@ fn create(state: &NodeState, metadata: &ClusterMetadata, index: usize, number: u
     if rules.is_shadow() {
         switches::adapt_shadow(state, metadata, number, &mut store);
     }
-    let created = local::create(state, store, Some((index, number)));
+    let created = local::create(state, store, Some(index), Some(number));
     created.map_err(|refusal| failed(refusal.to_string()))?;
     StoreFollowed { store: &rules.name, change: "made" }.emit();
     Ok(())

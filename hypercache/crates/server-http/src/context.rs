@@ -92,7 +92,7 @@ impl FromRequestParts<Arc<HttpState>> for RequestContext {
         let caller = parts.extensions.get::<Caller>().cloned();
         let caller = caller.ok_or_else(|| Problem::internal("the request was not authenticated"))?;
         let context = Self { state: Arc::clone(state), caller, uri: parts.uri.clone() };
-        if let Some(index) = context.unused_database() {
+        if let Some(index) = context.unused_database().filter(|_| !parts.method.is_safe()) {
             // `SELECT` checks the caller's permissions and creates the database.
             Box::pin(context.runner(context.default_store()).run(["SELECT", &index.to_string()])).await?;
         }
@@ -103,7 +103,7 @@ impl FromRequestParts<Arc<HttpState>> for RequestContext {
 impl RequestContext {
     /// The numbered database whose data the request is about, if that database does not exist yet. A request about the
     /// store itself, rather than its data, returns none.
-    fn unused_database(&self) -> Option<usize> {
+    pub(crate) fn unused_database(&self) -> Option<usize> {
         let named = if self.names_store() {
             let is_store_itself = !self.uri.path().starts_with(FILTERS) && self.segment(4).is_empty();
             (!is_store_itself).then(|| self.segment(3))?
@@ -147,6 +147,10 @@ impl RequestContext {
             }
         };
         self.state.registry.find(&named).ok_or_else(|| {
+            // A read does not create a database, and one that has never been used has no keys.
+            if self.unused_database().is_some() && self.key().is_ok() {
+                return Problem::no_such_key();
+            }
             let names: Vec<_> = self.state.registry.named().map(|store| store.name()).collect();
             Problem::not_found(
                 "NO_SUCH_STORE",

@@ -38,7 +38,12 @@ pub struct KeyPage {
 /// Returns a page of keys.
 #[utoipa::path(get, path = "/api/stores/{store}/keys")]
 pub async fn list(context: Context<KeysQuery>) -> Result<Json<KeyPage>, Problem> {
-    let (query, store) = (context.query()?, context.store(None)?);
+    let query = context.query()?;
+    if let Some(index) = context.unused_database() {
+        context.permit(&format!("SELECT {index}"))?;
+        return Ok(Json(KeyPage { store: format!("db{index}"), items: Vec::new(), cursor: None }));
+    }
+    let store = context.store(None)?;
     let scan = ScanQuery { cursor: query.cursor, count: query.count, r#match: query.r#match };
     let of_type = query.r#type.as_ref().map(|name| [b"TYPE", name.as_bytes()]);
     let of_type = of_type.as_ref().map_or(&[][..], |parts| &parts[..]);

@@ -25,9 +25,14 @@ impl Registry {
         self.all().filter(|store| store.is_database())
     }
 
-    /// One more than the highest index that `SELECT` accepts.
+    /// `cache.databases`. The indexes from here on are for named stores.
     pub fn database_count(&self) -> usize {
-        self.named().last().map_or(1, |last| last.index() + 1).max(self.databases)
+        self.databases
+    }
+
+    /// The index that a new named store gets: the lowest free one that is not a database number.
+    pub fn vacancy_for_named(&self) -> Option<usize> {
+        self.indexes().skip(self.databases).find(|index| self.get(*index).is_none())
     }
 
     /// The index that `argument` gives, if it is a valid database number and no store has that index yet.

@@ -23,10 +23,12 @@ pub enum Refusal {
     /// Another change to the stores did not finish in time.
     #[error("another change to the stores is in progress")]
     Contended,
-    #[error("the node has reached its limit of {} stores", config::STORES_MAX)]
+    #[error("every index from cache.databases to {} has a store", config::STORES_MAX - 1)]
     Full,
     #[error("a store of this name exists already")]
     Taken,
+    #[error("another store has this index")]
+    IndexTaken,
     #[error("there is no such store")]
     Unknown,
     #[error("the default store cannot be dropped")]
@@ -61,7 +63,7 @@ pub struct Dropped {
 }
 
 impl Registry {
-    /// Creates a store at `index`, or else at the lowest free index, and returns the index. `shared_as` is its
+    /// Creates a store at `index`, or else at `vacancy_for_named`, and returns the index. `shared_as` is its
     /// cluster-wide id. `named` is called before the store becomes visible.
     pub fn create_at(
         &self,
@@ -75,10 +77,8 @@ impl Registry {
         if self.all().any(|store| store.rules().name == rules.name) {
             return Err(Refusal::Taken);
         }
-        let slot = match index {
-            None => self.slots.iter().find(|store| !store.is_live()).ok_or(Refusal::Full)?,
-            Some(index) => self.vacancy_at(index).ok_or(Refusal::Taken)?,
-        };
+        let index = index.or_else(|| self.vacancy_for_named()).ok_or(Refusal::Full)?;
+        let slot = self.vacancy_at(index).ok_or(Refusal::IndexTaken)?;
         self.occupy(slot, shared_as, rules, named)?;
         Ok(slot.index())
     }

@@ -122,7 +122,7 @@ fn a_restore_that_cannot_work_changes_nothing() {
         ("{}", "cut.hcb", "truncated"),
         ("cache: {max_memory: 2MB, value_compression: no}", "good.hcb", "cache.max_memory is 2MB"),
         ("stores: [{name: default, max_memory: 1MB, eviction: lru}]", "good.hcb", "of store default is 1MB"),
-        ("stores: [{name: default}, {name: sessions}]", "good.hcb", "session eviction"),
+        ("stores: [{name: default}, {name: db1}, {name: sessions}]", "good.hcb", "session eviction"),
     ] {
         let target = TestNode::configured(configuration);
         let mut client = target.client();
@@ -153,7 +153,7 @@ fn a_restore_that_cannot_work_changes_nothing() {
     fails(place, &format!("restore good.hcb --replace {}", url(&target)), "cannot create store db9");
     assert_eq!((client.text("GET precious"), client.text("FCALL answer 0")), ("1".into(), "7".into()));
     let stores = client.text("STORE LIST");
-    assert!(["pages", "db1", "db9", "placeholder"].iter().all(|name| !stores.contains(name)), "{stores}");
+    assert!(["pages", "db1", "db9"].iter().all(|name| !stores.contains(name)), "{stores}");
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn indexed() -> TestNode {
 
 fn with_sessions() -> TestNode {
     let node = limited(0, "none");
-    assert_eq!(node.query("STORE CREATE carts EVICTION session TTL 1h"), "1");
+    assert_eq!(node.query("STORE CREATE carts EVICTION session TTL 1h INDEX 1"), "1");
     let lines = (0..3000).map(|at| format!("SET u{at}:a 1"));
     crate::support::cluster::transfer::data::run(
         &mut node.client(),

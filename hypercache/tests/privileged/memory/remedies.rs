@@ -138,7 +138,7 @@ fn a_node_whose_container_has_shrunk_restarts() {
 #[test]
 fn a_store_without_a_wal_saves_when_it_has_made_room_for_another() {
     let mut cluster = node_within(limit_with(48 * MB), "snapshot_only");
-    assert_eq!(cluster[0].query("STORE CREATE later PERSISTENCE aof_only"), "1");
+    assert_eq!(cluster[0].query("STORE CREATE later PERSISTENCE aof_only INDEX 1"), "1");
     fill(&cluster[0], strings);
     assert_eq!(cluster[0].query("SAVE; FLUSHDB SYNC"), "OK");
     wait_until("writes are accepted", || cluster[0].query("SELECT 1; SET key 1") == "OK");

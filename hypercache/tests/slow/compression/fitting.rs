@@ -171,7 +171,7 @@ fn commands_that_keep_a_value_expanded_are_refused_beyond_the_limit() {
     for (command, is_refused) in cases {
         let node = configured(&limited("none", LIMIT));
         let (mut client, orders) = (node.client(), || (0..TWICE_THE_LIMIT).map(order));
-        assert_eq!(node.query("STORE CREATE plain VALUECOMPRESSION no"), "1");
+        assert_eq!(node.query("STORE CREATE plain VALUECOMPRESSION no INDEX 1"), "1");
         pipelined(
             &mut client,
             orders().map(|(key, value)| wire(&["HSET", &key, "items", &value, "note", "new"])),

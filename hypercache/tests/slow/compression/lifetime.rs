@@ -20,7 +20,7 @@ fn auto_starts_at_half_of_the_limit() {
     write(&node, order, 0..250);
     // Once a later write to another store is compressed, the first store has had its turn.
     let mut other = node.client();
-    expect(&mut other, &[("STORE CREATE other VALUECOMPRESSION yes", "1"), ("SELECT 1", "OK")]);
+    expect(&mut other, &[("STORE CREATE other VALUECOMPRESSION yes INDEX 1", "1"), ("SELECT 1", "OK")]);
     assert_eq!(try_write(&mut other, page, 0..10), 0);
     wait_until("the other store is compressed", || compressed_keys(&node) >= 10);
     assert!((LIMIT / 3..LIMIT / 2).contains(&used(&node)), "{}", used(&node));
@@ -35,7 +35,7 @@ fn auto_starts_at_half_of_the_limit() {
 fn a_dictionary_follows_its_values_and_is_freed_with_them() {
     let node = configured(ALWAYS);
     let (mut first, mut second, mut named) = (node.client(), node.client(), node.client());
-    expect(&mut named, &[("STORE CREATE named", "1"), ("SELECT 1", "OK")]);
+    expect(&mut named, &[("STORE CREATE named INDEX 1", "1"), ("SELECT 1", "OK")]);
     expect(&mut second, &[("SELECT 2", "OK")]);
     write(&node, order, 0..300);
     assert_eq!([try_write(&mut second, page, 0..300), try_write(&mut named, order, 0..300)], [0, 0]);

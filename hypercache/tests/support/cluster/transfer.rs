@@ -55,7 +55,6 @@ pub fn assert_restored(node: &TestNode, expected: &data::Image, factor: &str) {
         assert_eq!(setting(node, store, field), value, "{field} of {store}");
     }
     let mut client = node.client();
-    assert!(!client.text("STORE LIST").contains("placeholder"));
     for key in ["a", "b", "c", "d"] {
         assert_eq!(client.text(&format!("FCALL answer 1 {key}")), "42");
     }

@@ -27,6 +27,7 @@ use crate::api::health::Health;
 use crate::api::stats::report::{
     Command, Commands, Connections, Lookups, Memory, Network, Persistence, Process, Replica, Stats,
 };
+use crate::info::census::{self, Counted};
 
 /// The nodes that `/stats` covers; by default only this one.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -180,19 +181,36 @@ pub async fn cache(context: RequestContext) -> Result<Json<CacheStats>, Problem>
     let totals = context.state.telemetry.meters().totals();
     Ok(Json(CacheStats {
         total: lookups(totals.all.hits, totals.all.misses_by_reason),
-        stores: by_store(&context, &totals),
+        stores: visible(&context).into_iter().map(|store| with_prefixes(&context, store, &totals)).collect(),
     }))
 }
 
 /// The stores that the caller may see, in the order of their indexes.
-pub(super) fn by_store(context: &RequestContext, totals: &Totals) -> Vec<report::Store> {
+pub(super) fn visible(context: &RequestContext) -> Vec<&Store> {
     let (state, user) = (&context.state, context.caller.user.as_ref());
-    let visible = state.registry.all().filter(|store| state.authenticator.may_see(user, store));
-    visible.map(|store| with_prefixes(context, store, totals)).collect()
+    state.registry.all().filter(|store| state.authenticator.may_see(user, store)).collect()
 }
 
-pub(super) fn store(context: &RequestContext, store: &Store) -> report::Store {
-    with_prefixes(context, store, &context.state.telemetry.meters().totals())
+/// Describes stores, with the keys that all nodes have of them.
+pub(super) async fn counted(context: &RequestContext, stores: &[&Store]) -> Vec<report::Store> {
+    let state = &context.state;
+    let counts = census::count(state.cluster.as_ref(), &state.registry, stores).await;
+    let totals = state.telemetry.meters().totals();
+    let describe = |(store, count): Counted<'_>| {
+        let local = with_prefixes(context, store, &totals);
+        report::Store {
+            keys: count.keys as u64,
+            expiring_keys: count.expiring as u64,
+            sessions: local.sessions.and(Some(count.sessions as u64)),
+            missing_partitions: (count.missing_partitions > 0).then_some(count.missing_partitions as u64),
+            ..local
+        }
+    };
+    counts.into_iter().map(describe).collect()
+}
+
+pub(super) async fn store(context: &RequestContext, store: &Store) -> report::Store {
+    counted(context, &[store]).await.remove(0)
 }
 
 fn with_prefixes(context: &RequestContext, store: &Store, totals: &Totals) -> report::Store {
@@ -214,6 +232,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> report::Store {
         keys: own.keys as u64,
         expiring_keys: own.expiring as u64,
         sessions: store.keyspace().by_session().then_some(own.sessions as u64),
+        missing_partitions: None,
         replica_keys: census.keys.saturating_sub(own.keys) as u64,
         memory_bytes,
         protected_bytes: store.protected_bytes(),

@@ -10,7 +10,7 @@ use hypercache_server_http::context::{Context, NoQuery, RequestContext};
 use hypercache_server_http::problem::Problem;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
 use crate::api::stats;
@@ -39,7 +39,7 @@ pub enum CreatedStore {
 #[utoipa::path(get, path = "/api/stores")]
 pub async fn list(context: RequestContext) -> Result<Json<Stores>, Problem> {
     context.permit("STORE LIST")?;
-    Ok(Json(Stores { stores: stats::by_store(&context, &context.state.telemetry.meters().totals()) }))
+    Ok(Json(Stores { stores: stats::counted(&context, &stats::visible(&context)).await }))
 }
 
 /// Returns a store's settings and statistics.
@@ -47,7 +47,7 @@ pub async fn list(context: RequestContext) -> Result<Json<Stores>, Problem> {
 pub async fn get(context: Context) -> Result<Json<Store>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
     context.permit(&format!("STORE INFO {}", store.name()))?;
-    Ok(Json(stats::store(&context, store)))
+    Ok(Json(stats::store(&context, store).await))
 }
 
 /// Creates a store (`STORE CREATE`).
@@ -56,7 +56,7 @@ pub async fn get(context: Context) -> Result<Json<Store>, Problem> {
     path = "/api/stores",
     responses(
         (status = 201, description = "The store was created.", headers(("Location" = String))),
-        (status = 409, description = "The name is in use, or the store limit is reached."),
+        (status = 409, description = "The name or the index is in use, or no index is free."),
     )
 )]
 pub async fn create(
@@ -64,13 +64,14 @@ pub async fn create(
     body: JsonBody<NewStore>,
 ) -> Result<(StatusCode, [(HeaderName, HeaderValue); 1], Json<CreatedStore>), Problem> {
     let NoQuery {} = context.query()?;
-    let change = change(body, |NewStore(text)| text).await?;
+    let NewStore(text) = parse(body).await?;
+    let (change, index) = split_index(text.get())?;
     let name = change.name.clone().ok_or_else(|| Problem::bad_request("name: this field is required"))?;
-    run(&context, "CREATE", name.as_bytes(), &change).await?;
+    run(&context, "CREATE", name.as_bytes(), &change, index).await?;
     let location = HeaderValue::from_str(&format!("/api/stores/{name}"))
         .map_err(|_| Problem::internal("the store name is not valid in a Location header"))?;
     let created = match context.state.registry.find(name.as_bytes()) {
-        Some(store) => CreatedStore::Present(Box::new(stats::store(&context, store))),
+        Some(store) => CreatedStore::Present(Box::new(stats::store(&context, store).await)),
         None => CreatedStore::Dropped { name },
     };
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(created)))
@@ -84,7 +85,8 @@ pub async fn create(
 )]
 pub async fn alter(context: Context, body: JsonBody<StoreRules>) -> Result<Json<Store>, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
-    let change = change(body, |StoreRules(text)| text).await?;
+    let StoreRules(text) = parse(body).await?;
+    let change = StoreChange::from_json(text.get()).map_err(Problem::bad_request)?;
     if change.name.is_some() {
         return Err(Problem::bad_request("name: a store cannot be renamed"));
     }
@@ -93,8 +95,8 @@ pub async fn alter(context: Context, body: JsonBody<StoreRules>) -> Result<Json<
             "specify at least one of max_memory, eviction, no_evict_prefixes, default_ttl, cuckoo_filter, miss_history, key_journal, value_compression, persistence, replication_factor and sharded",
         ));
     }
-    run(&context, "ALTER", store.name().as_bytes(), &change).await?;
-    Ok(Json(stats::store(&context, store)))
+    run(&context, "ALTER", store.name().as_bytes(), &change, None).await?;
+    Ok(Json(stats::store(&context, store).await))
 }
 
 /// Drops a store and all its keys (`STORE DROP`).
@@ -105,16 +107,21 @@ pub async fn alter(context: Context, body: JsonBody<StoreRules>) -> Result<Json<
 )]
 pub async fn delete(context: Context) -> Result<StatusCode, Problem> {
     let (NoQuery {}, store) = (context.query()?, context.store(None)?);
-    run(&context, "DROP", store.name().as_bytes(), &StoreChange::default()).await?;
+    run(&context, "DROP", store.name().as_bytes(), &StoreChange::default(), None).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn change<T: DeserializeOwned>(
-    mut body: JsonBody<T>,
-    text: fn(T) -> Box<RawValue>,
-) -> Result<StoreChange, Problem> {
+async fn parse<T: DeserializeOwned>(mut body: JsonBody<T>) -> Result<T, Problem> {
     body.limit = body.limit.min(BODY_BYTES_MAX);
-    StoreChange::from_json(text(body.parse().await?).get()).map_err(Problem::bad_request)
+    body.parse().await
+}
+
+/// Parses the body of a new store: its settings, and the index that it asks for.
+fn split_index(body: &str) -> Result<(StoreChange, Option<String>), Problem> {
+    let mut fields: Map<String, Value> = serde_json::from_str(body).unwrap_or_default();
+    let index = fields.remove("index").map(|index| index.to_string());
+    let settings = if index.is_some() { Value::from(fields).to_string() } else { body.to_owned() };
+    Ok((StoreChange::from_json(&settings).map_err(Problem::bad_request)?, index))
 }
 
 /// Runs a `STORE` subcommand with the options for `change`. It runs in the default store, which always exists.
@@ -123,8 +130,10 @@ async fn run(
     command: &str,
     store: &[u8],
     change: &StoreChange,
+    index: Option<String>,
 ) -> Result<(), Problem> {
     let mut parts: Vec<Vec<u8>> = vec![b"STORE".to_vec(), command.into(), store.to_vec()];
     parts.extend(change.options().into_iter().flat_map(|(option, value)| [option.into(), value.into()]));
+    parts.extend(index.into_iter().flat_map(|index| [b"INDEX".to_vec(), index.into()]));
     context.runner(context.default_store()).run(parts).await.map(|_| ())
 }

@@ -1,7 +1,7 @@
-//! Counts the keys of all nodes for `INFO` on the ordinary port of a cluster, as `DBSIZE` does.
+//! Counts a store's keys as `DBSIZE` does, for `INFO`, `STORE` and HTTP: on all nodes, except on the cluster port.
 //!
-//! If a partition's leader does not answer in time, an in-sync replica's count is used. A partition with neither is left
-//! out, so `INFO` never fails.
+//! If a partition's leader does not answer in time, an in-sync replica's count is used. A partition with neither is
+//! reported as missing, so `INFO` never fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
@@ -11,15 +11,18 @@ use bytes::Bytes;
 use hypercache_cluster::peers::{Answer, Kind, Request, Respond};
 use hypercache_cluster::survey::Query;
 use hypercache_cluster::{Cluster, ClusterMap, NodeId, survey};
+use hypercache_command::Flow;
 use hypercache_config::PlacementGroup;
-use hypercache_session::Session;
+use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_resp::ReplyWriter;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::{Registry, Store};
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
-use crate::NodeState;
-use crate::background::block_in_place;
+use crate::background::{ParkedReply, block_in_place, can_wait};
 use crate::info::keyspace::Count;
+use crate::{Context, Outcome};
 
 /// How long `INFO` waits for the other nodes.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,6 +36,62 @@ const DETAILS: &[u8] = b"details";
 type Counts = BTreeMap<u64, Vec<Count>>;
 /// The counts of the whole cluster, by store index.
 type Totals = Vec<(usize, Count)>;
+/// A store with its keys.
+pub type Counted<'a> = (&'a Store, Count);
+
+/// Calls `write` with the count of each store, in order. The client is parked while other nodes are asked.
+pub fn reply_with(
+    cx: &mut Context<'_>,
+    stores: &[&Store],
+    reply: &mut ReplyWriter,
+    write: impl FnOnce(&[Counted<'_>], &mut ReplyWriter) + Send + 'static,
+) -> Outcome {
+    let (registry, began) = (&cx.node.registry, Instant::now());
+    let cluster = cx.node.cluster.as_ref().filter(|_| !cx.session.redirected());
+    match Census::plan(cluster, registry, stores) {
+        None => write(&local(registry, stores, cx.session.now()), reply),
+        Some(census) if !can_wait(cx.session) => write(&census.wait(stores), reply),
+        Some(census) => {
+            let (took, mut answer) = (began.elapsed(), ParkedReply::park(cx.call, cx.session, None));
+            let registry = Arc::clone(registry);
+            census.start(move |totals| {
+                let counted = totals.into_iter().map(|(index, count)| (&registry.slots()[index], count));
+                write(&Vec::from_iter(counted), &mut answer.reply);
+                answer.finish(Ok(Flow::Continue), took);
+            });
+            return Ok(Flow::Wait);
+        }
+    }
+    Ok(Flow::Continue)
+}
+
+/// The count of each store, in order, for an HTTP route.
+pub async fn count<'a>(
+    cluster: Option<&Arc<Cluster>>,
+    registry: &Arc<Registry>,
+    stores: &[&'a Store],
+) -> Vec<Counted<'a>> {
+    let Some(census) = Census::plan(cluster, registry, stores) else {
+        return local(registry, stores, unix_millis());
+    };
+    let (sender, receiver) = oneshot::channel();
+    census.start(move |totals| drop(sender.send(totals)));
+    paired(stores, receiver.await.unwrap_or_default())
+}
+
+fn paired<'a>(stores: &[&'a Store], totals: Totals) -> Vec<Counted<'a>> {
+    let counts = totals.into_iter().map(|(_, count)| count).chain(std::iter::repeat_with(Count::default));
+    stores.iter().copied().zip(counts).collect()
+}
+
+/// The keys that this node leads.
+fn local<'a>(registry: &Registry, stores: &[&'a Store], now: UnixMillis) -> Vec<Counted<'a>> {
+    let counts = stores.iter().map(|&store| {
+        let led = (0..store.keyspace().shards()).filter(|shard| registry.leads(store, *shard));
+        (store, Count::of(store.keyspace(), led, now))
+    });
+    counts.collect()
+}
 
 fn counts(registry: &Registry) -> Counts {
     let (shards, now) = (registry.shards_of_partition(), unix_millis());
@@ -73,23 +132,23 @@ impl Respond for CensusResponder {
 }
 
 /// A count that needs other nodes.
-pub struct Census {
+struct Census {
     cluster: Arc<Cluster>,
     registry: Arc<Registry>,
     map: Arc<ClusterMap>,
-    /// The index, number and group of each store that the client may see.
+    /// The index, number and group of each store.
     stores: Vec<(usize, u64, PlacementGroup)>,
     /// The other nodes that are up and have replicas of these stores.
     peers: BTreeSet<NodeId>,
 }
 
 impl Census {
-    /// Returns none if the local count is the answer: on the cluster port, and if this node leads everything.
-    pub fn plan(node: &NodeState, session: &Session) -> Option<Self> {
-        let cluster = node.cluster.as_ref().filter(|_| !session.redirected())?;
+    /// Returns none if the local count is the answer: without a cluster, and if this node leads everything.
+    fn plan(cluster: Option<&Arc<Cluster>>, registry: &Arc<Registry>, stores: &[&Store]) -> Option<Self> {
+        let cluster = cluster?;
         let (map, me) = (Arc::clone(&cluster.view().map()), cluster.me());
-        let visible = node.visible_stores(session).into_iter();
-        let stores: Vec<_> = visible.map(|store| (store.index(), store.shared_as(), store.group())).collect();
+        let stores: Vec<_> =
+            stores.iter().map(|store| (store.index(), store.shared_as(), store.group())).collect();
         let partitions = stores.iter().filter_map(|(_, _, group)| map.placements.get(group)).flatten();
         let remote: Vec<_> = partitions.filter(|partition| partition.leader != Some(me)).collect();
         if remote.is_empty() {
@@ -97,20 +156,20 @@ impl Census {
         }
         let holders = remote.iter().flat_map(|partition| partition.leader.iter().chain(&partition.in_sync));
         let peers = holders.copied().filter(|peer| *peer != me && map.is_live(*peer)).collect();
-        Some(Self { cluster: Arc::clone(cluster), registry: Arc::clone(&node.registry), map, stores, peers })
+        Some(Self { cluster: Arc::clone(cluster), registry: Arc::clone(registry), map, stores, peers })
     }
 
     /// Asks the other nodes, and calls `done` with the totals on the cluster's runtime.
-    pub fn start(self, done: impl FnOnce(Totals) + Send + 'static) {
+    fn start(self, done: impl FnOnce(Totals) + Send + 'static) {
         let has_lease = self.cluster.view().may_serve_at(Instant::now());
         self.spawn(if has_lease { TIMEOUT } else { SHORT_TIMEOUT }, done);
     }
 
     /// Blocks until it has the totals. For `EXEC` and HTTP, which cannot park a request.
-    pub fn wait(self) -> Totals {
+    fn wait<'a>(self, stores: &[&'a Store]) -> Vec<Counted<'a>> {
         let (sender, receiver) = mpsc::sync_channel(1);
         self.spawn(SHORT_TIMEOUT, move |totals| drop(sender.send(totals)));
-        block_in_place(|| receiver.recv().unwrap_or_default())
+        paired(stores, block_in_place(|| receiver.recv().unwrap_or_default()))
     }
 
     fn spawn(self, timeout: Duration, done: impl FnOnce(Totals) + Send + 'static) {
@@ -127,13 +186,16 @@ impl Census {
     fn totals(&self, answers: &BTreeMap<NodeId, Counts>) -> Totals {
         let (mut totals, ranges) = (Totals::new(), self.registry.partitions());
         for (index, number, group) in &self.stores {
-            let Some(partitions) = self.map.placements.get(group) else { continue };
+            let partitions = self.map.placements.get(group).map(Vec::as_slice).unwrap_or_default();
             let of_range = |range: usize| {
                 let partition = partitions.get(range * partitions.len() / ranges)?;
                 let mut holders = partition.leader.iter().chain(&partition.in_sync);
                 holders.find_map(|node| answers.get(node)?.get(number)?.get(range))
             };
-            totals.push((*index, Count::sum((0..ranges).filter_map(of_range))));
+            let missing_ranges = (0..ranges).filter(|range| of_range(*range).is_none()).count();
+            let missing_partitions = (missing_ranges * partitions.len()).div_ceil(ranges);
+            totals
+                .push((*index, Count { missing_partitions, ..Count::sum((0..ranges).filter_map(of_range)) }));
         }
         totals
     }
@@ -153,8 +215,9 @@ mod tests {
         let answers = [&answer; 2].map(|answer| serde_json::from_slice::<Counts>(answer).unwrap());
         let total = Count::sum(answers.iter().flat_map(BTreeMap::values).flatten());
         let mut page = Page { text: String::new() };
-        keyspace::keyspace(&mut page, 0, &total);
-        keyspace::key_sizes(&mut page, 0, &total);
+        let store = fixture.node.registry.get(0).unwrap();
+        keyspace::keyspace(&mut page, store, &total);
+        keyspace::key_sizes(&mut page, store, &total);
         assert_eq!(
             page.text,
             "db0:keys=2,expires=0,avg_ttl=0,subexpiry=0\r\ndb0_distrib_strings_sizes:1=2\r\n"

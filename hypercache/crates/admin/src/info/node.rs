@@ -11,6 +11,7 @@ use hypercache_data::keyspace::filter::stats::FilterStats;
 use hypercache_store::Store;
 use hypercache_system::{build_info, os};
 
+use crate::info::keyspace::Count;
 use crate::info::{Facts, Page};
 use crate::sentinel::topology::Topology;
 
@@ -119,12 +120,10 @@ pub fn sentinel(facts: &Facts<'_>, page: &mut Page) {
     }
 }
 
-pub fn stores(facts: &Facts<'_>, page: &mut Page) {
-    for store in facts.node.visible_stores(facts.session) {
-        page.line(&format!("store{}", store.index()), described(store));
-        if let Some(filter) = store.keyspace().filter_stats() {
-            page.line(&format!("filter{}", store.index()), described_filter(&filter));
-        }
+pub fn store(page: &mut Page, store: &Store, count: &Count) {
+    page.line(&format!("store{}", store.index()), described(store, count));
+    if let Some(filter) = store.keyspace().filter_stats() {
+        page.line(&format!("filter{}", store.index()), described_filter(&filter));
     }
 }
 
@@ -149,16 +148,19 @@ fn described_filter(filter: &FilterStats) -> String {
     )
 }
 
-fn described(store: &Store) -> String {
-    let census = store.census();
+fn described(store: &Store, count: &Count) -> String {
+    let missing = match count.missing_partitions {
+        0 => String::new(),
+        partitions => format!(",missing_partitions={partitions}"),
+    };
     let ttl = store.default_ttl().unwrap_or_default().as_millis();
     format!(
-        "name={},keys={},expires={},sessions={},bytes={},limit_bytes={},default_ttl_ms={ttl},eviction={},evicted={},protected_bytes={}",
+        "name={},keys={},expires={},sessions={},bytes={},limit_bytes={},default_ttl_ms={ttl},eviction={},evicted={},protected_bytes={}{missing}",
         store.name(),
-        census.keys,
-        census.expiring,
-        census.sessions,
-        census.total_bytes(),
+        count.keys,
+        count.expiring,
+        count.sessions,
+        store.census().total_bytes(),
         store.limit_bytes(),
         store.policy_word(),
         store.evictions.evicted_keys(),

@@ -18,7 +18,7 @@ use hypercache_store::Registry;
 use crate::handler::ok;
 use crate::shared_state::{Editor, wait_until};
 use crate::store::placement::Placement;
-use crate::store::{Operation, audit};
+use crate::store::{Operation, Options, audit};
 use crate::{Context, NodeState, Outcome, background, store};
 
 /// How long a change may take to commit.
@@ -29,26 +29,36 @@ const SESSION_EVICTION_CHANGE: ReplyError = ReplyError::err(
      it again",
 );
 
+const OUTDATED: ReplyError = ReplyError::new(
+    "TRYAGAIN",
+    "a store can be created only after every node of the cluster has been upgraded",
+);
+
 /// A validated change.
 pub(super) enum Request {
-    Create(config::Store),
-    Alter { before: Rules, after: Rules, placement: Option<Placement> },
+    /// With the index that is asked for.
+    Create(config::Store, Option<usize>),
+    Alter {
+        before: Rules,
+        after: Rules,
+        placement: Option<Placement>,
+    },
     Drop(Arc<config::Store>, Census),
 }
 
 impl Request {
     pub(super) fn parse(operation: Operation, args: Args<'_>, node: &NodeState) -> Result<Self, ReplyError> {
         if operation == Operation::Create {
-            let rules = store::new_store(args, node)?;
+            let (rules, index) = store::new_store(args, node)?;
             config::check_store(&rules).map_err(ReplyError::text)?;
-            return Ok(Self::Create(rules));
+            return Ok(Self::Create(rules, index));
         }
         let known = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
         let before = known.rules();
         if operation == Operation::Drop {
             return Ok(Self::Drop(before, known.census()));
         }
-        let (mut change, rate) = store::rules(args)?;
+        let Options { mut change, rate, .. } = store::options(args)?;
         let placement = Placement::take(&mut change, rate);
         change.check_persistence(&before, node.config.persistence.enabled).map_err(ReplyError::text)?;
         let mut after = config::Store::clone(&before);
@@ -81,7 +91,7 @@ impl Request {
 
     fn name(&self) -> &str {
         match self {
-            Self::Create(rules) => &rules.name,
+            Self::Create(rules, _) => &rules.name,
             Self::Alter { before, .. } => &before.name,
             Self::Drop(rules, _) => &rules.name,
         }
@@ -97,8 +107,8 @@ impl Request {
         let propose = |change| cluster.change(change, COMMIT_TIMEOUT).map_err(refusal);
         let name = self.name();
         match self {
-            Self::Create(rules) => {
-                propose(Change::MakeStore(Rules::of(rules)))?;
+            Self::Create(rules, index) => {
+                create((cluster, registry), rules, *index)?;
                 audit::created(rules, editor);
                 await_replicas(cluster, registry, name);
                 let metadata = Arc::clone(&cluster.metadata_updates().borrow());
@@ -141,6 +151,24 @@ pub(crate) fn configure(
     request
         .commit((cluster, &node.registry), &Editor::of_configuration(), &mut ReplyWriter::default())
         .map(drop)
+}
+
+/// Commits a new store at `index`, or else above the numbered databases.
+fn create(
+    (cluster, registry): (&Cluster, &Registry),
+    store: &config::Store,
+    index: Option<usize>,
+) -> Result<(), ReplyError> {
+    // The level rises shortly after the last node is upgraded, and a node that has just started does not know it yet.
+    let is_supported = || cluster.metadata().feature_level >= features::SAFE_DEFAULTS;
+    if !wait_until(Instant::now() + COMMIT_TIMEOUT, is_supported) {
+        return Err(if cluster.has_metadata() { OUTDATED } else { refusal(Refused::NotFormed.into()) });
+    }
+    let indexes = index.map_or(registry.database_count()..config::STORES_MAX, |index| index..index + 1);
+    match cluster.change(Change::CreateStore { rules: Rules::of(store), indexes }, COMMIT_TIMEOUT) {
+        Err(ProposeError::Refused(Refused::StoresFull)) if index.is_some() => Err(error::STORE_INDEX_TAKEN),
+        outcome => outcome.map(drop).map_err(refusal),
+    }
 }
 
 /// `SWAPDB` of two numbered databases. Replies once every reachable node has swapped them.

@@ -14,17 +14,21 @@ use hypercache_store::lifecycle::{Dropped, Refusal};
 
 use crate::NodeState;
 
-/// Creates a store and returns its index. `place` is the index and cluster-wide number that the cluster assigned;
-/// without it, the store takes the lowest free index.
+/// Creates a store at `index`, or else above the numbered databases, and returns its index. `shared_as` is the
+/// cluster-wide number that the cluster assigned.
 ///
 /// # Errors
 /// The settings are invalid, or a disk operation fails.
-pub fn create(node: &NodeState, rules: config::Store, place: Option<(usize, u64)>) -> Result<usize, Refusal> {
+pub fn create(
+    node: &NodeState,
+    rules: config::Store,
+    index: Option<usize>,
+    shared_as: Option<u64>,
+) -> Result<usize, Refusal> {
     if rules.persistence.mode != PersistenceMode::Disabled && node.durability.storage().is_none() {
         node.open_storage(None).map_err(|error| Refusal::Disk(error.to_string()))?;
     }
     let meters = node.telemetry.meters();
-    let (index, shared_as) = place.unzip();
     node.registry.create_at(index, shared_as, rules, |index, name| meters.name_store(index, Some(name)))
 }
 

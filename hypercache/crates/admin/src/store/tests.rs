@@ -11,9 +11,9 @@ fn stores_are_created_altered_and_described() {
     let is = |fixture: &mut Fixture, line: &str, expected: &str| {
         assert_eq!(fixture.raw(line), format!("{expected}\r\n"), "{line}");
     };
-    is(&mut fixture, "STORE CREATE cache MAXMEMORY 100mb TTL 60 eviction NONE", ":2");
+    is(&mut fixture, "STORE CREATE cache MAXMEMORY 100mb TTL 60 eviction NONE INDEX 2", ":2");
     is(&mut fixture, "STORE CREATE cache", "-ERR a store of this name exists already");
-    is(&mut fixture, "STORE CREATE other TTL 1h30m MAXMEMORY 1g", ":3");
+    is(&mut fixture, "STORE CREATE other TTL 1h30m MAXMEMORY 1g", ":16");
     is(&mut fixture, "SELECT cache", "+OK");
     is(&mut fixture, "SET k v", "+OK");
     is(&mut fixture, "TTL k", ":60");
@@ -54,6 +54,11 @@ fn invalid_requests_are_rejected_and_change_nothing() {
         ("STORE CREATE a MAXMEMORY", "-ERR syntax error"),
         ("STORE CREATE a SIZE 1", "-ERR syntax error"),
         ("STORE CREATE a TTL 1 ttl 2", "-ERR default_ttl is specified more than once"),
+        ("STORE CREATE a INDEX 0", "-ERR index: must be 1 to 63"),
+        ("STORE CREATE a INDEX 64", "-ERR index: must be 1 to 63"),
+        ("STORE CREATE a INDEX 1", "-ERR another store has this index"),
+        ("STORE CREATE a INDEX 2 INDEX 3", "-ERR syntax error"),
+        ("STORE ALTER 1 INDEX 2", "-ERR syntax error"),
         ("STORE CREATE 7", "-ERR name: is \"7\", must be 1 to 64"),
         ("STORE CREATE a/b", "-ERR name: is"),
         ("STORE CREATE a MAXMEMORY 1kb", "-ERR max_memory: is 1KB, must be"),
@@ -100,13 +105,13 @@ fn invalid_requests_are_rejected_and_change_nothing() {
         script.contains("not allowed from script") || script.contains("Unknown Redis command"),
         "{script}"
     );
-    for index in 2..64 {
+    for index in 16..64 {
         assert_eq!(fixture.raw(&format!("STORE CREATE s{index}")), format!(":{index}\r\n"));
     }
-    assert_eq!(
-        fixture.raw("STORE CREATE more"),
-        "-ERR the node has reached its limit on the number of stores\r\n"
+    assert!(
+        fixture.raw("STORE CREATE more").starts_with("-ERR no index above the numbered databases is free")
     );
+    assert_eq!(fixture.raw("CONFIG GET databases"), "*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n");
 }
 
 #[test]
@@ -116,7 +121,7 @@ fn a_client_of_a_dropped_store_gets_nostore() {
         let reply = fixture.raw(line);
         assert!(reply.starts_with(expected), "{line}: {reply}");
     };
-    is("STORE CREATE a", ":2");
+    is("STORE CREATE a", ":16");
     is("SELECT a", "+OK");
     is("SET k v", "+OK");
     is("WATCH k absent", "+OK");
@@ -129,12 +134,12 @@ fn a_client_of_a_dropped_store_gets_nostore() {
     let script = "EVAL return(redis.call('GET','k')) 1 k";
     is(script, NO_STORE.trim_end_matches("\r\n"));
     is("PING", "+PONG");
-    is("STORE CREATE b", ":2");
+    is("STORE CREATE b", ":16");
     is("GET k", NO_STORE);
     is("MULTI", "+OK");
     is("SELECT b", "+QUEUED");
     is("DISCARD", "+OK");
-    is("SELECT 2", "+OK");
+    is("SELECT 16", "+OK");
     is("DBSIZE", ":0");
     is("SELECT 0", "+OK");
     is("SET k v", "+OK");
@@ -222,13 +227,16 @@ fn new_stores_inherit_the_configured_persistence() {
         config.persistence.stores.mode = PersistenceMode::AofOnly;
         config.persistence.stores.fsync = Fsync::Always;
     });
-    assert_eq!(fixture.raw("STORE CREATE a"), ":2\r\n");
-    assert_eq!(fixture.raw("STORE CREATE b FSYNC never"), ":3\r\n");
-    assert_eq!(fixture.raw("STORE CREATE c PERSISTENCE disabled"), ":4\r\n");
+    assert_eq!(fixture.raw("STORE CREATE a"), ":16\r\n");
+    assert_eq!(fixture.raw("STORE CREATE b FSYNC never"), ":17\r\n");
+    assert_eq!(fixture.raw("STORE CREATE c PERSISTENCE disabled"), ":18\r\n");
     let persistence_of = |index| fixture.node.registry.get(index).unwrap().rules().persistence.clone();
-    assert_eq!((persistence_of(2).mode, persistence_of(2).fsync), (PersistenceMode::AofOnly, Fsync::Always));
-    assert_eq!((persistence_of(3).mode, persistence_of(3).fsync), (PersistenceMode::AofOnly, Fsync::Never));
-    assert_eq!(persistence_of(4).mode, PersistenceMode::Disabled);
+    assert_eq!(
+        (persistence_of(16).mode, persistence_of(16).fsync),
+        (PersistenceMode::AofOnly, Fsync::Always)
+    );
+    assert_eq!((persistence_of(17).mode, persistence_of(17).fsync), (PersistenceMode::AofOnly, Fsync::Never));
+    assert_eq!(persistence_of(18).mode, PersistenceMode::Disabled);
 }
 
 #[test]
@@ -240,5 +248,5 @@ fn a_node_without_persistence_rejects_persistent_stores() {
             "{line}"
         );
     }
-    assert_eq!(fixture.raw("STORE CREATE a PERSISTENCE disabled"), ":2\r\n");
+    assert_eq!(fixture.raw("STORE CREATE a PERSISTENCE disabled"), ":16\r\n");
 }

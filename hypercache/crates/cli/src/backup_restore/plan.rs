@@ -99,17 +99,24 @@ impl Plan {
             let is_unclaimed = plan.destinations.values().all(|taken| *taken != index);
             if index < STORES_MAX && !plan.stores.contains_key(&index) {
                 plan.create(source, index, survey, target)?;
-            } else if index < STORES_MAX && is_unclaimed && database::is_numbered(index, &source.name) {
-                plan.destinations.insert(index, index);
-            } else {
+            } else if index >= STORES_MAX || !database::is_numbered(index, &source.name) {
                 displaced.push(source);
+            } else if is_unclaimed && database::is_numbered(index, &plan.stores[&index].name) {
+                plan.destinations.insert(index, index);
+            } else if survey.usage.contains_key(&index) || !source.indexes.is_empty() {
+                return Err(format!(
+                    "database {index} would go into the store {}, which has its index on the target; drop that \
+                     store, or create it with another INDEX",
+                    plan.stores[&index].name
+                ));
             }
         }
         for source in displaced {
-            // Preferably at an index that no client selects as a numbered database.
-            let mut indexes = (target.databases..STORES_MAX).chain((0..target.databases).rev());
-            let index = indexes.find(|index| !plan.stores.contains_key(index)).ok_or_else(|| {
-                format!("cannot create store {}: the limit of {STORES_MAX} stores is reached", source.name)
+            let free = (target.databases..STORES_MAX).find(|index| !plan.stores.contains_key(index));
+            // Only a database beyond the limit of stores may take the index of another database.
+            let unused = (0..target.databases).rfind(|index| !plan.stores.contains_key(index));
+            let index = free.or(unused.filter(|_| source.index >= STORES_MAX)).ok_or_else(|| {
+                format!("cannot create store {}: no index above the numbered databases is free", source.name)
             })?;
             plan.create(source, index, survey, target)?;
         }
@@ -175,8 +182,6 @@ impl Plan {
         let (name, store) = (&store_name(source), &self.stores[&index]);
         if index != source.index {
             self.warnings.push(format!("{name} has index {index} on the target instead of {}", source.index));
-        } else if index != 0 && store.name != source.name {
-            self.warnings.push(format!("{name} goes into the store {}, which has its index", store.name));
         }
         if source.settings.is_empty() {
             return Ok(());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 
 use hypercache_config::{PlacementGroup, STORES_MAX, index};
 use serde::{Deserialize, Serialize};
@@ -151,8 +152,10 @@ pub enum Change {
         /// The new leader.
         to: NodeId,
     },
-    /// Creates a store at the lowest free index.
+    /// How a store was created below `features::SAFE_DEFAULTS`: at the lowest free index.
     MakeStore(Rules),
+    /// Creates a store at the lowest free one of some indexes. It needs `features::SAFE_DEFAULTS`.
+    CreateStore { rules: Rules, indexes: Range<usize> },
     /// Changes a store's settings.
     AlterStore {
         name: String,
@@ -242,7 +245,7 @@ impl fmt::Display for Proposal {
             Change::Place { .. } => "place",
             Change::InSync { .. } => "in sync",
             Change::HandOver { .. } => "hand over",
-            Change::MakeStore(_) => "make store",
+            Change::MakeStore(_) | Change::CreateStore { .. } => "make store",
             Change::AlterStore { .. } => "alter store",
             Change::Reshard { .. } => "migrate",
             Change::ReshardingProgress { .. } => "migration progress",

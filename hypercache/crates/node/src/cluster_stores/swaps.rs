@@ -52,7 +52,7 @@ fn create_temporary(state: &NodeState, metadata: &ClusterMetadata, number: u64) 
         return Err((name, "no index is free for a temporary store; drop a store".to_owned()));
     };
     let rules = config::Store { name: name.clone(), ..config::Store::clone(&default.rules()) };
-    local::create(state, rules, Some((index, number))).map_err(|refusal| (name, refusal.to_string()))
+    local::create(state, rules, Some(index), Some(number)).map_err(|refusal| (name, refusal.to_string()))
 }
 
 /// Returns whether it had to change the target's settings.

@@ -67,7 +67,7 @@ fn create_empty(state: &NodeState, (index, id): (usize, u64), wanted: &Rules) ->
     }
     let free =
         state.registry.highest_vacancy().ok_or("no index is free for a temporary store; drop a store")?;
-    local::create(state, rules, Some((free, id))).map_err(|refusal| refusal.to_string())
+    local::create(state, rules, Some(free), Some(id)).map_err(|refusal| refusal.to_string())
 }
 
 /// Adapts the settings of the shadow store with this id, which the metadata has copied from its source.

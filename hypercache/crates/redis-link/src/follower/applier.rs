@@ -3,6 +3,7 @@
 use hypercache_cluster_routing::local::{Failure, LocalClient};
 use hypercache_cluster_routing::merge;
 use hypercache_command::Command;
+use hypercache_command::families::database::store_arguments;
 use hypercache_command::families::primary;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Run, ScriptCommand, SessionCommand};
 use hypercache_command::table::table;
@@ -87,6 +88,9 @@ impl<'a> Applier<'a> {
     pub(super) fn check_database(&self, database: usize) -> Result<(), Problem> {
         let advice = match self.registry.get(database) {
             None if database >= self.registry.database_count() => "raise cache.databases",
+            Some(store) if !store.is_database() => {
+                "a named store has that index; drop it, or create it with another INDEX"
+            }
             // A session's TTL depends on reads, which the primary does not see.
             Some(store) if store.keyspace().by_session() => {
                 "the store with that index must not use session eviction"
@@ -94,6 +98,12 @@ impl<'a> Applier<'a> {
             _ => return Ok(()),
         };
         Err(Problem::new(Remedy::Stop, format!("cannot hold database {database} of the primary; {advice}")))
+    }
+
+    /// Checks the databases that `MOVE`, `COPY` and `SWAPDB` name.
+    fn check_named_databases(&self, command: &Command, args: Args<'_>) -> Result<(), Problem> {
+        let number = |at| usize::try_from(number::decimal(args.get(at)?)?).ok();
+        store_arguments(command, args).filter_map(number).try_for_each(|it| self.check_database(it))
     }
 
     pub(super) fn select(&mut self, database: usize) -> Result<(), Problem> {
@@ -232,6 +242,7 @@ impl<'a> Applier<'a> {
             Run::Node(NodeCommand::Publish | NodeCommand::SPublish) => return Ok(self.client.send(args)?),
             _ => {}
         }
+        self.check_named_databases(command, args)?;
         for action in translate(args, self.clock, self.dialect).map_err(|error| stop(&error.text))? {
             match action {
                 Action::Original
@@ -291,6 +302,7 @@ impl<'a> Applier<'a> {
         if matches!(command.spec.run, Run::Session(SessionCommand::Select)) {
             return self.run(args).map(|()| Ok(b"+OK\r\n".to_vec()));
         }
+        self.check_named_databases(command, args)?;
         let is_timed = command.spec.group == Group::Stream && command.spec.flags.has(Flags::WRITE);
         let translated = if is_timed {
             Some(self.in_real_time(command, args))

@@ -22,8 +22,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 const CLOCK_MARGIN_MS: u64 = 10_000;
 
 const SHARDED: ReplyError = ReplyError::err(
-    "SYNC and PSYNC need all numbered databases on one node; run STORE ALTER <database> SHARDED NO with the same \
-     replication factor for each, or use `hypercache export`",
+    "SYNC and PSYNC need all numbered databases on one node; run STORE ALTER default SHARDED NO, or use \
+     `hypercache export`",
 );
 const FOLLOWING: ReplyError =
     ReplyError::new("NOMASTERLINK", "Can't SYNC while this server follows a primary");

@@ -16,7 +16,9 @@ fn registry(limit: u64) -> Registry {
 
 fn grow_to(registry: &Registry, stores: usize) {
     for number in registry.count()..stores {
-        registry.create_at(None, None, config::Store::named(format!("s{number}")), |_, _| {}).unwrap();
+        registry
+            .create_at(Some(number), None, config::Store::named(format!("s{number}")), |_, _| {})
+            .unwrap();
     }
 }
 

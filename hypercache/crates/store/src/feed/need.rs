@@ -50,7 +50,7 @@ impl Need {
                 "hash field TTLs require a replica with Redis 7.4, Valkey 9 or later; see redis-replica-server"
             }
             Self::Database(_) => {
-                "a store has a higher index than the replica's databases; see redis-replica-databases"
+                "a store has a higher index than the replica's databases; raise databases on the replica, and see redis-replica-databases"
             }
         }
     }

@@ -8,7 +8,7 @@ use super::*;
 
 fn registry() -> Registry {
     let config = Config::default();
-    let cache = config::Cache { shards: 4, ..config.cache };
+    let cache = config::Cache { shards: 4, databases: 1, ..config.cache };
     Registry::new(&config.stores, &cache, HashSeed(7))
 }
 
@@ -58,6 +58,20 @@ fn there_are_no_more_stores_than_slots() {
     registry.remove(b"s40", |_| {}).unwrap();
     assert_eq!(make(&registry, "more"), Ok(40));
     assert_eq!(registry.all().count(), config::STORES_MAX);
+}
+
+#[test]
+fn a_named_store_takes_a_database_number_only_on_request() {
+    for databases in 1..=config::STORES_MAX {
+        let cache = config::Cache { shards: 1, databases, ..Config::default().cache };
+        let registry = Registry::new(&Config::default().stores, &cache, HashSeed(7));
+        for index in databases..config::STORES_MAX {
+            assert_eq!(make(&registry, &format!("s{index}")), Ok(index));
+        }
+        assert_eq!(make(&registry, "more"), Err(Refusal::Full));
+        let asked = registry.create_at(Some(1), None, config::Store::named("asked".to_owned()), |_, _| {});
+        assert_eq!(asked, if databases == 1 { Err(Refusal::IndexTaken) } else { Ok(1) });
+    }
 }
 
 #[test]

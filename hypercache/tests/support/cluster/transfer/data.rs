@@ -72,9 +72,9 @@ pub const SESSIONS: usize = 4;
 
 /// Creates stores and databases, and fills them with every type.
 pub fn fill(client: &mut Client) {
-    run(client, &["SELECT 1", "STORE CREATE gap"]);
-    run(client, &["STORE CREATE pages MAXMEMORY 50mb EVICTION lfu TTL 2h PERSISTENCE disabled"]);
-    run(client, &["STORE CREATE sessions EVICTION session TTL 30m", "STORE DROP gap"]);
+    run(client, &["SELECT 1"]);
+    run(client, &["STORE CREATE pages MAXMEMORY 50mb EVICTION lfu TTL 2h PERSISTENCE disabled INDEX 3"]);
+    run(client, &["STORE CREATE sessions EVICTION session TTL 30m INDEX 4"]);
     for database in [0, 1, 9] {
         fill_common(client, database, database as u64 + 1);
         let extensions = [

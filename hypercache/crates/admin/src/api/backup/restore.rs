@@ -52,15 +52,15 @@ pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result
     };
     let running = RESTORE_PREPARE.start();
     running.scope(|| RestoreStarted { mode, user, client, client_id }.emit());
-    let mut created = Created::default();
-    let mut result = set_up(&context, &preparation, &mut created).await;
-    if result.is_err() {
-        created.placeholders.append(&mut created.stores);
+    let mut created = Vec::new();
+    let result = set_up(&context, &preparation, &mut created).await;
+    if let Err(problem) = result {
+        for name in &created {
+            // The first failure is the one to report, and `STORE DROP` logs its own.
+            drop(run(&context, ["STORE", "DROP", name]).await);
+        }
+        return Err(problem);
     }
-    for name in &created.placeholders {
-        result = result.and(run(&context, ["STORE", "DROP", name]).await.map(drop));
-    }
-    result?;
     if preparation.replace {
         run(&context, ["FLUSHALL"]).await?;
     }
@@ -90,19 +90,11 @@ async fn create_indexes(
     Ok(())
 }
 
-/// The names of the stores that a request has created.
-#[derive(Default)]
-struct Created {
-    stores: Vec<String>,
-    /// Temporary stores that fill the free indexes below the wanted index, because `STORE CREATE` takes the lowest free
-    /// index.
-    placeholders: Vec<String>,
-}
-
+/// Adds the name of each new store to `created`.
 async fn set_up(
     context: &RequestContext,
     preparation: &Preparation,
-    created: &mut Created,
+    created: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let mut stores: Vec<_> = preparation.stores.iter().collect();
     stores.sort_by_key(|store| store.index);
@@ -125,12 +117,11 @@ async fn create(
     context: &RequestContext,
     index: usize,
     store: &config::Store,
-    created: &mut Created,
+    created: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let registry = &context.state.registry;
-    let taken = || Problem::conflict("INDEX_TAKEN", format!("index {index} is not free"));
     if index >= STORES_MAX || registry.get(index).is_some() {
-        return Err(taken());
+        return Err(Problem::conflict("INDEX_TAKEN", format!("index {index} is not free")));
     }
     let default = context.store(None)?.rules();
     let fixed = |store: &config::Store| {
@@ -143,28 +134,19 @@ async fn create(
     {
         run(context, ["SELECT", &number]).await?;
         let current = context.store(Some(&number))?.rules();
-        created.stores.push(current.name.clone());
+        created.push(current.name.clone());
         if current.rules() != store.rules() {
             run(context, store_command("ALTER", &current.name, store)).await?;
         }
         return Ok(());
     }
-    let gaps: Vec<usize> = (0..index).filter(|below| registry.get(*below).is_none()).collect();
-    for gap in gaps {
-        let name = format!("restore-placeholder-{gap}");
-        run(context, ["STORE", "CREATE", &name, "PERSISTENCE", "disabled"]).await?;
-        created.placeholders.push(name);
-    }
     let mut command = store_command("CREATE", &store.name, store);
     command.extend(["REPLICAS".to_owned(), store.replication_factor.to_string()]);
     command.extend(["SHARDED".to_owned(), store.sharded.to_string()]);
-    let reply = run(context, command).await?;
-    created.stores.push(store.name.clone());
-    if matches!(reply, Frame::Integer(actual) if usize::try_from(actual) == Ok(index)) {
-        Ok(())
-    } else {
-        Err(taken())
-    }
+    command.extend(["INDEX".to_owned(), number]);
+    run(context, command).await?;
+    created.push(store.name.clone());
+    Ok(())
 }
 
 fn store_command(subcommand: &str, name: &str, store: &config::Store) -> Vec<String> {

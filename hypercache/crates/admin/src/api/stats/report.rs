@@ -106,6 +106,10 @@ pub struct Store {
     pub keys: u64,
     pub expiring_keys: u64,
     pub sessions: Option<u64>,
+    /// The partitions that the counts lack, because none of their replicas has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub missing_partitions: Option<u64>,
     pub replica_keys: u64,
     pub memory_bytes: u64,
     pub protected_bytes: u64,

@@ -17,7 +17,8 @@ pub struct StoreRules(pub Box<RawValue>);
 impl Schema for NewStore {
     fn named() -> (String, Value) {
         let name = of("string", "1 to 64 letters, digits, `-` or `_`, not all digits.");
-        let name = json!({ "required": ["name"], "properties": { "name": name } });
+        let index = of("integer", "1 to 63. By default the lowest free index above the numbered databases.");
+        let name = json!({ "required": ["name"], "properties": { "name": name, "index": index } });
         ("NewStore".to_owned(), merge(StoreRules::named().1, &name))
     }
 }

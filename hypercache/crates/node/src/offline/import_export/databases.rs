@@ -50,6 +50,12 @@ impl<'a> Databases<'a> {
         let own = Some(number).filter(|index| registry.indexes().contains(index));
         let index = configured.filter(is_free).or(own.filter(is_free));
         let index = index.or_else(|| registry.highest_vacancy()).ok_or(Refusal::Full)?;
+        if let Some(store) = registry.get(index).filter(|it| !it.is_database() && configured != Some(index)) {
+            return Err(Refusal::Invalid(format!(
+                "the store {} has its index; rename that store to db{database}, or import without it",
+                store.name()
+            )));
+        }
         // A new database gets the settings of the default store.
         let inherits = registry.create_database((number, index), |_, _| {})? && self.sessions.contains(&0);
         if inherits || registry.get(index).is_some_and(|store| store.keyspace().by_session()) {

@@ -54,6 +54,13 @@ pub fn export(
         output.commit().map(|()| transfer)
     });
     let mut transfer = written.map_err(|error| TransferError::Target { path: to.to_owned(), error })?;
+    let databases = node.registry.database_count();
+    for store in node.registry.all().filter(|store| store.index() >= databases && store.census().keys > 0) {
+        let (name, index) = (store.name(), store.index());
+        transfer
+            .warnings
+            .push(format!("store {name} becomes database {index}; Redis needs databases above {index}"));
+    }
     if node.is_member {
         let warning = "this is one node of a cluster, so the file has only the partitions that it holds; to export \
                        the whole cluster, start it and use --url";

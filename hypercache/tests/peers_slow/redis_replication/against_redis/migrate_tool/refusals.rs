@@ -52,7 +52,7 @@ fn whatever_the_target_would_lose_needs_replace() {
     assert_eq!(client.text("FCALL one 0"), "1");
     run_all(
         &mut client,
-        &["FUNCTION FLUSH", "STORE CREATE carts EVICTION session TTL 1h", "SELECT 1", "SET u:1 1"],
+        &["FUNCTION FLUSH", "STORE CREATE carts EVICTION session TTL 1h INDEX 1", "SELECT 1", "SET u:1 1"],
     );
     expect(migrate(source.address, node.resp, &[]), 1, "1 keys and 0 function libraries");
     run_all(&mut primary, &["SELECT 1", "SET k 1"]);
