@@ -5,7 +5,7 @@ use std::path::Path;
 
 use hypercache_data::rdb::Format;
 use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key};
-use hypercache_persistence_files::backup::catalog::index_not_exported;
+use hypercache_persistence_files::backup::catalog::{database_beyond_default, index_not_exported};
 use hypercache_persistence_files::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
 
 use crate::backup_restore::about;
@@ -22,6 +22,7 @@ pub fn export(
     let mut file = FileWriter::new(BufWriter::new(output.file()), format);
     let now = process::now();
     let (mut keys, mut expired, mut skipped, mut selected) = (0_u64, 0_u64, 0_u64, None);
+    let mut highest = 0;
     let contents = archive.scan(&mut |store, key| {
         if key.deadline.is_some_and(|deadline| deadline <= now) {
             expired += 1;
@@ -37,7 +38,7 @@ pub fn export(
             eprintln!("warning: {}: {loss}", describe_key(database, entry.key));
         }
         match file.entry(&entry) {
-            Ok(()) => keys += 1,
+            Ok(()) => (keys, highest) = (keys + 1, highest.max(store)),
             Err(WriteError::Target(error)) => return Err(about(to)(error)),
             Err(refused) => {
                 eprintln!("skipped: {refused}");
@@ -54,6 +55,9 @@ pub fn export(
             .indexes
             .iter()
             .for_each(|index| eprintln!("warning: {}", index_not_exported(&store.name, index)));
+    }
+    if let Some(warning) = database_beyond_default(highest) {
+        eprintln!("warning: {warning}");
     }
     file.finish().map_err(about(to))?;
     output.commit().map_err(about(to))?;

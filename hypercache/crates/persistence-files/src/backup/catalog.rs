@@ -110,6 +110,12 @@ pub fn index_not_exported(store: &str, index: &StoredIndex) -> String {
     format!("search index {} of store {store} is not exported; create it again with FT.CREATE", index.label())
 }
 
+/// The warning about an exported database that a Redis with the default of 16 `databases` cannot load.
+pub fn database_beyond_default(database: usize) -> Option<String> {
+    (database >= 16)
+        .then(|| format!("the file has database {database}, so Redis needs databases above {database}"))
+}
+
 /// The payload of `FUNCTION DUMP`, in Base64.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Functions(String);

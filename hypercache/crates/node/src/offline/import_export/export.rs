@@ -10,7 +10,7 @@ use hypercache_data::rdb::Format;
 use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key};
 use hypercache_data::value::view::ValueRef;
 use hypercache_persistence_files::backup::OutputFile;
-use hypercache_persistence_files::backup::catalog::index_not_exported;
+use hypercache_persistence_files::backup::catalog::{database_beyond_default, index_not_exported};
 use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
@@ -54,13 +54,8 @@ pub fn export(
         output.commit().map(|()| transfer)
     });
     let mut transfer = written.map_err(|error| TransferError::Target { path: to.to_owned(), error })?;
-    let databases = node.registry.database_count();
-    for store in node.registry.all().filter(|store| store.index() >= databases && store.census().keys > 0) {
-        let (name, index) = (store.name(), store.index());
-        transfer
-            .warnings
-            .push(format!("store {name} becomes database {index}; Redis needs databases above {index}"));
-    }
+    let highest = node.registry.all().filter(|store| store.census().keys > 0).map(Store::index).max();
+    transfer.warnings.extend(highest.and_then(database_beyond_default));
     if node.is_member {
         let warning = "this is one node of a cluster, so the file has only the partitions that it holds; to export \
                        the whole cluster, start it and use --url";
