@@ -123,6 +123,7 @@ LABEL org.opencontainers.image.title="HyperCache" \
 RUN groupadd --gid 10001 hypercache \
  && useradd --uid 10001 --gid hypercache --no-create-home --home-dir /var/lib/hypercache --shell /usr/sbin/nologin hypercache \
  && install -d -o hypercache -g hypercache -m 0750 /var/lib/hypercache /data \
+ && install -d -o hypercache -g hypercache -m 0700 /var/lib/hypercache-secret \
  && install -d -o hypercache -g hypercache -m 0755 /var/log/hypercache
 COPY --from=build /out/ /usr/local/bin/
 # For charts and scripts that run the server by one of these names; see docs/reference/redis-conf.md.

@@ -26,8 +26,26 @@ x-hardened: &hardened
 x-node: &node
   <<: *hardened
   image: &image ${PREBUILT_IMAGE:-hypercache:local}
-  # The file is for: docker compose exec node-1 hypercache diagnose --password-file /tmp/password
-  entrypoint: [sh, -c, 'printenv HYPERCACHE_REQUIREPASS >/tmp/password; exec hypercache "$$@"', hypercache]
+  entrypoint:
+    - sh
+    - -ec
+    # /tmp/password is for: docker compose exec node-1 hypercache diagnose --password-file /tmp/password
+    # The first node to start generates the cluster secret. ln does not replace that of a faster node.
+    - |
+      printenv HYPERCACHE_REQUIREPASS >/tmp/password
+      if [ -z "$$HYPERCACHE_CLUSTER_SECRET" ]; then
+        secret=/var/lib/hypercache-secret/cluster-secret
+        if [ ! -e "$$secret" ]; then
+          new=$$(mktemp "$$secret.XXXXXX")
+          head -c 32 /dev/urandom | base64 >"$$new"
+          sync "$$new"
+          ln "$$new" "$$secret" 2>/dev/null || test -e "$$secret"
+          rm "$$new"
+        fi
+        export HYPERCACHE_CLUSTER_SECRET_FILE="$$secret"
+      fi
+      exec hypercache "$$@"
+    - hypercache
   mem_limit: 512m
   # Covers network.max_connections plus open files. Rootless Docker may not allow more.
   ulimits:
@@ -67,8 +85,8 @@ x-node-environment: &node-environment
   HYPERCACHE_REPLICATION_FACTOR: "3"
   # A replica that has missed more writes than this gets a full sync.
   HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE: 64MB
-  # The default secret is public; the gossip and RPC ports are not published.
-  HYPERCACHE_CLUSTER_SECRET: ${HYPERCACHE_CLUSTER_SECRET:-the secret of the demo}
+  # If it is empty, the nodes share a random secret in the volume cluster-secret.
+  HYPERCACHE_CLUSTER_SECRET: ${HYPERCACHE_CLUSTER_SECRET:-}
   HYPERCACHE_CLUSTER_ADDR: 0.0.0.0:8180
   HYPERCACHE_GOSSIP_ADDR: 0.0.0.0:7946
   HYPERCACHE_RPC_ADDR: 0.0.0.0:7966
@@ -100,6 +118,7 @@ services:
       - "./configs/node1-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-1-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
+      - "cluster-secret:/var/lib/hypercache-secret"
     ports:
       - "127.0.0.1:${NODE1_RESP_PORT:-8080}:8080"
       - "127.0.0.1:${NODE1_CLUSTER_PORT:-8180}:8180"
@@ -122,6 +141,7 @@ services:
       - "./configs/node2-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-2-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
+      - "cluster-secret:/var/lib/hypercache-secret"
     ports:
       - "127.0.0.1:${NODE2_RESP_PORT:-8081}:8080"
       - "127.0.0.1:${NODE2_CLUSTER_PORT:-8181}:8180"
@@ -144,6 +164,7 @@ services:
       - "./configs/node3-config.yaml:/etc/hypercache/config.yaml:ro,z"
       - "node-3-data:/var/lib/hypercache"
       - "node-logs:/var/log/hypercache"
+      - "cluster-secret:/var/lib/hypercache-secret"
     ports:
       - "127.0.0.1:${NODE3_RESP_PORT:-8082}:8080"
       - "127.0.0.1:${NODE3_CLUSTER_PORT:-8182}:8180"
@@ -276,6 +297,7 @@ services:
       node-3: { condition: service_healthy }
 
 volumes:
+  cluster-secret:
   node-1-data:
   node-2-data:
   node-3-data:

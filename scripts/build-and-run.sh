@@ -134,8 +134,13 @@ status() {
 }
 
 run_cluster() {
-  local node
+  local node secret=$run_dir/cluster-secret
   build
+  if [ -z "${HYPERCACHE_CLUSTER_SECRET:-}${HYPERCACHE_CLUSTER_SECRET_FILE:-}" ]; then
+    mkdir -p "$run_dir"
+    [ -s "$secret" ] || (umask 077; head -c 32 /dev/urandom | base64 >"$secret")
+    export HYPERCACHE_CLUSTER_SECRET_FILE=$secret
+  fi
   for node in node-1 node-2 node-3; do
     launch "$node" clustered HYPERCACHE_CLUSTER_ENABLED=true \
       HYPERCACHE_CLUSTER_SHARDED="${HYPERCACHE_CLUSTER_SHARDED:-false}" \

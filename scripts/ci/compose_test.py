@@ -52,7 +52,7 @@ IMAGES = {
     "hypercache:local": Image(
         "--target --scenario --rate --connections --repeat --wait --metrics-addr --quiet",
         "sh bash hypercache loadgen",
-        "/var/lib/hypercache /var/log/hypercache",
+        "/var/lib/hypercache /var/lib/hypercache-secret /var/log/hypercache",
     ),
 }
 SETTINGS = dict(re.findall(r"(?m)^#(\w+)='?([^'\n]*)", (ROOT / ".env.example").read_text()))
@@ -271,6 +271,27 @@ class Settings(unittest.TestCase):
         self.assertEqual(services["loadgen"]["environment"].pop("LOADGEN_PASSWORD"), password)
         # On a command line it would be in the host's process list.
         self.assertNotIn("#d", json.dumps(services))
+
+    def test_the_nodes_share_a_random_secret_unless_one_is_set(self) -> None:
+        mock = self.directory / "hypercache"
+        mock.write_text('#!/bin/sh\nprintenv HYPERCACHE_CLUSTER_SECRET | grep . || cat "$HYPERCACHE_CLUSTER_SECRET_FILE"')
+        mock.chmod(0o755)
+
+        def secrets(volume: str, settings: str) -> set[str]:
+            (self.directory / volume).mkdir(exist_ok=True)
+            services, started = self.services(settings), []
+            for service in (services[f"node-{number}"] for number in (1, 2, 3)):
+                (target,) = (one["target"] for one in service["volumes"] if one["source"] == "cluster-secret")
+                words = [word.replace(target, volume).replace("/tmp/", "") for word in service["entrypoint"]]
+                environment = service["environment"] | {"PATH": f"{self.directory}:{os.environ['PATH']}"}
+                started.append(subprocess.Popen(words, cwd=self.directory, env=environment, stdout=subprocess.PIPE))
+            return {process.communicate()[0].decode().strip() for process in started}
+
+        (first,) = secrets("one", "HYPERCACHE_REQUIREPASS=password")
+        self.assertGreaterEqual(len(first), 32)
+        self.assertEqual(secrets("one", ""), {first})
+        self.assertNotIn(first, secrets("another", ""))
+        self.assertEqual(secrets("one", "HYPERCACHE_CLUSTER_SECRET=mine"), {"mine"})
 
     def test_loadgen_gets_only_what_it_accepts(self):
         mock = self.directory / "loadgen"

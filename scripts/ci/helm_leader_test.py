@@ -13,7 +13,7 @@ cat() { echo token; }
 curl() {
   step=${STEPS%% *}
   case "$*" in
-    */health) [ "$step" != down ] && printf '{"cluster":{"leads_default_store":%s,"quorum":true}}' "${step%:*}" ;;
+    --fail*/health/leader) [ "${step%:*}" = true ] ;;
     *PATCH*/namespaces/apps/pods/cache-hypercache-1)
       read -r header && [ "$header" = "Authorization: Bearer token" ] && [ "${step#*:}" != denied ] || return 22
       while [ "$1" != --data ]; do shift; done

@@ -13,10 +13,14 @@ import tomllib
 import unittest
 
 import yaml
+from helm_api import serve
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/helm/hypercache"
 EVERYTHING = ("--values", str(ROOT / "deploy/helm/test-values.yaml"))
+# The chart generates secrets only if it can read them back.
+HOME = tempfile.TemporaryDirectory()
+_, CONNECTED = serve(pathlib.Path(HOME.name))
 # Values that cannot work together, and a part of the error.
 IMPOSSIBLE = {
     "replicas=2": "at least 3 nodes",
@@ -55,11 +59,11 @@ def run(*command):
 
 
 def render(*arguments, name="cache"):
-    return load(run("helm", "template", name, CHART, "--namespace", "apps", *arguments))
+    return load(run("helm", "template", name, CHART, "--namespace", "apps", *CONNECTED, *arguments))
 
 
-def error(values):
-    command = ["helm", "template", "cache", CHART, "--set", values]
+def error(values, flags=CONNECTED):
+    command = ["helm", "template", "cache", CHART, "--namespace", "apps", *flags, "--set", values]
     result = subprocess.run(command, capture_output=True, text=True, timeout=120)
     return result.stderr if result.returncode else "accepted"
 
@@ -168,6 +172,12 @@ class Chart(unittest.TestCase):
     def test_a_majority_of_the_nodes_forms_the_cluster(self):
         cluster = config(render("--set", "replicas=8"))["cluster"]
         self.assertEqual((cluster["expect"], len(cluster["seeds"])), (5, 5))
+
+    def test_without_a_connection_the_output_is_stable_or_refused(self) -> None:
+        self.assertIn("set auth.existingSecret (or auth.password) and cluster.existingSecret", error("replicas=3", []))
+        self.assertIn("set cluster.existingSecret", error("auth.password=a", []))
+        for values in ("auth.password=a,cluster.existingSecret=b", "mode=standalone,auth.enabled=false"):
+            self.assertEqual(*(run("helm", "template", "cache", CHART, "--set", values) for _ in range(2)))
 
     def test_values_reach_the_node(self):
         variables, settings = environment(self.everything), config(self.everything)

@@ -1,60 +1,18 @@
 """Renders upgrades of the Helm chart against a mock of the Kubernetes API. helm-test.sh runs it."""
 
 import base64
-import http.server
-import json
 import os
 import pathlib
 import subprocess
 import tempfile
-import threading
 import unittest
-import urllib.parse
 
+from helm_api import serve
 from helm_test import CHART, first, render
 
 NAME = "cache-hypercache"
-KINDS = {
-    "/api/v1": ["ConfigMap", "Pod", "Secret", "Service"],
-    "/apis/apps/v1": ["StatefulSet"],
-    "/apis/policy/v1": ["PodDisruptionBudget"],
-}
 CONFIRMED = "confirmRevision=1"
 RESTART = "config.cache.databases=4"
-
-
-class Api(http.server.BaseHTTPRequestHandler):
-    """Serves discovery and the server's `objects`, read-only."""
-
-    def document(self, path):
-        if path in KINDS:
-            resources = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in KINDS[path]]
-            return {"kind": "APIResourceList", "groupVersion": path.split("/", 2)[2], "resources": resources}
-        names = ("apps", "policy")
-        groups = [{"name": name, "versions": [{"groupVersion": f"{name}/v1", "version": "v1"}]} for name in names]
-        fixed = {
-            "/version": {"major": "1", "minor": "35", "gitVersion": "v1.35.0"},
-            "/api": {"kind": "APIVersions", "versions": ["v1"]},
-            "/apis": {"kind": "APIGroupList", "groups": groups},
-        }
-        if "/namespaces/apps/" not in path:
-            return fixed.get(path)
-        resource, _, name = path.split("/namespaces/apps/")[1].partition("/")
-        found = [one for one in self.server.objects if f"{one['kind'].lower()}s" == resource]
-        if not name:
-            return {"apiVersion": "v1", "kind": "List", "items": found}
-        return next((one for one in found if one["metadata"]["name"] == name), None)
-
-    def do_GET(self):
-        document = self.document(urllib.parse.urlsplit(self.path).path)
-        missing = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404}
-        self.send_response(200 if document else 404)
-        self.send_header("Content-Type", "application/json")
-        self.end_headers()
-        self.wfile.write(json.dumps(document or missing).encode())
-
-    def log_message(self, *_):
-        pass
 
 
 def secret(name, **values):
@@ -64,17 +22,10 @@ def secret(name, **values):
 
 class Upgrade(unittest.TestCase):
     def setUp(self):
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Api)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.server, self.connected = serve(self.directory)
         self.addCleanup(self.server.server_close)
         self.addCleanup(self.server.shutdown)
-        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        kubeconfig = {
-            "clusters": [{"name": "mock", "cluster": {"server": f"http://127.0.0.1:{self.server.server_port}"}}],
-            "contexts": [{"name": "mock", "context": {"cluster": "mock"}}],
-            "current-context": "mock",
-        }
-        (self.directory / "config").write_text(json.dumps(kubeconfig))
 
     def install(self, values, unready=(), others=()):
         objects = render("--set", values)
@@ -85,8 +36,8 @@ class Upgrade(unittest.TestCase):
         self.server.objects = [*objects, *others]
 
     def upgrade(self, values):
-        command = ["helm", "template", "cache", CHART, "--namespace", "apps", "--is-upgrade", "--dry-run=server"]
-        command += ["--disable-openapi-validation", "--kubeconfig", self.directory / "config", "--set", values]
+        command = ["helm", "template", "cache", CHART, "--namespace", "apps", "--is-upgrade", *self.connected]
+        command += ["--set", values]
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.directory)}
         result = subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment)
         return result.stderr if result.returncode else "accepted"

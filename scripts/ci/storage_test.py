@@ -24,7 +24,7 @@ LOG_STREAMS = 3
 # Filebeat's registry and Grafana's database.
 ALLOWANCE_MB = 512
 VOLUMES = {
-    *("node-1-data", "node-2-data", "node-3-data", "node-logs"),
+    *("node-1-data", "node-2-data", "node-3-data", "node-logs", "cluster-secret"),
     *("elasticsearch-data", "tempo-data", "prometheus-data", "filebeat-data", "grafana-data"),
 }
 

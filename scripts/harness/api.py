@@ -36,12 +36,14 @@ class Api:
     def ask(self, path: str, timeout: float = 2) -> Any:
         """Like `get`, but for polling: returns `None` on any failure except a rejected password."""
         try:
-            return self.get(path, timeout)
+            response = self.get(path, timeout)
+            # Without the password, /health has only the status.
+            if path != "/health" or "checks" in response:
+                return response
         except urllib.error.HTTPError as error:
             error.close()
-            if error.code in (401, 403):
-                message = f"{self.url}{path} rejected the request: the password is missing or wrong"
-                raise PermissionError(message) from error
-            return None
+            if error.code not in (401, 403):
+                return None
         except (OSError, ValueError):
             return None
+        raise PermissionError(f"{self.url}{path} rejected the request: the password is missing or wrong")

@@ -30,7 +30,8 @@ own_folder deploy
 
 install_python deploy/kubernetes/requirements.txt "$home/kubernetes"
 "$home/kubernetes/bin/kubernetes-validate" --strict deploy/kubernetes/{services,nodes,disruption}.yaml
-helm template cache deploy/helm/hypercache --values deploy/helm/test-values.yaml --output-dir "$folder" >"$folder/helm" 2>&1 ||
+helm template cache deploy/helm/hypercache --values deploy/helm/test-values.yaml \
+  --set auth.existingSecret=,auth.password=password,cluster.existingSecret=mine --output-dir "$folder" >"$folder/helm" 2>&1 ||
   { cat "$folder/helm"; exit 1; }
 chart=$folder/hypercache/templates
 "$home/kubernetes/bin/kubernetes-validate" --strict "$chart"/{secret,configmap,services,nodes,disruption,zone-access}.yaml

@@ -33,8 +33,8 @@ auth:
   # If false, any client that can connect has full access.
   enabled: true
   # The password of the default user. If both this and existingSecret are empty, the chart generates
-  # one, and keeps it across upgrades. Use existingSecret with `helm template` or Argo CD, which
-  # would generate a new one each time.
+  # one, and keeps it across upgrades. `helm template` and Argo CD cannot read it back, so they
+  # require one of the two, and cluster.existingSecret.
   password: ""
   existingSecret: ""
   existingSecretKey: password

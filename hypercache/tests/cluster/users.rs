@@ -203,3 +203,45 @@ fn acl_load_replaces_the_clusters_users_and_a_saved_file_restores_nothing() {
     assert_refused(&cluster, 1, "saved one");
     login(&cluster, 1, "app two");
 }
+
+#[test]
+fn the_users_of_a_standalone_node_outrank_the_same_configuration_on_other_founders() {
+    let yaml = "security: {requirepass: configured, users: [old on >one]}";
+    let mut cluster = Cluster::builder().yaml(yaml).build();
+    let mut standalone = cluster.start_standalone(0);
+    let commands =
+        "AUTH configured;ACL SETUSER default resetpass >set;ACL SETUSER app on >one;ACL DELUSER old";
+    assert_eq!(standalone.query(commands), "1");
+    standalone.stop();
+    cluster.start_all();
+    wait_until("they are adopted", || (0..3).all(|index| auth(&cluster, index, "app one").1 == "OK"));
+    for index in 0..3 {
+        login(&cluster, index, "set");
+        assert_refused(&cluster, index, "configured");
+        assert_refused(&cluster, index, "old one");
+    }
+}
+
+#[test]
+fn a_cluster_gets_its_first_secret_one_node_at_a_time_and_only_then_a_password() {
+    let mut cluster = Cluster::builder().size(4).founders(3).secret("").build();
+    cluster.configure(|options| options.flags(&["--cluster-name", &format!("test-{}", std::process::id())]));
+    form(&mut cluster, "any");
+    for line in ["CONFIG SET requirepass early", "ACL SETUSER default off"] {
+        assert!(cluster[1].client().text(line).contains("needs a secret"), "{line}");
+    }
+    assert_eq!(cluster[1].client().text("ACL SETUSER default -flushall"), "OK");
+    let secret = format!("the first secret of {}", std::process::id());
+    for previous in ["none", ""] {
+        cluster
+            .configure(|options| options.secret(&secret).env("HYPERCACHE_CLUSTER_PREVIOUS_SECRET", previous));
+        for index in 0..3 {
+            cluster.restart(index);
+            // It takes a quorum to confirm the node's users.
+            login(&cluster, index, "default any");
+        }
+    }
+    // A new node's password closes the open cluster.
+    cluster.start_with(3, |command| _ = command.env("HYPERCACHE_REQUIREPASS", "late"));
+    wait_until("the password applies", || auth(&cluster, 0, "late").1 == "OK");
+}

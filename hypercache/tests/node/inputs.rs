@@ -116,7 +116,7 @@ fn the_unix_socket_serves_local_clients_and_survives_a_crash() {
     drop(node);
     assert!(socket.exists());
     let mut node = TestNode::spawn(&mut command("a"));
-    assert_eq!(over_socket(directory, "PING"), "PONG");
+    assert_eq!(over_socket(directory, "AUTH secret"), "OK");
     node.stop();
     assert!(!socket.exists());
 

@@ -58,6 +58,7 @@ mod scans;
 mod scripts;
 mod search_aggregations;
 mod search_definitions;
+mod secrets;
 mod security;
 mod sessions;
 mod settings;

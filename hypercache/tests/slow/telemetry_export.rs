@@ -42,8 +42,7 @@ fn a_command_becomes_a_span_with_its_own_timestamps_and_the_callers_parent() {
     command.execution_ns = 1_500_000;
     command.key = node.telemetry.redaction().key(Some(b"sess:42"));
     command.parent = Some(parent.into());
-    let error =
-        CommandError { kind: "WRONGTYPE".into(), message: "no 'secret' here".into(), fault: Fault::Client };
+    let error = CommandError { kind: "WRONGTYPE".into(), message: "wrong type".into(), fault: Fault::Client };
     command.error = Some(error.into());
     node.telemetry.commands().offer(vec![command], Sent::default());
 
@@ -70,7 +69,7 @@ fn a_command_becomes_a_span_with_its_own_timestamps_and_the_callers_parent() {
         assert_eq!(attribute(span, name), value, "{name}");
     }
     let status = span.status.as_ref().unwrap();
-    assert_eq!((status.code, status.message.as_str()), (2, "no '?' here"));
+    assert_eq!((status.code, status.message.as_str()), (2, "wrong type"));
     let executing = span.events.iter().find(|event| event.name == "executing").unwrap();
     assert_eq!(executing.time_unix_nano, 1_790_000_000_121_456_789);
     let resource = collector.resource();
@@ -338,7 +337,7 @@ fn every_line_has_the_required_fields_and_types() {
         command.hit = Some(false);
         command.miss_reason = Some("evicted");
         command.error = failed.then(|| {
-            CommandError { kind: "ERR".into(), message: "bad 'x'".into(), fault: Fault::Client }.into()
+            CommandError { kind: "ERR".into(), message: "syntax error".into(), fault: Fault::Client }.into()
         });
         commands.offer(vec![command], Sent::default());
     }
@@ -366,7 +365,7 @@ fn every_line_has_the_required_fields_and_types() {
     let commands = node.lines("command");
     let levels: Vec<_> = commands[1..4].iter().map(|line| line["log.level"].as_str().unwrap()).collect();
     assert_eq!(levels, ["INFO", "ERROR", "WARN"]);
-    assert_eq!(commands[2]["error.message"], "bad '?'");
+    assert_eq!(commands[2]["error.message"], "syntax error");
     assert_eq!(commands[3]["event.action"], "command-slow");
     assert_eq!(commands[3]["event.duration"], 50_000_000);
     assert_eq!(commands[1]["hypercache.client.name"], "na\"me\u{1}");

@@ -39,8 +39,8 @@ selects_the_leader() {
   local pod
   pod=$(selected_pods)
   [[ $pod == hypercache-? ]] || { echo "it selects: $pod"; return 1; }
-  k exec "$pod" --container leader -- curl --silent --insecure --cert /run/tls/tls.crt --key /run/tls/tls.key https://127.0.0.1:9080/health |
-    grep '"leads_default_store":true'
+  k exec "$pod" --container leader -- curl --fail --silent --insecure --cert /run/tls/tls.crt --key /run/tls/tls.key \
+    https://127.0.0.1:9080/health/leader
 }
 succeeds "it selects only the leader" comes_true selects_the_leader
 succeeds "the leader's pod is deleted" k delete pod "$(selected_pods)" --timeout "${limit}s"

@@ -11,8 +11,8 @@ command:
     trap 'exit 0' TERM
     leads() {
       {{- /* The certificate does not name the loopback address. */}}
-      curl --silent --max-time 2 {{ if $needsCertificate }}--cert /run/tls/tls.crt --key /run/tls/tls.key {{ end -}}
-        {{ if $https }}--insecure https{{ else }}http{{ end }}://127.0.0.1:9080/health | sed -n 's/.*"leads_default_store":true.*/true/p'
+      curl --fail --silent --max-time 2 --output /dev/null {{ if $needsCertificate }}--cert /run/tls/tls.crt --key /run/tls/tls.key {{ end -}}
+        {{ if $https }}--insecure https{{ else }}http{{ end }}://127.0.0.1:9080/health/leader
     }
     label() {
       echo "Authorization: Bearer $(cat /run/api/token)" | curl --fail --silent --show-error --max-time 5 --output /dev/null \
@@ -23,7 +23,7 @@ command:
     # A former leader forwards commands. It stays for two more checks, so that its successor is labelled first.
     labelled=unknown misses=2
     while true; do
-      if [ -n "$(leads)" ]; then misses=0; else misses=$((misses + 1)); fi
+      if leads; then misses=0; else misses=$((misses + 1)); fi
       if [ "$misses" -le 2 ]; then wanted=true; else wanted=false; fi
       if [ "$wanted" != "$labelled" ]; then
         labelled=unknown

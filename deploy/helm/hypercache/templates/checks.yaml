@@ -73,6 +73,18 @@
 {{- $tls := get ($config.security | default dict) "tls" | default dict -}}
 {{- $_ = set $errors "config.security.tls is set by the chart, except for handshake_timeout; see tls" (omit $tls "handshake_timeout") -}}
 
+{{- /* Without a connection to Kubernetes, even a list is empty, and each rendering would replace the generated secrets. */ -}}
+{{- $missing := list -}}
+{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) (not .Values.auth.password) -}}
+{{- $missing = append $missing "auth.existingSecret (or auth.password)" -}}
+{{- end -}}
+{{- if and (eq .Values.mode "cluster") (not .Values.cluster.existingSecret) -}}
+{{- $missing = append $missing "cluster.existingSecret" -}}
+{{- end -}}
+{{- if and $missing (not .Values.plainManifests) (not (lookup "v1" "Secret" .Release.Namespace "")) -}}
+{{- $_ = set $errors (printf "without a connection to Kubernetes, as in `helm template` and Argo CD, each rendering would generate new secrets; set %s" (join " and " $missing)) true -}}
+{{- end -}}
+
 {{- /* These look at what is installed, and so do not apply to `helm template`. */ -}}
 {{- $installed := dig "metadata" "labels" "app.kubernetes.io/component" .Values.mode (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) -}}
 {{- $_ = set $errors (printf "mode is %s in this release and cannot change; install another release, and restore a backup into it" $installed) (ne $installed .Values.mode) -}}

@@ -10,16 +10,15 @@ use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Run, Secrets, Spec, Tip};
 use hypercache_command::{Flow, ReplyError};
 use hypercache_resp::{Args, ReplyWriter};
-use hypercache_security::acl::account::RuleError;
 use hypercache_security::acl::selector::has_blanks;
 use hypercache_security::acl::{Denial, Scope, access, categories, file};
 use hypercache_security::authenticator::DEFAULT_USER;
 use hypercache_session::{Client, Session};
 use hypercache_telemetry::Event;
-use hypercache_telemetry::events::security::{UserChanged, UserDeleted, UsersFileFailed, UsersLoaded};
+use hypercache_telemetry::events::security::{UsersFileFailed, UsersLoaded};
 
 use crate::handler::{admin, ok};
-use crate::shared_state::Editor;
+use crate::shared_state::{Editor, own_users};
 use crate::{Context, Handler, NodeState, Outcome, client, shared_state};
 
 pub const COMMANDS: &[Spec] = &[Spec::container("ACL", Group::Server, ACL)
@@ -37,7 +36,7 @@ const ACL: &[Spec] = &[
         "[category]",
         "O(1) since the categories and commands are a fixed set.",
     ),
-    admin("DELUSER", -3, &Handler::new(delete_users).with_cluster_edit(shared_state::users::delete_users))
+    admin("DELUSER", -3, &Handler::new(edit_users).with_cluster_edit(shared_state::users::delete_users))
         .secrets(Secrets::From(2))
         .tips(&[Tip::AllNodes, Tip::AllSucceeded])
         .doc(
@@ -92,7 +91,7 @@ const ACL: &[Spec] = &[
             "",
             "O(N) where N is the number of configured users",
         ),
-    admin("SETUSER", -3, &Handler::new(set_user).with_cluster_edit(shared_state::users::set_user))
+    admin("SETUSER", -3, &Handler::new(edit_users).with_cluster_edit(shared_state::users::set_user))
         .secrets(Secrets::From(2))
         .tips(&[Tip::AllNodes, Tip::AllSucceeded])
         .doc(
@@ -182,49 +181,15 @@ pub fn deletable(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
     Ok(names)
 }
 
-/// `ACL SETUSER`. Applies all rules or none.
-fn set_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (session, node) = (&*cx.session, cx.node);
-    let name = user_name(&args[2])?;
-    let rules: Vec<&[u8]> = args.from(3).iter().collect();
-    let changed = node.authenticator.users.change(name, &rules);
-    let changed = changed.map_err(|error: RuleError| ReplyError::text(error.text()))?;
-    UserChanged {
-        target: name,
-        created: changed.before.is_none(),
-        user: session.user_name().unwrap_or(DEFAULT_USER),
-        client: session.client.address,
-    }
-    .emit();
-    revocation::fail_blocked(&changed.after, &node.clients, &node.registry);
-    let victims = changed.before.map_or_else(Vec::new, |before| {
-        revocation::subscribers(name, &before.account, &changed.after.account, node.brokers())
-    });
-    reply.ok();
-    Ok(client::disconnect(&victims, session))
+/// `ACL SETUSER` and `ACL DELUSER`, which are the same edits on a standalone node as in a cluster.
+fn edit_users(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    shared_state::run(cx.call, cx.session, cx.node, reply)
 }
 
 /// Disconnects the clients of these users.
 fn disconnect(names: &[Arc<str>], session: &Session, node: &NodeState) -> Flow {
     let is_victim = |client: &Arc<Client>| client.user().is_some_and(|user| names.contains(&user));
     client::disconnect(&Vec::from_iter(node.clients.all().into_iter().filter(is_victim)), session)
-}
-
-fn delete_users(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (session, node) = (&*cx.session, cx.node);
-    let names = deletable(args)?;
-    let mut deleted: Vec<Arc<str>> = Vec::new();
-    for name in names.iter() {
-        if node.authenticator.users.delete(name) {
-            let name = String::from_utf8_lossy(name);
-            let user = session.user_name().unwrap_or(DEFAULT_USER);
-            UserDeleted { target: &name, user, client: session.client.address }.emit();
-            deleted.push(name.into());
-        }
-    }
-    let flow = if deleted.is_empty() { Flow::Continue } else { disconnect(&deleted, session, node) };
-    reply.count(deleted.len());
-    Ok(flow)
 }
 
 fn generate_password(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -283,6 +248,9 @@ fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 /// `ACL LOAD`. Loads all users in the file or none. As in Redis, clients of users other than `default` must reconnect.
 fn load(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (session, node) = (&*cx.session, cx.node);
+    let _editing = node.authenticator.catch_up.editing.lock();
+    with_file(&Editor::of(session), node, || node.authenticator.read_file(false))?;
+    own_users::yield_to_acl_file(node)?;
     let gone = with_file(&Editor::of(session), node, || node.authenticator.load())?;
     let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
     UsersLoaded { count: node.authenticator.users.everyone().len(), user, client }.emit();
@@ -307,6 +275,7 @@ pub fn with_file<T>(
 
 fn save(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     write_file(&Editor::of(cx.session), cx.node)?;
+    own_users::yield_to_acl_file(cx.node)?;
     ok(reply)
 }
 

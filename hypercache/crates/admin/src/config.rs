@@ -154,7 +154,9 @@ fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
         users.iter().filter(|(name, user)| saved.get(*name).is_none_or(|it| it.account != user.account));
     let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));
     let is_volatile = !node.overrides.are_stored();
-    configured_parameters(&node.config).into_iter().chain([unsaved]).filter(move |_| is_volatile)
+    let needs_acl_save = node.cluster.is_none() && node.authenticator.file().is_some();
+    let parameters = configured_parameters(&node.config).into_iter().filter(move |_| is_volatile);
+    parameters.chain((is_volatile || needs_acl_save).then_some(unsaved))
 }
 
 fn flatten(path: &str, value: serde_json::Value, found: &mut Vec<(String, String)>) {

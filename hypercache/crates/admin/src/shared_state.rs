@@ -3,6 +3,7 @@
 //! A command only proposes an edit. Every node, including this one, applies it in `node::membership::shared_state`.
 
 pub mod adoption;
+pub mod own_users;
 pub mod users;
 
 use std::net::SocketAddr;

@@ -35,6 +35,29 @@ pub fn quote(bytes: &[u8], text: &mut String) {
     text.push('"');
 }
 
+/// Whether a character moves the cursor, reorders text or is invisible.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
+}
+
+/// Writes unprintable characters, and the bytes that are not UTF-8, as `\xNN`. Other text stays readable.
+pub fn escape(bytes: &[u8]) -> String {
+    let mut escaped = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if is_unprintable(c) {
+                escaped.extend(c.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii().map(char::from));
+            } else {
+                escaped.push(c);
+            }
+        }
+        escaped.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    escaped
+}
+
 /// The inverse of [`quote`]: the word at the start of `text`, and what follows it. An escape sequence that `quote` cannot
 /// write is an error here.
 pub fn unquote(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {

@@ -32,6 +32,8 @@ pub enum Error {
     /// The peer does not speak HTTP.
     #[error("{UNEXPECTED}")]
     NotHttp,
+    #[error("this node accepts only TLS; use https:// in --url")]
+    NeedsTls,
     #[error(transparent)]
     Other(http::Error),
 }
@@ -89,7 +91,17 @@ impl Client {
         let response = sent.map_err(|_| Error::TimedOut)??;
         self.connection = Some(connection);
         let status = response.status();
-        Ok(Response { status, client: self, deadline, body: response.into_body(), chunk: Bytes::new() })
+        // A node's other errors are JSON.
+        let needs_tls = status == StatusCode::BAD_REQUEST
+            && url.starts_with("http://")
+            && response.headers().get(header::CONTENT_TYPE).is_some_and(|it| it == "text/plain");
+        let response =
+            Response { status, client: self, deadline, body: response.into_body(), chunk: Bytes::new() };
+        match needs_tls {
+            false => Ok(response),
+            true if response.body_prefix(100).ends_with(b"use https://.\n") => Err(Error::NeedsTls),
+            true => Err(Error::NotHttp),
+        }
     }
 
     /// Sends a request without a body to the endpoint's URL. Returns `Ok(Err(_))` with a description

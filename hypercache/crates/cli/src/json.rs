@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use hypercache_base::quoting::{escape, is_unprintable};
 use hypercache_server_http::problem::Document;
 use serde::Deserialize;
 use serde_json::Value;
@@ -28,11 +29,15 @@ impl Reply {
 
 impl fmt::Display for Reply {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:#}", self.0)
+        // JSON itself escapes only the ASCII control characters.
+        format!("{:#}", self.0).chars().try_for_each(|c| match c {
+            _ if c != '\n' && is_unprintable(c) => write!(out, "\\u{:04x}", u32::from(c)),
+            _ => write!(out, "{c}"),
+        })
     }
 }
 
-/// A node's text, without control characters that could confuse a terminal.
+/// A node's text, with the characters escaped that could confuse a terminal.
 pub fn printable(text: &str) -> String {
-    text.chars().filter(|c| !c.is_control()).collect()
+    escape(text.as_bytes())
 }

@@ -127,11 +127,6 @@ impl ReplyError {
         self.cause.unwrap_or_else(|| fallback::cause(self))
     }
 
-    /// Whether the message may repeat the client's data without quotes, so that telemetry cannot redact it.
-    pub fn is_private(&self) -> bool {
-        self.cause.map_or_else(|| fallback::is_private(self), |cause| cause == Cause::Query)
-    }
-
     /// The error of `EXEC` for a transaction that this error aborts before it runs.
     #[must_use]
     pub fn aborting_transaction(&self) -> Self {

@@ -47,6 +47,13 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     cluster.secret = secret("cluster.secret", "secret", cluster.secret.take(), section.secret_file, findings);
     let (previous, file) = (cluster.previous_secret.take(), section.previous_secret_file);
     cluster.previous_secret = secret("cluster.previous_secret", "secret", previous, file, findings);
+    // An empty secret gives the key of a cluster that has none.
+    if let Some(none) = cluster.previous_secret.as_mut().filter(|previous| previous.0 == "none") {
+        none.0.clear();
+        let message =
+            "is none, so any host that can connect can still join; remove it once every node has the secret";
+        findings.warn("cluster.previous_secret", message);
+    }
 }
 
 /// Checks the rules other than numeric ranges.
@@ -84,10 +91,10 @@ pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings
         );
         findings.fault("cluster.election_timeout", message);
     }
-    for (key, secret) in
-        [("cluster.secret", &cluster.secret), ("cluster.previous_secret", &cluster.previous_secret)]
+    let previous = cluster.previous_secret.as_ref().filter(|previous| !previous.0.is_empty());
+    for (key, secret) in [("cluster.secret", cluster.secret.as_ref()), ("cluster.previous_secret", previous)]
     {
-        if secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
+        if secret.is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
             findings.fault(key, format!("is shorter than {SECRET_BYTES_MIN} bytes"));
         }
     }

@@ -1,28 +1,9 @@
 //! Makes the names and keys of users safe and short enough to print.
 
+pub(crate) use hypercache_base::quoting::escape;
+
 /// A longer key or name is shortened in the middle. The limit is long enough for a script's digest.
 const NAME_CHARACTERS_MAX: usize = 48;
-
-/// Writes as `\xNN` the bytes that are not UTF-8, and the characters that move the cursor, reorder text or are invisible.
-pub(crate) fn escape(bytes: &[u8]) -> String {
-    let is_unsafe = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
-            || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
-    };
-    let mut escaped = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            if is_unsafe(c) {
-                escaped.extend(c.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii().map(char::from));
-            } else {
-                escaped.push(c);
-            }
-        }
-        escaped.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    escaped
-}
 
 /// A key or a name, escaped and shortened.
 pub(crate) fn name(name: impl AsRef<[u8]>) -> String {

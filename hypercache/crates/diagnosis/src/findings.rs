@@ -225,7 +225,8 @@ fn describe(finding: &Finding, viewer: &Viewer, advisor: Option<&Advisor<'_>>) -
 
 /// A key as text. A key that is not printable UTF-8 is escaped as `redis-cli` does it.
 pub(super) fn printable(key: &[u8]) -> String {
-    let text = str::from_utf8(key).ok().filter(|text| !text.contains(char::is_control));
+    let text =
+        str::from_utf8(key).ok().filter(|text| !text.contains(hypercache_base::quoting::is_unprintable));
     let text = text.map_or_else(|| key.escape_ascii().to_string(), str::to_owned);
     match text.char_indices().nth(KEY_CHARACTERS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),

@@ -232,6 +232,8 @@ impl Opened {
         if data_dir.is_some() && parts.state.cluster.is_none() {
             parts.state.diagnosis.open_rules(&directory);
         }
+        membership::shared_state::open_users(&parts.state, data_dir.is_some())
+            .map_err(NodeError::Settings)?;
         let persisted = rewound.as_ref().or(manifest.as_ref());
         membership::stored::adopt(&parts.state, stored.as_ref(), persisted, data_dir.is_some())?;
         let me = parts.state.cluster.as_ref().map(|cluster| cluster.me());

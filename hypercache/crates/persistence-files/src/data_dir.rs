@@ -2,13 +2,16 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 
 use rustix::fs::FlockOperation;
 use thiserror::Error;
+
+use crate::disk::{Disk as _, RealDisk};
+use crate::layout;
 
 pub const LOCK_FILE: &str = "node.lock";
 
@@ -48,12 +51,37 @@ pub fn origin(directory: &Path) -> io::Result<Origin> {
     directory.metadata().map(|metadata| (metadata.ino(), metadata.created().ok()))
 }
 
+/// Whether the node has created this entry of a data directory. The directory itself and its other entries are the
+/// operator's: it may be the working directory, or hold the logs.
+fn is_own(name: &str) -> bool {
+    let others = [LOCK_FILE, layout::POSITIONS, "backups", "full-sync", "set-aside"];
+    let settings =
+        [layout::SETTINGS, "client-rules.json", "recovered-to.json", "scheduled-backups.json", "users.json"];
+    layout::DATA.contains(&name)
+        || others.contains(&name)
+        || settings.contains(&name)
+        || name.starts_with("replaced-")
+}
+
+/// Takes all access from the group and from others, recursively. Older releases, and copies made by hand, follow the umask.
+fn make_private(entry: &fs::DirEntry) {
+    let Some(metadata) = entry.metadata().ok().filter(|it| !it.is_symlink()) else { return };
+    if metadata.mode() & 0o077 != 0 {
+        // Some file systems have no modes, and only a file's owner may change them. The node must start anyway.
+        drop(fs::set_permissions(entry.path(), fs::Permissions::from_mode(metadata.mode() & 0o7700)));
+    }
+    fs::read_dir(entry.path()).into_iter().flatten().flatten().for_each(|it| make_private(&it));
+}
+
 impl DataDir {
-    /// Creates the directory if needed, and locks it.
+    /// Creates the directory if needed, locks it, and makes the node's files private.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |error| DataDirError::Unusable { path: path.to_owned(), error };
-        fs::create_dir_all(path).map_err(unusable)?;
-        let lock = File::options().create(true).truncate(false).write(true).open(path.join(LOCK_FILE));
+        // The parent may also hold `dump.rdb`, which other users copy.
+        path.parent().map_or(Ok(()), fs::create_dir_all).map_err(unusable)?;
+        RealDisk.create_dir(path).map_err(unusable)?;
+        let lock =
+            File::options().create(true).truncate(false).write(true).mode(0o600).open(path.join(LOCK_FILE));
         let mut lock = lock.map_err(unusable)?;
         match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
@@ -62,6 +90,8 @@ impl DataDir {
         }
         // The process ID is only for operators. The lock itself is the `flock`.
         lock.set_len(0).and_then(|()| writeln!(lock, "{}", std::process::id())).map_err(unusable)?;
+        let entries = fs::read_dir(path).into_iter().flatten().flatten();
+        entries.filter(|it| is_own(&it.file_name().to_string_lossy())).for_each(|it| make_private(&it));
         Ok(Self { path: path.to_owned(), _lock: lock })
     }
 

@@ -1,4 +1,4 @@
-//! Limits failed authentication attempts per client address.
+//! Limits failed authentication attempts per client address and user.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher as _, Hash, RandomState};
@@ -11,30 +11,35 @@ use parking_lot::Mutex;
 
 use crate::authenticator::Refusal;
 
-/// The maximum number of tracked addresses. Beyond it, the address whose last failure is oldest is dropped.
-const ADDRESSES_MAX: usize = 4096;
-/// The number of recent wrong passwords that are remembered per address, to recognize repeats.
+/// The maximum number of tracked logins. Beyond it, the one whose last failure is oldest is dropped. Names of no user go
+/// first, so that inventing names does not restore an allowance.
+const LOGINS_MAX: usize = 4096;
+/// The number of recent wrong passwords that are remembered per login, to recognize repeats.
 const GUESSES_KNOWN: usize = 8;
-/// An address regains its full allowance after this long without a failure.
+/// A login regains its full allowance after this long without a failure.
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Counts failures by address.
+/// Counts failures by login: an address and a user name. Other users behind the same NAT or proxy are not affected.
 ///
 /// Only new passwords count. A service that keeps retrying an old password learns nothing, and must not lock
 /// out other clients at its address.
 #[derive(Debug)]
 pub struct Attempts {
-    /// The failures allowed per address and window; 0 means unlimited.
+    /// The failures allowed per login and window; 0 means unlimited.
     most: AtomicU32,
     any: AtomicBool,
-    by_address: Mutex<HashMap<IpAddr, Failures>>,
+    by_login: Mutex<HashMap<Login, Failures>>,
     /// Randomly keyed, so the stored hashes do not reveal the attempted passwords.
     hasher: RandomState,
 }
 
-/// The failed attempts of one address.
+/// An address, and the hash of a user name.
+type Login = (IpAddr, u64);
+
+/// The failed attempts of one login.
 #[derive(Debug)]
 struct Failures {
+    is_user: bool,
     /// The remaining allowance at `since`.
     left: f64,
     since: Instant,
@@ -50,28 +55,28 @@ impl Failures {
 }
 
 impl Attempts {
-    /// Allows `most` failures per address and minute; 0 means unlimited.
+    /// Allows `most` failures per login and minute; 0 means unlimited.
     pub fn new(most: u32) -> Self {
         Self {
             most: most.into(),
             any: AtomicBool::new(false),
-            by_address: Mutex::default(),
+            by_login: Mutex::default(),
             hasher: RandomState::new(),
         }
     }
 
-    /// Sets the failures allowed per address and minute; 0 means unlimited.
+    /// Sets the failures allowed per login and minute; 0 means unlimited.
     pub fn set_most(&self, most: u32) {
         self.most.store(most, Relaxed);
     }
 
-    /// Runs `check` on a guess from the address `from`, unless that address has used up its allowance.
+    /// Runs `check` on a guess for `user` from the address `from`, unless that login has used up its allowance.
     ///
     /// # Errors
     /// Those of `check`, or [`Refusal::TooManyFailures`] whether or not the guess is correct.
     pub fn limit<T>(
         &self,
-        from: IpAddr,
+        (from, user): (IpAddr, &[u8]),
         guess: impl Hash,
         now: Instant,
         check: impl FnOnce() -> Result<T, Refusal>,
@@ -80,31 +85,31 @@ impl Attempts {
         if most == 0 {
             return check();
         }
-        let (from, guess) = (network(from), self.hasher.hash_one(guess));
+        let (from, guess) = ((network(from), self.hasher.hash_one(user)), self.hasher.hash_one(guess));
         if self.any.load(Relaxed)
-            && let Some(failures) = self.by_address.lock().get(&from)
+            && let Some(failures) = self.by_login.lock().get(&from)
             && !failures.known.contains(&guess)
             && failures.left(most, now) < 1.0
         {
             return Err(Refusal::TooManyFailures);
         }
         let checked = check();
-        if checked.as_ref().is_err_and(|refusal| refusal.is_wrong_credentials()) {
-            self.note(from, guess, most, now);
+        if let Some(refusal) = checked.as_ref().err().filter(|refusal| refusal.is_wrong_credentials()) {
+            self.note(from, *refusal != Refusal::UnknownUser, guess, most, now);
         }
         checked
     }
 
-    fn note(&self, from: IpAddr, guess: u64, most: u32, now: Instant) {
-        let mut all = self.by_address.lock();
-        if all.len() >= ADDRESSES_MAX && !all.contains_key(&from) {
+    fn note(&self, from: Login, is_user: bool, guess: u64, most: u32, now: Instant) {
+        let mut all = self.by_login.lock();
+        if all.len() >= LOGINS_MAX && !all.contains_key(&from) {
             all.retain(|_, failures| failures.left(most, now) < f64::from(most));
-            let quiet = all.iter().min_by_key(|(_, failures)| failures.since).map(|(address, _)| *address);
-            if let Some(quiet) = quiet.filter(|_| all.len() >= ADDRESSES_MAX) {
+            let quiet = all.iter().min_by_key(|(_, it)| (it.is_user, it.since)).map(|(login, _)| *login);
+            if let Some(quiet) = quiet.filter(|_| all.len() >= LOGINS_MAX) {
                 all.remove(&quiet);
             }
         }
-        let fresh = || Failures { left: f64::from(most), since: now, known: VecDeque::new() };
+        let fresh = || Failures { is_user, left: f64::from(most), since: now, known: VecDeque::new() };
         let failures = all.entry(from).or_insert_with(fresh);
         if !failures.known.contains(&guess) {
             failures.left = (failures.left(most, now) - 1.0).max(0.0);
@@ -131,7 +136,7 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 
     fn wrong(attempts: &Attempts, from: IpAddr, guess: &str, now: Instant) -> Refusal {
-        attempts.limit::<()>(from, guess, now, || Err(Refusal::WrongPassword)).unwrap_err()
+        attempts.limit::<()>((from, b"app"), guess, now, || Err(Refusal::WrongPassword)).unwrap_err()
     }
 
     #[test]
@@ -140,7 +145,7 @@ mod tests {
         for guess in ["a", "b", "c"] {
             assert_eq!(wrong(&attempts, HERE, guess, start), Refusal::WrongPassword);
         }
-        let right = |from, now| attempts.limit(from, "right", now, || Ok(()));
+        let right = |from, now| attempts.limit((from, b"app"), "right", now, || Ok(()));
         assert_eq!(right(HERE, start), Err(Refusal::TooManyFailures));
         assert_eq!(right(IpAddr::from([192, 0, 2, 2]), start), Ok(()));
         // One of the three attempts is restored after a third of the window.
@@ -151,17 +156,30 @@ mod tests {
     }
 
     #[test]
+    fn other_names_neither_share_nor_restore_an_allowance() {
+        let (attempts, start) = (Attempts::new(1), Instant::now());
+        assert_eq!(wrong(&attempts, HERE, "a", start), Refusal::WrongPassword);
+        let later = start + Duration::from_millis(1);
+        for name in 0..LOGINS_MAX + 10 {
+            let unknown = || Err::<(), _>(Refusal::UnknownUser);
+            assert_eq!(attempts.limit((HERE, &name.to_le_bytes()), "a", later, unknown), unknown());
+        }
+        assert_eq!(attempts.limit((HERE, b"other"), "right", later, || Ok(())), Ok(()));
+        assert_eq!(wrong(&attempts, HERE, "b", later), Refusal::TooManyFailures);
+    }
+
+    #[test]
     fn repeating_an_old_password_causes_no_lockout() {
         let (attempts, start) = (Attempts::new(3), Instant::now());
         for _ in 0..100 {
             assert_eq!(wrong(&attempts, HERE, "old", start), Refusal::WrongPassword);
         }
-        assert_eq!(attempts.limit(HERE, "right", start, || Ok(())), Ok(()));
+        assert_eq!(attempts.limit((HERE, b"app"), "right", start, || Ok(())), Ok(()));
         let unasked = || Err::<(), _>(Refusal::NoPasswordSet);
         for guess in 0..100 {
-            assert_eq!(attempts.limit(HERE, guess, start, unasked), Err(Refusal::NoPasswordSet));
+            assert_eq!(attempts.limit((HERE, b"app"), guess, start, unasked), Err(Refusal::NoPasswordSet));
         }
-        assert_eq!(attempts.limit(HERE, "right", start, || Ok(())), Ok(()));
+        assert_eq!(attempts.limit((HERE, b"app"), "right", start, || Ok(())), Ok(()));
     }
 
     #[test]
@@ -173,7 +191,7 @@ mod tests {
         for network in 2..10_000 {
             wrong(&attempts, address(network, 1), "a", start + Duration::from_millis(1));
         }
-        assert_eq!(attempts.by_address.lock().len(), ADDRESSES_MAX);
+        assert_eq!(attempts.by_login.lock().len(), LOGINS_MAX);
         assert_eq!(wrong(&attempts, address(9_999, 2), "b", start), Refusal::TooManyFailures);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -53,12 +53,14 @@ pub struct Authenticator {
     default: Account,
     /// The users from the configuration and the ACL file, as of the last time that the file was read or written.
     configured: ArcSwap<Everyone>,
+    /// Set once a standalone node has its data directory, where it persists the changes to its users.
+    pub directory: OnceLock<PathBuf>,
     /// How far a cluster node has caught up with the cluster's users.
     pub catch_up: CatchUp,
     describe: Describe,
     /// `security.allowed_hosts`.
     pub allowed_hosts: Vec<String>,
-    /// The limit on failed attempts per address.
+    /// The limit on failed attempts per address and user.
     pub attempts: Attempts,
     registry: Option<Arc<Registry>>,
 }
@@ -74,7 +76,7 @@ named_enum! {
         UserDisabled = "user_disabled",
         /// The user exists, but the password is wrong.
         WrongPassword = "wrong_password",
-        /// The address has failed too often, so the password was not checked.
+        /// The address has failed too often as this user, so the password was not checked.
         TooManyFailures = "too_many_failures",
     }
 }
@@ -197,6 +199,7 @@ impl Authenticator {
         let users = Users::new(default.clone());
         Self {
             configured: ArcSwap::new(users.everyone()),
+            directory: OnceLock::new(),
             catch_up: CatchUp::default(),
             users,
             log: AclLog::default(),
@@ -232,7 +235,7 @@ impl Authenticator {
     pub fn with_users(self, accounts: Vec<(String, Account)>, all_channels: bool) -> Self {
         self.users.set_all_channels(all_channels);
         if !accounts.is_empty() {
-            self.users.replace(accounts, None);
+            self.users.replace(self.guarded(accounts), None);
             self.configured.store(self.users.everyone());
         }
         self
@@ -270,7 +273,20 @@ impl Authenticator {
         if !accounts.iter().any(|(name, _)| name == DEFAULT_USER) {
             accounts.push((DEFAULT_USER.to_owned(), self.default.clone()));
         }
-        Ok(accounts)
+        Ok(self.guarded(accounts))
+    }
+
+    /// Gives the configured password to a default user that has none. `ACL SAVE` on an open node writes such a user, which
+    /// must not keep the node open once a password is configured.
+    fn guarded(&self, mut accounts: Vec<(String, Account)>) -> Vec<(String, Account)> {
+        for (_, open) in
+            accounts.iter_mut().filter(|(name, it)| name == DEFAULT_USER && it.needs_no_password())
+        {
+            for hash in self.default.hashes() {
+                open.apply(format!("#{hash}").as_bytes(), false).expect("the hash is valid");
+            }
+        }
+        accounts
     }
 
     /// Writes all users to the ACL file, if there is one.
@@ -319,11 +335,6 @@ impl Authenticator {
         (!self.required()).then(|| Arc::clone(&self.users.default_user().identity))
     }
 
-    /// Changes the default user's password; an empty one removes it.
-    pub fn set_password(&self, password: &str) {
-        drop(self.users.change(DEFAULT_USER, &[b"resetpass", &password_rule(password.as_bytes())]));
-    }
-
     /// Checks a password from the address `from`. Without a `user`, it is checked for the default user.
     pub fn authenticate(
         &self,
@@ -331,20 +342,20 @@ impl Authenticator {
         user: Option<&[u8]>,
         password: &[u8],
     ) -> Result<Arc<Identity>, Refusal> {
-        self.attempts.limit(from, (user, password), Instant::now(), || self.check_password(user, password))
+        let login = (from, user.unwrap_or(DEFAULT_USER.as_bytes()));
+        self.attempts.limit(login, password, Instant::now(), || self.check_password(user, password))
     }
 
     /// Checks a bearer token from the address `from`. A token is a password that also identifies its user.
     /// The default user's may have any length. Another user's must have at least [`TOKEN_BYTES_MIN`] bytes
     /// and belong to that user alone.
     pub fn authenticate_token(&self, from: IpAddr, token: &[u8]) -> Result<Arc<Identity>, Refusal> {
-        self.attempts.limit(from, token, Instant::now(), || {
-            let own = self.check_password(None, token);
-            if own.is_ok() || token.len() < TOKEN_BYTES_MIN {
-                return own;
-            }
-            self.users.holder(token).map_or(own, |user| Ok(Arc::clone(&user.identity)))
-        })
+        // Such a token is too long to guess, so the failures of others at the address need not lock it out.
+        let holder = (token.len() >= TOKEN_BYTES_MIN).then(|| self.users.holder(token)).flatten();
+        match holder.filter(|_| self.check_password(None, token).is_err()) {
+            Some(user) => Ok(Arc::clone(&user.identity)),
+            None => self.authenticate(from, None, token),
+        }
     }
 
     fn check_password(&self, user: Option<&[u8]>, password: &[u8]) -> Result<Arc<Identity>, Refusal> {
@@ -501,7 +512,7 @@ mod tests {
         }
         let unknown = closed.authenticate(HERE, Some(b"eve"), b"s3cret").unwrap_err();
         assert_eq!((unknown, unknown.reply()), (Refusal::UnknownUser, error::WRONG_PASS));
-        closed.set_password("");
+        closed.users.change(DEFAULT_USER, &[b"nopass"]).unwrap();
         assert!(!closed.required());
     }
 
@@ -568,5 +579,9 @@ mod tests {
         assert_eq!(closed.authenticate(HERE, None, b"s3cret").unwrap_err(), Refusal::TooManyFailures);
         assert_eq!(closed.authenticate_token(HERE, b"s3cret").unwrap_err(), Refusal::TooManyFailures);
         assert!(closed.authenticate(IpAddr::from([192, 0, 2, 1]), None, b"s3cret").is_ok());
+        let token = "t".repeat(TOKEN_BYTES_MIN);
+        closed.users.change("app", &[b"on", b">pw", format!(">{token}").as_bytes()]).unwrap();
+        assert!(closed.authenticate(HERE, Some(b"app"), b"pw").is_ok());
+        assert!(closed.authenticate_token(HERE, token.as_bytes()).is_ok());
     }
 }

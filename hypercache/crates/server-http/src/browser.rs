@@ -15,7 +15,7 @@ use hypercache_telemetry::events::http::RequestBlocked;
 use crate::problem::Problem;
 
 /// Probes return no data, and some uptime monitors imitate a browser.
-const PROBES: [&str; 2] = ["/health/live", "/health/ready"];
+const PROBES: [&str; 3] = ["/health/leader", "/health/live", "/health/ready"];
 /// The longest DNS name. Limits how much of a header is repeated in an error and in the log.
 const HOST_CHARS_MAX: usize = 253;
 const FETCH_SITE: &str = "sec-fetch-site";

@@ -23,7 +23,7 @@ use crate::trace::Peer;
 pub const CONSOLE_PREFIX: &str = "/console/";
 
 /// Paths that need no authentication: health probes have no password, and the console prompts for one itself.
-const OPEN_PATHS: [&str; 4] = ["/", "/health", "/health/live", "/health/ready"];
+const OPEN_PATHS: [&str; 5] = ["/", "/health", "/health/leader", "/health/live", "/health/ready"];
 
 /// Paths that a cluster node answers before it has caught up, so that an outage can be diagnosed.
 const DIAGNOSTIC_PATHS: [&str; 5] =
@@ -52,7 +52,7 @@ pub async fn wait_for_users(path: &str, state: &HttpState) {
     }
 }
 
-/// Authenticates a request and returns its user. Public paths ignore the credentials.
+/// Authenticates a request and returns its user. Public paths are never refused.
 pub fn check(
     headers: &HeaderMap,
     path: &str,
@@ -60,6 +60,11 @@ pub fn check(
     state: &HttpState,
 ) -> Result<Option<Arc<Identity>>, Problem> {
     let (authenticator, catch_up) = (&state.authenticator, &state.authenticator.catch_up);
+    if path == "/health" {
+        // It shows its details only to a user.
+        let may_ask = !authenticator.rejects_address(peer.client.ip());
+        return Ok(may_ask.then(|| authenticate(headers, peer, state).ok()).flatten().flatten());
+    }
     if is_open(path) {
         return Ok(authenticator.anonymous());
     }

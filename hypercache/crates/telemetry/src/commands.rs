@@ -45,7 +45,7 @@ pub struct Keep {
 pub struct CommandError {
     /// The error code, such as `WRONGTYPE`.
     pub kind: Box<str>,
-    /// The text after the code. Telemetry redacts its quoted parts.
+    /// A fixed text for the error, without any of the client's data.
     pub message: Box<str>,
     pub fault: Fault,
 }

@@ -72,7 +72,7 @@ pub use own::Reason;
 pub use page::{Format, Histogram, Label, Page};
 use parking_lot::{Mutex, RwLock};
 pub use recent::RecentLines;
-pub use redaction::{Redaction, ShownKey};
+pub use redaction::{Redaction, ShownKey, may_be_private};
 pub use text::is_for_people;
 use tracing::Dispatch;
 pub use waited::Waited;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use hypercache_base::named_enum;
 
 use crate::commands::{CommandError, CommandRecord, Peer};
+use crate::duration;
 use crate::duration::nanoseconds;
 use crate::http::HttpRecord;
 use crate::line::{Clock, LineContext, LineWriter, Stream, fields};
@@ -15,7 +16,6 @@ use crate::meters::Meters;
 use crate::own::{OwnMeters, Reason};
 use crate::redaction::ShownKey;
 use crate::spans::Ids;
-use crate::{duration, redaction};
 
 /// A buffer is flushed at this size. Smaller writes are less efficient.
 const CHUNK_BYTES: usize = 120 << 10;
@@ -89,15 +89,9 @@ impl Head {
         Self { store: record.store, version, ending, start, place, fields }
     }
 
-    /// Writes the message after `start`. An error comes with its redacted text.
+    /// Writes the message after `start`.
     #[inline]
-    fn finish_message(
-        &self,
-        line: &mut LineWriter<'_>,
-        tail: &Tail,
-        ns: u64,
-        error: Option<&(&CommandError, String)>,
-    ) {
+    fn finish_message(&self, line: &mut LineWriter<'_>, tail: &Tail, ns: u64, error: Option<&CommandError>) {
         line.raw(&tail.client);
         match self.ending {
             Ending::Succeeded | Ending::Slow => {
@@ -108,8 +102,8 @@ impl Head {
             Ending::Failed => line.raw(b" failed"),
         }
         line.raw(&self.place);
-        if let Some((error, text)) = error {
-            let reply = format!("{} {text}", error.kind);
+        if let Some(error) = error {
+            let reply = format!("{} {}", error.kind, error.message);
             if !reply.trim().is_empty() {
                 line.text(&one_line(&format!(": {}", reply.trim()), SHOWN_TEXT_BYTES_MAX));
             }
@@ -231,8 +225,7 @@ impl Lines {
             other => other.insert(Tail::new(record)),
         };
         let mut line = LineWriter::begin_with(&mut self.out, &mut self.clock, record.ended, &head.start);
-        let error = record.error.as_deref().map(|error| (error, redaction::error_text(&error.message)));
-        head.finish_message(&mut line, tail, record.service_ns, error.as_ref());
+        head.finish_message(&mut line, tail, record.service_ns, record.error.as_deref());
         line.raw(&head.fields);
         line.number(name!("event.duration"), record.service_ns);
         match &record.key {
@@ -269,10 +262,10 @@ impl Lines {
         if let Some(reason) = record.miss_reason {
             line.str("hypercache.miss_reason", reason);
         }
-        if let Some((error, text)) = &error {
+        if let Some(error) = &record.error {
             line.str("error.type", &error.kind);
             line.str("hypercache.fault", error.fault.label());
-            line.str("error.message", text);
+            line.str("error.message", &error.message);
         }
         match (ids, &record.parent) {
             (Some(ids), _) => trace(&mut line, ids),

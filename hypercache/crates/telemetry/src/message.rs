@@ -58,7 +58,7 @@ pub(super) fn one_line(text: &str, bytes_max: usize) -> String {
     } else {
         (&text[..text.floor_char_boundary(bytes_max - "…".len())], "…")
     };
-    kept.replace(|it: char| it.is_control() || matches!(it, '\u{2028}' | '\u{2029}'), " ") + mark
+    kept.replace(hypercache_base::quoting::is_unprintable, " ") + mark
 }
 
 /// An event's message, which is built only when it is formatted. `{:#?}` leaves out the user, and what may have

@@ -1,4 +1,4 @@
-//! Redacts keys, URL paths and error messages. Values never reach telemetry.
+//! Redacts keys and URL paths. Values never reach telemetry.
 
 mod words;
 
@@ -6,11 +6,13 @@ use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use hypercache_base::quoting::is_unprintable;
 use hypercache_config::KeyRedaction;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use siphasher::sip::SipHasher13;
+pub use words::may_be_private;
 
-/// Longer keys, paths and error messages are truncated.
+/// Longer keys and paths are truncated.
 const SHOWN_BYTES_MAX: usize = 256;
 
 /// The parameters of a route that name no data. `{key}` is redacted, and all others, such as `{member}`, are hidden.
@@ -112,7 +114,10 @@ impl Redaction {
         let hash = format!("{:016x}", self.hash(key));
         match (self.mode, self.key(Some(key))) {
             (KeyRedaction::Off, _) => None,
-            (_, ShownKey::Text(text)) if text.as_bytes() == key => Some(text.into()),
+            // Escaped, an unprintable key could look like another key.
+            (_, ShownKey::Text(text)) if text.as_bytes() == key && !text.contains(is_unprintable) => {
+                Some(text.into())
+            }
             (_, ShownKey::Text(part) | ShownKey::Prefix(part)) => Some(format!("{part}:{hash}")),
             _ => Some(hash),
         }
@@ -157,21 +162,6 @@ impl Redaction {
             },
         }
     }
-}
-
-/// Removes the quoted parts of an error message, because they come from the client. Nothing escapes a quote in a key, so
-/// everything from the first opening quote to the last quote is removed.
-pub(super) fn error_text(message: &str) -> String {
-    const QUOTES: [char; 3] = ['\'', '`', '"'];
-    // An apostrophe inside a word, as in "can't", opens nothing.
-    let opens = |(at, _): &(usize, &str)| !message[..*at].ends_with(char::is_alphanumeric);
-    let Some((at, quote)) = message.match_indices(QUOTES).find(opens) else { return shorten(message) };
-    let (before, rest) = (&message[..at], &message[at + 1..]);
-    shorten(&match rest.rsplit_once(QUOTES).filter(|_| rest.contains(quote)) {
-        Some(("maxmemory", _)) => message.to_owned(),
-        Some((_, after)) => format!("{before}{quote}?{quote}{after}"),
-        None => format!("{before}{quote}?"),
-    })
 }
 
 fn shorten(text: &str) -> String {
@@ -246,19 +236,5 @@ mod tests {
         one.set_secret([1, 2]);
         other.set_secret([1, 2]);
         assert_eq!(one.key(Some(b"k")), other.key(Some(b"k")));
-    }
-
-    #[test]
-    fn quoted_parts_of_errors_are_redacted() {
-        let unknown = "unknown command 'FOO', with args beginning with: 'secret' 'value' ";
-        assert_eq!(error_text(unknown), "unknown command '?' ");
-        for key in ["o'brien", "a' b", "'", "a`b\"c", "x' or consumer group 'y"] {
-            let missing = format!("No such key '{key}' or consumer group 'g' in XREADGROUP");
-            assert_eq!(error_text(&missing), "No such key '?' in XREADGROUP");
-        }
-        assert_eq!(error_text("used memory > 'maxmemory'."), "used memory > 'maxmemory'.");
-        assert_eq!(error_text("can't do that, it isn't allowed"), "can't do that, it isn't allowed");
-        assert_eq!(error_text("open 'quote without end"), "open '?");
-        assert_eq!(error_text("`a` and \"b\""), "`?`");
     }
 }

@@ -10,13 +10,13 @@ use crossbeam_channel::Receiver;
 use hypercache_system::background;
 use hypercache_system::background::Yielder;
 
+use crate::Inner;
 use crate::commands::{Batch, CommandRecord, QUEUE_RECORDS, Record};
 use crate::events::telemetry::LogSuppressed;
 use crate::exemplars::Exemplar;
 use crate::http::HttpRecord;
 use crate::limiter::Limiter;
 use crate::spans::{Ids, Pipeline};
-use crate::{Inner, redaction};
 
 /// The polling interval while records arrive. Polling saves the senders the cost of a wakeup.
 const POLL_EVERY: Duration = Duration::from_millis(50);
@@ -139,9 +139,8 @@ impl Worker {
         if let (Some(ids), Some(spans)) = (ids, &self.shared.spans) {
             let store = self.shared.meters.store_name(record.store);
             let command = self.shared.meters.command_name(record.command);
-            let error = record.error.as_ref().map(|error| redaction::error_text(&error.message));
-            let span =
-                self.shared.builder.command(record, (ids, parent), (command, &store), error.as_deref());
+            let error = record.error.as_ref().map(|error| &*error.message);
+            let span = self.shared.builder.command(record, (ids, parent), (command, &store), error);
             // After a sleep the CPU caches are cold, so each part takes as long as a whole step should.
             yielder.step();
             spans.push(span, record.keep.reason);

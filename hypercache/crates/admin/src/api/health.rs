@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderName, StatusCode, header};
+use axum::{Extension, Json};
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::next_step::{NextStep, if_understood};
 use hypercache_cluster::{ClusterMap, NodeId, Status, map};
 use hypercache_cluster_routing::forward::outbox::FAILOVER_WAIT;
 use hypercache_command_engine::version::VERSION;
 use hypercache_server_http::HttpState;
+use hypercache_server_http::run::Caller;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -29,6 +30,13 @@ pub struct Health {
     stores: Vec<String>,
     pub checks: Checks,
     pub cluster: Option<ClusterHealth>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum ShownHealth {
+    Details(Box<Health>),
+    Status { status: String },
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
@@ -72,14 +80,29 @@ struct Loading {
 }
 
 /// Returns the node's identity and health checks.
+///
+/// Without valid credentials, the response has only `status`.
 #[utoipa::path(
     get,
     path = "/health",
     responses((status = 503, description = "The node is not ready.", content(("application/json"))))
 )]
-pub async fn health(State(state): State<Arc<HttpState>>) -> (StatusCode, (), Json<Health>) {
-    let health = report(&state);
-    (code(health.checks.ready), (), Json(health))
+pub async fn health(
+    State(state): State<Arc<HttpState>>,
+    Extension(caller): Extension<Caller>,
+) -> (StatusCode, (), Json<ShownHealth>) {
+    let mut health = report(&state);
+    let code = code(health.checks.ready);
+    if caller.user.is_none() {
+        return (code, (), Json(ShownHealth::Status { status: health.status }));
+    }
+    let is_visible = |name: &String| {
+        let store = state.registry.find(name.as_bytes());
+        store.is_some_and(|store| state.authenticator.may_see(caller.user.as_ref(), store))
+    };
+    health.stores.retain(is_visible);
+    health.checks.stores_at_their_limit.retain(is_visible);
+    (code, (), Json(ShownHealth::Details(Box::new(health))))
 }
 
 pub(super) fn report(state: &HttpState) -> Health {
@@ -129,6 +152,17 @@ pub(super) fn report(state: &HttpState) -> Health {
 #[utoipa::path(get, path = "/health/live")]
 pub async fn live() -> Json<Probe> {
     Json(Probe { status: "ok", loading: None })
+}
+
+/// Succeeds on a node that leads a partition of the default store.
+#[utoipa::path(
+    get,
+    path = "/health/leader",
+    responses((status = 503, description = "The node does not lead.", content(("application/json"))))
+)]
+pub async fn leader(State(state): State<Arc<HttpState>>) -> (StatusCode, (), Json<Probe>) {
+    let leads = Availability::of(&state).is_none_or(|cluster| cluster.leads_default_store(&state));
+    (code(leads), (), Json(Probe { status: if leads { "leader" } else { "not the leader" }, loading: None }))
 }
 
 /// The readiness probe.

@@ -18,6 +18,7 @@ use crate::config::profiler::OUTPUT_LIMITS;
 use crate::config::values::{Apply, DatabaseChange, HIDDEN, IMMUTABLE};
 use crate::config::{databases, no_evict, shared, tls};
 use crate::shared_state::Editor;
+use crate::store::audit::without_values;
 use crate::{Handler, NodeState, certificates, shared_state, store};
 
 pub const SET: Handler = Handler::new(|cx, args, reply| {
@@ -69,8 +70,8 @@ impl Refused {
     /// Logs the refusal and returns its reply.
     fn logged(self, editor: &Editor) -> ReplyError {
         let name = self.parameter.as_deref().unwrap_or_default();
-        ConfigChangeRefused { name, message: &self.reason, user: &editor.user, client: editor.address }
-            .emit();
+        let message = &without_values(&self.reason);
+        ConfigChangeRefused { name, message, user: &editor.user, client: editor.address }.emit();
         self.reply
     }
 
@@ -258,10 +259,6 @@ fn check_limits(Prepared { node, values, .. }: &Prepared<'_>, editor: &Editor) -
 /// Changes the default user, if the command does that.
 fn set_password(prepared: &Prepared<'_>) -> Result<(), Refused> {
     prepared.of_scope(&[Scope::User]).try_for_each(|(known, password)| {
-        if prepared.node.cluster.is_none() {
-            prepared.node.authenticator.set_password(password);
-            return Ok(());
-        }
         let rules: [&[u8]; 2] = [b"resetpass", &password_rule(password.as_bytes())];
         let set = shared_state::users::set(prepared.node, DEFAULT_USER, &rules);
         set.map(drop).map_err(|reply| Refused::because(known.name(), reply))

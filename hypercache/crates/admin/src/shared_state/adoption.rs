@@ -3,6 +3,8 @@
 use hypercache_cluster::metadata::shared::{Definition, Definitions, Digests, Edit, Table};
 use hypercache_security::authenticator::DEFAULT_USER;
 
+use crate::shared_state::users::requires_password;
+
 /// The result of merging a node's definitions into the cluster's.
 #[derive(Debug, Default)]
 pub struct Adoption {
@@ -29,6 +31,28 @@ pub fn add_unknown(table: &Table, own: &Definitions) -> Adoption {
         }
     }
     adoption
+}
+
+/// For the users of a node that contributes for the first time. `own` is `configured`, after the commands that the node
+/// ran while it was standalone.
+pub fn add_users(table: &Table, configured: &Definitions, own: &Definitions) -> Adoption {
+    let Adoption { mut edit, mut ignored } = add_unknown(table, own);
+    // Those commands outrank the same configuration on other nodes.
+    let is_untouched = |name: &str| configured.get(name).is_some_and(|it| table.get(name) == Some(it));
+    // An open cluster takes a password, unless a command has removed that very one.
+    let closes = |name: &str| {
+        let is_repeated = |it: &Digests| it.get(name) == own.get(name).map(Definition::digest).as_ref();
+        name == DEFAULT_USER
+            && !requires_password(table.get(name))
+            && requires_password(own.get(name))
+            && !table.sources.values().any(is_repeated)
+    };
+    for name in ignored.extract_if(.., |name| is_untouched(name) || closes(name)) {
+        edit.put.insert(name.clone(), own[&name].clone());
+    }
+    edit.remove
+        .extend(configured.keys().filter(|name| !own.contains_key(*name) && is_untouched(name)).cloned());
+    Adoption { edit, ignored }
 }
 
 /// For a node that has contributed before: applies what the operator has changed in its configuration since.
@@ -75,7 +99,37 @@ mod tests {
     /// From words such as `app=1`.
     fn defined(text: &str) -> Definitions {
         let pairs = text.split_whitespace().map(|word| word.split_once('=').unwrap());
-        pairs.map(|(name, rules)| (name.to_owned(), rules.as_bytes().into())).collect()
+        pairs.map(|(name, rules)| (name.to_owned(), rules.replace(',', "\n").as_bytes().into())).collect()
+    }
+
+    fn table(entries: Definitions, other: &Definitions) -> Table {
+        let mut table = Table::default();
+        let entry = |(name, definition)| (name, Entry { definition, created: 1 });
+        table.entries = entries.into_iter().map(entry).collect();
+        table.sources.insert("other".to_owned(), digests(other));
+        table
+    }
+
+    fn outcome(Adoption { edit, ignored }: Adoption) -> String {
+        let mut found: Vec<String> = edit.put.keys().map(|name| format!("+{name}")).collect();
+        found.extend(edit.remove.iter().map(|name| format!("-{name}")));
+        found.extend(ignored.iter().map(|name| format!("?{name}")));
+        found.join(" ")
+    }
+
+    #[test]
+    fn a_new_node_adds_its_commands_and_closes_an_open_cluster() {
+        // The cluster, another node's record, this node's configuration, its users after commands; the result.
+        for (cluster, other, configured, own, expected) in [
+            ("a=1 b=1", "a=1 b=1", "a=1 b=1", "a=2 c=1", "+a +c -b"),
+            ("a=3 b=3", "a=1 b=1", "a=1 b=1", "a=2", "?a"),
+            ("default=on,nopass", "", "default=on,>a", "default=on,>a", "+default"),
+            ("default=on,nopass", "default=on,>a", "default=on,>a", "default=on,>a", "?default"),
+            ("default=on,>b", "", "default=on,>a", "default=on,>a", "?default"),
+        ] {
+            let [cluster, other, configured, own] = [cluster, other, configured, own].map(defined);
+            assert_eq!(outcome(add_users(&table(cluster, &other), &configured, &own)), expected);
+        }
     }
 
     #[test]
@@ -97,16 +151,10 @@ mod tests {
             ("default=1", Some("default=1"), "", "", true, "-default"),
             ("default=2", Some("default=1"), "", "", true, ""),
         ] {
-            let mut table = Table::default();
-            let entry = |(name, definition)| (name, Entry { definition, created: 1 });
-            table.entries = defined(cluster).into_iter().map(entry).collect();
-            table.sources.insert("other".to_owned(), digests(&defined(other)));
+            let mut table = table(defined(cluster), &defined(other));
             table.sources.extend(own.map(|own| ("own".to_owned(), digests(&defined(own)))));
-            let Adoption { edit, ignored } = apply_changes(&table, "own", &defined(configured), has_history);
-            let mut found: Vec<String> = edit.put.keys().map(|name| format!("+{name}")).collect();
-            found.extend(edit.remove.iter().map(|name| format!("-{name}")));
-            found.extend(ignored.iter().map(|name| format!("?{name}")));
-            assert_eq!(found.join(" "), expected, "{cluster} | {own:?} | {other} | {configured}");
+            let found = outcome(apply_changes(&table, "own", &defined(configured), has_history));
+            assert_eq!(found, expected, "{cluster} | {own:?} | {other} | {configured}");
         }
     }
 }

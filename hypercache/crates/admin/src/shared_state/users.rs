@@ -1,4 +1,4 @@
-//! Turns `ACL` commands into edits of the cluster's users, and that table into this node's users.
+//! Turns `ACL` commands into edits of the table of users, and that table into this node's users.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,8 +15,36 @@ use hypercache_telemetry::events::security::{SharedStateFailed, UserChanged, Use
 
 use crate::acl::revocation;
 use crate::shared_state::adoption::digests;
-use crate::shared_state::{Editor, commit};
-use crate::{NodeState, acl};
+use crate::shared_state::{Editor, own_users};
+use crate::{NodeState, acl, shared_state};
+
+/// The key of a cluster without a secret is public, so any host could join and add a user.
+pub const NEEDS_SECRET: ReplyError = ReplyError::err(
+    "a cluster with a password needs a secret, or any host could join it and read its data; set \
+     cluster.secret_file on all nodes. To restart them one at a time, see \"Rotate the cluster secret\" in \
+     docs/security.md",
+);
+
+/// Commits an edit to the cluster metadata, or to the data directory of a standalone node.
+fn commit<T>(
+    node: &NodeState,
+    mut compute: impl FnMut(&Table) -> Result<(Edit, T), ReplyError>,
+) -> Result<T, ReplyError> {
+    if node.cluster.is_none() {
+        return own_users::commit(node, compute);
+    }
+    shared_state::commit(node, Kind::Users, |table| {
+        let (edit, result) = compute(table)?;
+        let is_unguarded =
+            node.config.cluster.secret.is_none() && requires_password(edit.put.get(DEFAULT_USER));
+        if is_unguarded { Err(NEEDS_SECRET) } else { Ok((edit, result)) }
+    })
+}
+
+/// Whether clients must authenticate if this is the default user.
+pub fn requires_password(default: Option<&Definition>) -> bool {
+    default.map(|it| decode(DEFAULT_USER, it)).is_some_and(|it| !it.needs_no_password() || !it.is_enabled())
+}
 
 /// Encodes users as definitions, omitting an unmodified default user.
 fn definitions<'a>(accounts: impl Iterator<Item = (&'a str, &'a Account)>) -> Definitions {
@@ -62,7 +90,7 @@ pub fn save_users(_: Args<'_>, editor: &Editor, node: &NodeState, reply: &mut Re
 /// Applies rules to a user. Returns whether that created it.
 pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyError> {
     let all_channels = node.authenticator.users.all_channels();
-    commit(node, Kind::Users, |table| {
+    commit(node, |table| {
         let before = match table.get(name) {
             Some(definition) => Some(decode(name, definition)),
             None => (name == DEFAULT_USER).then(Account::unrestricted),
@@ -76,7 +104,7 @@ pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyE
 }
 
 fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyError> {
-    commit(node, Kind::Users, |table| {
+    commit(node, |table| {
         let names = names.iter().filter_map(|name| std::str::from_utf8(name).ok());
         let remove: BTreeSet<String> =
             names.filter(|name| table.get(name).is_some()).map(str::to_owned).collect();
@@ -88,7 +116,7 @@ fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyEr
 fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
     let put = read_file(node, editor, node.authenticator.users.all_channels())?;
     let source = Some(source(node, editor)?);
-    commit(node, Kind::Users, |table| {
+    commit(node, |table| {
         let remove = table.entries.keys().cloned().collect();
         Ok((Edit { remove, put: put.clone(), source: source.clone() }, ()))
     })?;
@@ -99,11 +127,11 @@ fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
 fn save(node: &NodeState, editor: &Editor) -> Result<(), ReplyError> {
     // Without a quorum the content could not be recorded, so the file must stay as it is.
     if node.authenticator.file().is_some() {
-        commit(node, Kind::Users, |_| Ok((Edit::default(), ())))?;
+        commit(node, |_| Ok((Edit::default(), ())))?;
     }
     acl::write_file(editor, node)?;
     let source = Some(source(node, editor)?);
-    commit(node, Kind::Users, |_| Ok((Edit { source: source.clone(), ..Edit::default() }, ())))
+    commit(node, |_| Ok((Edit { source: source.clone(), ..Edit::default() }, ())))
 }
 
 /// What this node would find in its configuration and ACL file if it restarted now.

@@ -31,9 +31,17 @@ pub fn dropped(store: &config::Store, census: Census, editor: &Editor) {
 }
 
 pub fn refused(store: &str, message: &str, editor: &Editor) {
-    let (user, client, client_id) = editor.audited();
+    let ((user, client, client_id), message) = (editor.audited(), &without_values(message));
     StoreChangeRefused { store: &format!("{store:.SHOWN_CHARS_MAX$}"), message, user, client, client_id }
         .emit();
+}
+
+/// The reason for a refused setting, without the value that it quotes, which may be any misplaced argument.
+pub fn without_values(reason: &str) -> String {
+    match reason.split_once('"') {
+        Some((before, rest)) => format!("{before}\"?\"{}", rest.rsplit_once('"').unwrap_or_default().1),
+        None => reason.to_owned(),
+    }
 }
 
 /// Settings on one line.

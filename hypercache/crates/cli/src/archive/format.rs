@@ -147,8 +147,7 @@ pub fn unpack(mut archive: Archive, into: &Path, select: impl Fn(&Path) -> bool)
         // A later entry replaces an earlier one.
         drop(fs::remove_file(&path));
         if matches!(kind, EntryType::Regular | EntryType::GNUSparse) {
-            let mode = entry.header().mode()? & 0o666 | 0o600;
-            let mut file = File::options().write(true).create_new(true).mode(mode).open(&path)?;
+            let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
             ensure!(io::copy(&mut entry, &mut file)? == entry.size(), "it is truncated");
             continue;
         }

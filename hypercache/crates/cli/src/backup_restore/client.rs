@@ -15,7 +15,7 @@ use crate::backup_restore::location::check_signals;
 use crate::backup_restore::reservation::Reservation;
 use crate::http;
 use crate::http::{Endpoint, Response};
-use crate::json::Reply;
+use crate::json::{Reply, printable};
 
 /// The most that is read of an error response.
 const PROBLEM_BYTES_MAX: u64 = 64 << 10;
@@ -133,7 +133,7 @@ fn refusal(response: Response<'_>) -> Failure {
     let reply = Reply::parse(&text).ok();
     let problem = reply.as_ref().and_then(Reply::problem);
     let detail = problem.as_ref().map_or_else(|| String::from_utf8_lossy(&text), |it| it.detail.into());
-    let detail: String = detail.chars().filter(|character| !character.is_control()).take(500).collect();
+    let detail: String = printable(detail.trim_end()).chars().take(500).collect();
     let message = format!("{detail} (HTTP {})", status.as_u16());
     match (status.as_u16(), problem.map(|it| it.code)) {
         (401, _) => Failure::Permanent(http::UNAUTHORIZED.to_owned()),

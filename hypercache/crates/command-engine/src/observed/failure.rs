@@ -3,11 +3,12 @@
 
 use std::borrow::Cow;
 
-use hypercache_command::error::Cause;
+use hypercache_command::error::{Cause, LOADING, NO_REPLICAS, OUT_OF_MEMORY, READ_ONLY, WRONG_TYPE};
 use hypercache_command::spec::{Flags, Run};
 use hypercache_command::{Command, ReplyError};
 use hypercache_diagnosis_workload::failures::{Class, Occurrence};
 use hypercache_session::{Clients, Session};
+use hypercache_telemetry::Fault;
 use hypercache_telemetry::meters::ERROR_TYPES;
 
 use crate::observed::fault;
@@ -114,13 +115,32 @@ fn name<'a>(command: &'a Command, args: Arguments<'_>) -> Cow<'a, str> {
     }
 }
 
-/// The message for a log line or a span. Telemetry removes quoted text, but a search error repeats part of its query
-/// without quotes, and a script can put any key or value in its error.
-pub(super) fn without_client_data<'a>(command: &Command, error: &'a ReplyError) -> Cow<'a, str> {
-    let is_private = error.is_private()
-        || command.spec.flags.has(Flags::PRIVATE_ERRORS)
-        || matches!(command.spec.run, Run::Script(kind) if kind.is_call());
-    if is_private { message(error) } else { Cow::Borrowed(&error.text) }
+/// The message for a log line or a span. A message that was built at run time can quote any argument, key or value, so
+/// it is never used, not even in part.
+pub(super) fn fixed_text(command: &Command, error: &ReplyError) -> Cow<'static, str> {
+    let known = message(error);
+    if !known.is_empty() {
+        return known;
+    }
+    // An error from another node has lost its static text.
+    let mut common = [WRONG_TYPE, OUT_OF_MEMORY, NO_REPLICAS, READ_ONLY, LOADING].into_iter();
+    if let Some(common) = common.find(|it| it.prefix == error.code() && it.text == error.text) {
+        return common.text;
+    }
+    Cow::Borrowed(match (error.cause(), command.spec.run) {
+        (_, Run::Unknown) => "unknown command",
+        (Cause::UnknownSubcommand, _) => "unknown subcommand, or wrong number of arguments",
+        (Cause::DeniedByRule, _) => "a client rule refuses the command",
+        (Cause::CrossSlot, _) => "the keys have different leaders",
+        (Cause::Query, _) => "invalid query",
+        (Cause::WalFailure, _) => "the WAL could not be written",
+        (cause, _) if cause == Cause::DeniedInScript || error.code() == "NOPERM" => {
+            "the ACL denies the command"
+        }
+        _ if fault::of(command, error) == Fault::Server => "the node could not serve the request",
+        (_, Run::Script(kind)) if kind.is_call() => "the script failed",
+        _ => "invalid request",
+    })
 }
 
 /// The part of the message that cannot contain the client's data.

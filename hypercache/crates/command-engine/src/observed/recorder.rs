@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use hypercache_command::context::Effects;
-use hypercache_command::spec::{Group, Run, SessionCommand};
+use hypercache_command::error::Cause;
+use hypercache_command::spec::{Group, Run, ScriptCommand, SessionCommand};
 use hypercache_command::{Call, Command, ReplyError};
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_diagnosis_workload::activity::{Event, Measure, Stream};
@@ -300,7 +301,7 @@ impl Recorder<'_> {
     ) {
         let Observation { command, effects, service_ns, .. } = *observed;
         let error = observed.error.as_deref().map(|error| {
-            let (kind, message) = (error.code().into(), failure::without_client_data(command, error).into());
+            let (kind, message) = (error.code().into(), failure::fixed_text(command, error).into());
             Box::new(CommandError { kind, message, fault: fault::of(command, error) })
         });
         let mut parent = observed.parent.take();
@@ -320,6 +321,12 @@ impl Recorder<'_> {
             bytes: effects.evicted_bytes,
             took_ns: effects.eviction_ns,
         };
+        // The name in an invalid request may be any misplaced argument. A script's own errors have no declared cause.
+        let is_invalid = observed.error.as_deref().is_some_and(|error| match command.spec.run {
+            Run::Script(ScriptCommand::FCall | ScriptCommand::FCallRo) => error.is(Cause::Client),
+            _ => command.spec.group == Group::Search && error.cause() == Cause::Client,
+        });
+        let has_names = !is_invalid && observed.stage != Stage::Refused;
         let record = CommandRecord {
             keep,
             command: command.id,
@@ -336,7 +343,7 @@ impl Recorder<'_> {
             reply_bytes: observed.reply_bytes as u64,
             key,
             key_outline: key_outline.map(String::into_boxed_str),
-            script: args.script(command).map(String::into_boxed_str),
+            script: args.script(command).filter(|_| has_names).map(String::into_boxed_str),
             parent,
             hit: (effects.hits > 0 || effects.misses > 0).then_some(effects.misses == 0),
             eviction_cost: (eviction != EvictionCost::default()).then(|| Box::new(eviction)),
@@ -344,7 +351,7 @@ impl Recorder<'_> {
             miss_reason: miss_reason(effects),
             is_aborted: is_aborted(observed),
             on_replica: observed.on_replica,
-            index: args.index(command).filter(|_| observed.stage != Stage::Refused && !session.for_peer),
+            index: args.index(command).filter(|_| has_names && !session.for_peer),
             waited: (waited != Waited::default()).then(|| Box::new(waited)),
             rule: session.rules.effect(observed.position).map(Box::new),
             flush_ns: 0,

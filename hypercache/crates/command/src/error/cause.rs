@@ -8,7 +8,7 @@ use hypercache_telemetry::Fault;
 pub enum Cause {
     /// The request was invalid or not allowed.
     Client = 1,
-    /// A search query was invalid. The message is private, because it repeats a part of the query.
+    /// A search query was invalid.
     Query = 2,
     UnknownSubcommand = 3,
     /// The client's address has failed to authenticate too often.

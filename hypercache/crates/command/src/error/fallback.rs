@@ -59,13 +59,9 @@ pub(super) fn cause(error: &ReplyError) -> Cause {
         _ if text.starts_with("too many authentication failures") => Cause::LockedOut,
         _ if text.starts_with("ACL failure in script") => Cause::DeniedInScript,
         _ if text.starts_with("unknown subcommand") => Cause::UnknownSubcommand,
-        _ if is_private(error) => Cause::Query,
+        _ if text.contains(" at offset ") => Cause::Query,
         _ => Cause::Client,
     }
-}
-
-pub(super) fn is_private(error: &ReplyError) -> bool {
-    error.text.contains(" at offset ")
 }
 
 #[cfg(test)]
@@ -102,11 +98,7 @@ mod tests {
         ] {
             let relayed = ReplyError::relayed(local.prefix, local.text.clone());
             assert_eq!(relayed, local);
-            assert_eq!(
-                (relayed.cause(), relayed.is_private()),
-                (local.cause(), local.is_private()),
-                "{local}"
-            );
+            assert_eq!(relayed.cause(), local.cause(), "{local}");
         }
     }
 

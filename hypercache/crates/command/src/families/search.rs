@@ -17,7 +17,7 @@ const fn entry(name: &'static str, arity: i16) -> Spec {
 }
 
 pub const COMMANDS: &[Spec] = &[
-    entry("FT.AGGREGATE", -3).with(Flags::PRIVATE_ERRORS).doc(
+    entry("FT.AGGREGATE", -3).doc(
         "8.0.0",
         "Groups, sorts and transforms the documents of a search index that match a query.",
         "index query [LOAD count field [field ...]] [GROUPBY count property [property ...]] [APPLY expression AS name] \
@@ -37,7 +37,7 @@ pub const COMMANDS: &[Spec] = &[
         "index",
         "O(1)",
     ),
-    entry("FT.SEARCH", -3).with(Flags::PRIVATE_ERRORS).doc(
+    entry("FT.SEARCH", -3).doc(
         "8.0.0",
         "Returns the documents of a search index that match a query.",
         "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count field [field ...]] [SORTBY field [ASC | DESC]] \

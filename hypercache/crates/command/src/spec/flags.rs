@@ -89,8 +89,6 @@ impl Flags {
     pub const PROBE: Self = Self(1 << 29);
     /// Takes no path from the client, so an I/O error is a server-side failure. Subcommands inherit it.
     pub const WRITES_FILES: Self = Self(1 << 30);
-    /// Any of its errors may repeat an argument without quotes, so logs and spans omit the message.
-    pub const PRIVATE_ERRORS: Self = Self(1 << 31);
     /// Never removes the TTL of a key that continues to exist.
     pub const KEEPS_TTL: Self = Self(1 << 32);
     /// Changes every store, not only the selected one.

@@ -91,7 +91,7 @@ impl Subject {
 pub(crate) fn clip(text: &str, bytes_max: usize) -> Box<str> {
     let mut clipped = String::new();
     for character in text.chars() {
-        if character.is_control() {
+        if hypercache_base::quoting::is_unprintable(character) {
             clipped.extend(character.escape_default());
         } else {
             clipped.push(character);

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use hypercache_base::human::{count, duration};
 use hypercache_diagnosis_workload::activity::Measure;
 use hypercache_diagnosis_workload::queues::Name;
+use hypercache_telemetry::may_be_private;
 
 use crate::actor::Actor;
+use crate::history::entry::HIDDEN;
 use crate::kind::Kind;
 use crate::queues::{Fault, Problem, Role, family};
 use crate::rules::{Culprit, Finding, Nodes};
@@ -23,7 +25,7 @@ pub(super) fn judge(nodes: &Nodes) -> Vec<Finding> {
         problems.iter().filter(|it| !problems.iter().any(|main| follows_from(it, main))).map(|main| {
             let more: u64 =
                 problems.iter().filter(|it| follows_from(it, main)).map(|it| it.queue.backlog).sum();
-            describe(main, more)
+            describe(&without_private_groups(main), more)
         });
     findings.collect()
 }
@@ -75,6 +77,14 @@ fn follows_from(problem: &Problem, main: &Problem) -> bool {
         && main.role == Role::Work
         && problem.queue.store == main.queue.store
         && family::belongs_to(&problem.key, &main.key)
+}
+
+/// Findings are logged, and an application may name a group after a person or a session. `QUEUES` has the names.
+fn without_private_groups(problem: &Problem) -> Problem {
+    let mut problem = problem.clone();
+    let names = problem.group.iter_mut().map(|group| &mut group.name).chain(&mut problem.other_groups);
+    names.filter(|name| may_be_private(name)).for_each(|name| HIDDEN.clone_into(name));
+    problem
 }
 
 /// `more` jobs wait in the queue's other keys.

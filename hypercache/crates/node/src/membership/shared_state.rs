@@ -22,6 +22,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::security::SharedStateFailed;
 
+pub use crate::membership::shared_state::users::open_users;
 use crate::stoppable::run_blocking;
 
 /// The time between two attempts at a step that failed.

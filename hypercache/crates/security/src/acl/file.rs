@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::{fs, io};
 
@@ -100,7 +101,11 @@ pub fn save(path: &Path, everyone: &Everyone) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".tmp-{}", std::process::id()));
     let written = (|| {
-        let mut file = fs::File::create(&new)?;
+        let mut file = fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        if let Ok(old) = fs::metadata(path) {
+            // The operator's mode stays. Some file systems have no modes.
+            drop(file.set_permissions(old.permissions()));
+        }
         for (name, user) in everyone {
             file.write_all(&line(name, &user.account))?;
             file.write_all(b"\n")?;

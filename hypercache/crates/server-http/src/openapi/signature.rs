@@ -112,6 +112,7 @@ impl Part for Uri {}
 impl Part for Body {}
 impl Part for Response {}
 impl<S> Part for State<S> {}
+impl<T> Part for axum::Extension<T> {}
 
 impl<T: Part, E> Part for Result<T, E> {
     fn describe(operation: &mut Operation) {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::fmt::Write;
 
 use hypercache_base::epoch::since_epoch;
+use hypercache_base::quoting::escape;
 use hypercache_system::background::Yielder;
 
 use crate::definition::MetricInfo;
@@ -73,7 +74,7 @@ fn write_exemplar(out: &mut String, Exemplar { ids, ns, at }: &Exemplar) -> fmt:
 
 fn joined(labels: &[Label]) -> String {
     let pair = |(name, value): &Label| {
-        format!("{name}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
+        format!("{name}=\"{}\"", escape(value.as_bytes()).replace('\\', "\\\\").replace('"', "\\\""))
     };
     Vec::from_iter(labels.iter().map(pair)).join(",")
 }

@@ -137,7 +137,7 @@ fn is_full_name(segment: &str) -> bool {
 }
 
 /// Whether a pattern or a queue's name may contain a person's name, an e-mail address or a token.
-pub(super) fn may_be_private(pattern: &str) -> bool {
+pub fn may_be_private(pattern: &str) -> bool {
     if pattern.len() > PATTERN_BYTES_MAX || pattern.contains('@') || pattern.contains("%40") {
         return true;
     }

@@ -1,5 +1,15 @@
 // Makes and changes elements. Texts become texts and never markup.
 
+import { escaped } from './binary.js';
+
+/** Characters that reorder or hide text. Line feeds and tabs are layout. */
+const UNPRINTABLE = /[^\P{Cc}\n\t]|[\p{Bidi_Control}\u200b\u2028\u2029\u2060-\u206f\ufeff]/gu;
+
+/** A text with such characters escaped, because keys and names come from applications. Anything else is returned as it is. */
+export function printable(content) {
+  return typeof content === 'string' ? content.replace(UNPRINTABLE, escaped) : content;
+}
+
 /** The element of this id. */
 export function byId(id) {
   return document.getElementById(id);
@@ -18,15 +28,15 @@ export function shape(name, attributes = {}, ...children) {
 function complete(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === 'function') element.addEventListener(name, value);
-    else element.setAttribute(name, value);
+    else element.setAttribute(name, name === 'title' ? printable(value) : value);
   }
-  element.append(...children);
+  element.append(...children.map(printable));
   return element;
 }
 
 /** Gives an element a text, and leaves it alone where it has that: what somebody has selected stays selected. */
 export function say(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  if (element.textContent !== printable(text)) element.textContent = printable(text);
 }
 
 /** A function that shows why a part of the page has nothing to tell, or takes that back. */

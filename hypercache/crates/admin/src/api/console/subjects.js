@@ -1,6 +1,6 @@
 // Links hosts, clients, users, patterns, keys, stores and recommended commands to their views.
 
-import { make } from './elements.js';
+import { make, printable } from './elements.js';
 import { link } from './router.js';
 import { text } from './words.js';
 
@@ -67,7 +67,7 @@ export function actorSubjects(actor) {
  * @returns {(HTMLElement | string)[]} The sentence, in which the subjects link to their views.
  */
 export function linkSubjects(sentence, [subject, ...others]) {
-  if (subject === undefined) return [sentence];
+  if (subject === undefined) return [printable(sentence)];
   const { dimension, name, store } = subject;
   const mention = new RegExp(`(?<=^|[ (])${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}(?=[.,;)]?(?: |$))`);
   const at = dimension === null || name === '' || name === REST ? -1 : sentence.search(mention);

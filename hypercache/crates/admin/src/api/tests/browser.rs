@@ -129,6 +129,6 @@ async fn a_password_replaces_the_host_check() {
         .header("content-type", "application/x-www-form-urlencoded");
     let response = fixture.send(form.body(Body::from(r#"["FLUSHALL"]"#)).unwrap()).await;
     assert_eq!(response.status(), StatusCode::UNSUPPORTED_MEDIA_TYPE);
-    fixture.state.authenticator.set_password("");
+    fixture.state.authenticator.users.change("default", &[b"nopass"]).unwrap();
     assert_eq!(status(&fixture, "/stats", &browser).await, 403);
 }

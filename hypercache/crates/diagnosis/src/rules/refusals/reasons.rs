@@ -91,8 +91,8 @@ pub(super) const REASONS: &[Reason] = &[
     },
     Reason {
         names: &["too_many_failures"],
-        action: "Correct the credentials of every client on this host. Its logins are refused for a minute after too \
-                 many failures.",
+        action: "Correct the credentials of every client on this host. Its logins as that user are refused for a minute \
+                 after too many failures.",
         ..OTHER
     },
     Reason {
