@@ -145,6 +145,7 @@ ENV HYPERCACHE_PROTECTED_MODE=no \
     HYPERCACHE_LOG_DIR=/var/log/hypercache/node-1 \
     HYPERCACHE_LOG_FORMAT=json \
     HYPERCACHE_REDIS_DIR=/data
+VOLUME /var/lib/hypercache
 EXPOSE 6379 8080 9080
 HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=6 \
     CMD ["hypercache", "healthcheck", "--url", "http://127.0.0.1:9080/health/ready"]

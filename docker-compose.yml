@@ -70,7 +70,7 @@ x-node-environment: &node-environment
   # Below mem_limit, to leave room for buffers and other overhead (docs/sizing.md). Every node holds
   # all data, so this is also the capacity of the cluster.
   HYPERCACHE_MAX_MEMORY: 320MB
-  # Persistence is off by default. The short interval makes snapshots visible on the dashboard.
+  # The WAL protects each write. The short interval makes snapshots visible on the dashboard.
   HYPERCACHE_PERSISTENCE: aof+snapshot
   HYPERCACHE_SNAPSHOT_INTERVAL: 1m
   # Compressed values are written to disk in full. This keeps the files near their size in memory.
@@ -78,11 +78,6 @@ x-node-environment: &node-environment
   # The three nodes form a cluster automatically.
   HYPERCACHE_CLUSTER_ENABLED: "true"
   HYPERCACHE_CLUSTER_SEEDS: node-1:7946,node-2:7946,node-3:7946
-  # The numbered databases have one leader, so applications can treat the cluster as one Redis.
-  # The loadgen service adds a sharded store, sessions.
-  HYPERCACHE_CLUSTER_SHARDED: "false"
-  # Every node holds every key, and the cluster survives the loss of one node.
-  HYPERCACHE_REPLICATION_FACTOR: "3"
   # A replica that has missed more writes than this gets a full sync.
   HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE: 64MB
   # If it is empty, the nodes share a random secret in the volume cluster-secret.

@@ -18,7 +18,7 @@ Builds the server with cargo and runs nodes in the background, without Docker.
 
 Nodes that are already running are not restarted. Data survives a restart; set
 HYPERCACHE_PERSISTENCE=disabled to hold it in memory only. HYPERCACHE_CLUSTER_SHARDED=true and
-HYPERCACHE_REPLICATION_FACTOR give a new cluster another layout; an existing one keeps its own.
+HYPERCACHE_REPLICATION_FACTOR give the cluster another layout.
 
   Ports   RESP 8080, 8081, 8082; HTTP 9080, 9081, 9082
   Data    data/<node>/; process IDs in data/run/
@@ -143,8 +143,6 @@ run_cluster() {
   fi
   for node in node-1 node-2 node-3; do
     launch "$node" clustered HYPERCACHE_CLUSTER_ENABLED=true \
-      HYPERCACHE_CLUSTER_SHARDED="${HYPERCACHE_CLUSTER_SHARDED:-false}" \
-      HYPERCACHE_REPLICATION_FACTOR="${HYPERCACHE_REPLICATION_FACTOR:-3}" \
       HYPERCACHE_CLUSTER_SEEDS=127.0.0.1:7946,127.0.0.1:7947,127.0.0.1:7948
   done
   for node in node-1 node-2 node-3; do await_ready "$node"; done

@@ -187,7 +187,6 @@ fn run(mut loaded: Loaded) -> ExitCode {
     let Loaded { mut config, mut warnings, file, redis_files, .. } = loaded;
     os::prepare_process(config.node.disable_thp);
     allocator::release_temporary_memory();
-    config.persistence.retains_files = redis_files.is_some();
     warnings.extend(fall_back_to_stdout(&mut config));
     let (terminal, console) = match is_for_people(&config.telemetry.log).then(Terminal::open).transpose() {
         Ok(opened) => opened.unzip(),

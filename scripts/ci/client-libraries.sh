@@ -29,11 +29,20 @@ await_node() { # binary, process, file of its standard error, what to call it
   done
 }
 
+# Prints the variables for what a configuration file leaves open: no persistence, and sharded stores without replicas.
+baseline() { # configuration file, "clustered" or nothing
+  grep -q 'persistence:' "$1" || echo HYPERCACHE_PERSISTENCE=disabled
+  [ "${2:-}" = clustered ] || return 0
+  grep -q 'sharded:' "$1" || echo HYPERCACHE_CLUSTER_SHARDED=true
+  grep -q 'replication_factor:' "$1" || echo HYPERCACHE_REPLICATION_FACTOR=1
+}
+
 # Starts a node; where it listens is in `resp` and `http` then.
 start_node() { # name, variables ...
-  local name=$1 told=$folder/$1.stderr pid
+  local name=$1 told=$folder/$1.stderr pid variables
   shift
-  env "$@" "$node" --config "$folder/node.yaml" --node-id "$name" \
+  mapfile -t variables < <(baseline "$folder/node.yaml")
+  env "${variables[@]}" "$@" "$node" --config "$folder/node.yaml" --node-id "$name" \
     --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
     --data-dir "$folder/$name/data" --log-dir "$folder/$name/logs" >"$folder/$name.stdout" 2>"$told" &
   pid=$!
@@ -59,9 +68,10 @@ READ
 # Starts three nodes that find each other; where they listen is in variables for the tests then.
 start_cluster() { # prefix of the nodes' names, configuration file
   local prefix=$1 config=$2 name seed='' doors=(--cluster-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 --rpc-addr 127.0.0.1:0)
-  local told pids=() nodes=() pages=()
+  local told pids=() nodes=() pages=() variables
+  mapfile -t variables < <(baseline "$config" clustered)
   for name in "$prefix"-{1,2,3}; do
-    "$node" --config "$config" --node-id "$name" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
+    env "${variables[@]}" "$node" --config "$config" --node-id "$name" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
       --cluster-enabled true --cluster-seeds "$seed" "${doors[@]}" --data-dir "$folder/$name/data" \
       --log-dir "$folder/$name/logs" >"$folder/$name.stdout" 2>"$folder/$name.stderr" &
     pids+=($!)

@@ -33,10 +33,11 @@ class Node(RespServer):
         sections: Settings | None = None,
     ) -> None:
         listeners = {f"{listener}_addr": self.at[listener] for listener in ("cluster", "gossip", "rpc")}
+        cluster = {"sharded": True, "replication_factor": 1, **cluster}
         config = {
             "node": {"id": self.name},
             "network": {"resp_addr": self.address, "http_addr": self.http_address},
-            "persistence": persistence,
+            "persistence": {"mode": "disabled", **persistence},
             "stores": [{"name": "default", **store}],
             # In a routed network, clients connect from another namespace.
             "security": {"protected_mode": False},
@@ -50,7 +51,8 @@ class Cluster:
     """Nodes that run during a `with` block, each with a subdirectory of `folder`.
 
     `binary` is a program or a whole command. `persistence`, `store` and `cluster` are settings, and `sections` adds or
-    replaces whole sections. Before the block, a caller can extend each node's `command` and `variables`.
+    replaces whole sections. Unless they say otherwise, stores are sharded, and have neither replicas nor persistence.
+    Before the block, a caller can extend each node's `command` and `variables`.
     """
 
     def __init__(

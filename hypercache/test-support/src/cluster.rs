@@ -23,7 +23,9 @@ use self::turn::Turn;
 use crate::faults::network::Network;
 use crate::faults::shim::Shim;
 use crate::program::inherited_variables;
-use crate::{ClusterBuilder, MemoryCgroup, Outcome, Port, TestNode, Volume, hypercache, program, temp_dir};
+use crate::{
+    ClusterBuilder, MemoryCgroup, Outcome, Port, TestNode, Volume, baseline, hypercache, program, temp_dir,
+};
 
 /// A cluster of processes. `cluster[0]` is the latest process of `node-1`, which may have stopped.
 pub struct Cluster {
@@ -53,7 +55,7 @@ struct Slot {
 }
 
 impl Cluster {
-    /// The options of three nodes with the default configuration.
+    /// The options of three nodes with sharded stores, and without replicas or persistence.
     ///
     /// Each call generates its own secret, to keep the clusters of different tests apart. Nodes still gossip to a
     /// stopped copy's port after another test has reserved that port. Two clusters that meet before they have formed
@@ -187,6 +189,7 @@ impl Cluster {
         for (flag, port) in ports {
             command.arg(flag).arg(port.address().to_string());
         }
+        baseline::apply(&mut command);
         if let Some(shim) = &slot.shim {
             shim.preload(&mut command, &self.directory(index).canonicalize().unwrap().join("data"));
         }

@@ -19,6 +19,11 @@
 //! prints the end of the output and logs of each process, including those that have stopped. Wait for a condition with
 //! [`wait_for`] or [`wait_until`] instead of sleeping. For a port that must be known in advance, use [`Port`].
 //!
+//! # Settings
+//!
+//! Unless a test states otherwise, its nodes have no persistence, and its clusters are sharded without replicas. For the
+//! server's own defaults, use [`TestNode::spawn`] or [`ClusterBuilder::server_defaults`].
+//!
 //! # Faults
 //!
 //! | Fault | Call | Needs |
@@ -47,6 +52,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failure in the harness fails the test that called it")]
 
+mod baseline;
 mod cluster;
 pub mod edge_values;
 mod emitted;

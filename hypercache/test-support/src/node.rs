@@ -12,7 +12,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::wait::poll;
-use crate::{Client, Outcome, Process, Request, Response, emitted, failure_report, hypercache, wait_for};
+use crate::{
+    Client, Outcome, Process, Request, Response, baseline, emitted, failure_report, hypercache, wait_for,
+};
 
 /// The flags that let the kernel choose a node's client ports.
 pub const FREE_PORTS: [&str; 4] = ["--resp-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
@@ -46,7 +48,7 @@ pub struct TestNode {
 }
 
 impl TestNode {
-    /// Starts a node with the default configuration.
+    /// Starts a node with the default configuration, but without persistence.
     pub fn start() -> Self {
         Self::start_with(|_| {})
     }
@@ -69,6 +71,7 @@ impl TestNode {
     pub fn start_in(directory: &Arc<TempDir>, change: impl FnOnce(&mut Command)) -> Self {
         let mut command = node_command(directory.path());
         change(&mut command);
+        baseline::apply(&mut command);
         let mut node = Self::spawn(&mut command);
         node.directory = Some(Arc::clone(directory));
         node

@@ -43,7 +43,7 @@ pub static TELEMETRY: LazyLock<Telemetry> = LazyLock::new(|| {
 
 /// The configuration of a node with two stores.
 pub fn config() -> Config {
-    let mut config = Config::default();
+    let mut config = Config::without_persistence();
     config.cache.shards = 4;
     config.stores.push(Store { name: "second".to_owned(), ..config.stores[0].clone() });
     config

@@ -6,6 +6,36 @@
 use hypercache_test_support::{Cluster, Outcome, member_state, wait_for, wait_until};
 
 #[test]
+fn a_cluster_without_settings_is_ready_once_and_loses_no_key() {
+    let mut cluster = Cluster::builder().server_defaults().build();
+    let start = |cluster: &mut Cluster| {
+        cluster.start_all();
+        let (mut was_ready, mut rounds) = ([false; 3], 0);
+        wait_until("all nodes have been ready for a while", || {
+            for (index, was_ready) in was_ready.iter_mut().enumerate() {
+                let response = cluster[index].get("/health/ready");
+                // A loaded machine can cost a node its lease, but not its first sync.
+                assert!(
+                    !*was_ready || !response.text().contains("syncing"),
+                    "node {index} was ready too early"
+                );
+                *was_ready |= response.status == 200;
+            }
+            rounds += usize::from(was_ready == [true; 3]);
+            rounds > 20
+        });
+        cluster.wait_until_settled();
+    };
+    start(&mut cluster);
+    assert!(cluster.running().all(|node| !node.stderr().contains("warning")));
+    assert_eq!(cluster[1].client().text_when_served("MSETNX a 1 b 2 c 3"), "1");
+    cluster.stop_all();
+    start(&mut cluster);
+    cluster.fail_over(cluster.leader_of("default", 0));
+    assert_eq!(cluster.any().client().text_when_served("EXISTS a b c"), "3");
+}
+
+#[test]
 fn three_nodes_form_a_cluster_and_one_that_was_killed_comes_back() {
     let mut cluster = Cluster::builder().build();
     check_formation(&mut cluster);

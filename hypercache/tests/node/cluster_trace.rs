@@ -38,7 +38,7 @@ impl Peers for Wire {
 
 /// A node configuration that uses this data directory.
 fn config(directory: &tempfile::TempDir, endpoint: String) -> Config {
-    let mut config = Config::default();
+    let mut config = Config::without_persistence();
     config.node.data_dir = directory.path().to_owned();
     config.network.resp_addr.set_port(0);
     config.network.unix_socket = Some(directory.path().join("r.sock"));

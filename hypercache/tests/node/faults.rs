@@ -58,3 +58,33 @@ fn a_stalled_fsync_delays_the_acknowledgement() {
     cluster.set_disk(0, Disk::Healthy);
     assert_eq!(writer.join().unwrap(), "OK");
 }
+
+#[test]
+fn a_node_that_starts_on_a_full_disk_serves_reads_and_recovers() {
+    for (before, after) in
+        [("snapshot_only", "snapshot_only"), ("aof+snapshot", "aof+snapshot"), ("snapshot_only", "aof_only")]
+    {
+        let mut cluster = Cluster::builder().standalone().faults().persistence(before).start();
+        assert_eq!(cluster[0].query("SET a 1"), "OK");
+        cluster.stop(0);
+        cluster.set_disk(0, Disk::Full);
+        cluster.configure(|options| options.persistence(after));
+        for _ in 0..2 {
+            cluster.start(0);
+            assert_eq!(cluster[0].query("GET a"), "1");
+            assert!(cluster[0].query("SET b 1").starts_with("MISCONF"), "{after}");
+            assert_eq!(cluster[0].get("/health").json()["status"], "degraded");
+            cluster.kill(0);
+        }
+        cluster.start(0);
+        cluster.set_disk(0, Disk::Healthy);
+        wait_until("writes resume", || cluster[0].query("SET b 2") == "OK");
+        if after == "snapshot_only" {
+            cluster.stop(0)
+        } else {
+            cluster.kill(0)
+        }
+        cluster.start(0);
+        assert_eq!(cluster[0].query("MGET a b"), "1\n2", "{after}");
+    }
+}

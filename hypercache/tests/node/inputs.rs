@@ -170,7 +170,7 @@ fn an_unwritable_directory_stops_only_a_node_that_has_data_to_persist() {
     let persistent = ["--node-id", "old", "--persistence", "aof_only"];
     TestNode::spawn(hypercache(directory.path()).args(FREE_PORTS).args(persistent)).stop();
 
-    let mut node = TestNode::spawn(&mut unprivileged(directory.path()));
+    let mut node = TestNode::spawn(unprivileged(directory.path()).arg("--persistence=disabled"));
     assert_eq!(node.query("SET k v"), "OK");
     assert!(node.query("CONFIG SET appendonly yes").starts_with("ERR"));
     let Outcome { stdout: log, stderr: errors, .. } = node.stop();
@@ -179,7 +179,8 @@ fn an_unwritable_directory_stops_only_a_node_that_has_data_to_persist() {
 
     for (flags, advice) in [
         (["--persistence=aof_only", "--data-dir=data/new"], "choose a writable data directory"),
-        (["--node-id", "old"], "chown -R"),
+        (["--data-dir", "data/new"], "--persistence disabled"),
+        (["--node-id=old", "--persistence=disabled"], "chown -R"),
     ] {
         let error = failure(unprivileged(directory.path()).args(flags));
         assert!(error.contains(advice), "{error}");

@@ -1,5 +1,6 @@
 //! Persisted data survives crashes and shutdowns.
 
+mod modes;
 mod point_in_time;
 mod set_aside;
 

@@ -107,7 +107,7 @@ fn a_terminal_gets_a_banner_and_readable_lines_and_files_get_json() {
     assert!(
         Request::new(console, "GET", "/").header("Accept", "text/html").send().text().contains("<title>")
     );
-    assert!(terminal.after("  Persistence ").starts_with("off"));
+    assert!(terminal.after("  Persistence ").starts_with("snapshot_only in "));
     assert!(terminal.after("  Memory ").contains("limit"));
     let text = terminal.stop();
     let is_unoptimized = program() == Path::new(env!("CARGO_BIN_EXE_hypercache")) && cfg!(debug_assertions);

@@ -140,7 +140,11 @@ fn is_glob(pattern: &[u8]) -> bool {
 fn own(node: &NodeState) -> Vec<(String, String)> {
     let document = serde_saphyr::from_str::<serde_json::Value>(&node.config.to_yaml());
     let mut found = Vec::new();
-    let root = document.expect("the serialized configuration is valid YAML");
+    let mut root = document.expect("the serialized configuration is valid YAML");
+    // The document omits this key if it is derived from `cluster.expect`.
+    let cluster = &node.config.cluster;
+    root["cluster"]["replication_factor"] =
+        cluster.replication_factor.unwrap_or(cluster.default_replication_factor()).into();
     flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
     found.extend(at_restart(node).map(|(name, value)| (format!("{RESTART_PREFIX}{name}"), value)));
     found

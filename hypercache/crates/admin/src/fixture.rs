@@ -147,7 +147,7 @@ impl Fixture {
 
     /// As `new`, with changes to the configuration.
     pub fn with(change: impl FnOnce(&mut Config)) -> Self {
-        let mut config = Config::default();
+        let mut config = Config::without_persistence();
         config.stores.push(config::Store { name: "sessions".to_owned(), ..config.stores[0].clone() });
         config.telemetry.log.stdout = false;
         config.telemetry.log.files = false;
@@ -158,7 +158,7 @@ impl Fixture {
 
     /// Uses the default configuration, and captures the log.
     pub fn logging() -> (Self, Console) {
-        let mut config = Config::default();
+        let mut config = Config::without_persistence();
         config.telemetry.log.files = false;
         let console = Console::default();
         let identity = NodeIdentity { id: "test".to_owned(), version: VERSION };

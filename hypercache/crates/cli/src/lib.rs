@@ -101,7 +101,7 @@ const EXAMPLES: &str = "Examples:
   hypercache --config configs/node1-config.yaml       run a node with a configuration file
   hypercache --resp-addr 0.0.0.0:8080 --requirepass-file /run/secrets/hypercache
                                                       accept remote clients, with a password
-  hypercache --persistence aof+snapshot               persist data in ./data/node-1
+  hypercache --persistence aof+snapshot               log each write, so that a crash loses none
   hypercache redis.conf --port 6380                   take the file and flags of redis-server
                                                       (see docs/reference/redis-conf.md)
   hypercache check-config configs/node1-config.yaml   validate a configuration file

@@ -139,6 +139,8 @@ pub struct Replication {
     has_begun: AtomicBool,
     /// Set once, when `has_caught_up` first holds.
     was_in_sync: AtomicBool,
+    /// Since when `has_caught_up` has waited only for partitions without a leader.
+    leaderless_since: Mutex<Option<Instant>>,
     stop: stopping::Stop,
     senders: Mutex<BTreeMap<NodeId, Arc<SenderSignal>>>,
     /// The senders and their connections.
@@ -190,6 +192,7 @@ impl Replication {
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
             was_in_sync: AtomicBool::new(false),
+            leaderless_since: Mutex::default(),
             stop: stopping::Stop::default(),
             senders: Mutex::default(),
             sending,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::time::{Duration, Instant};
 
 use hypercache_cluster::ClusterMap;
 use hypercache_cluster::life_cycle::{Condition, Phase};
@@ -10,6 +11,9 @@ use hypercache_store::streams::Partition;
 
 use crate::Replication;
 use crate::stream::Stream;
+
+/// How long a starting node waits for the election of its partitions' leaders, before it takes them for an outage.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
 impl Replication {
     /// What this node knows about its replicas of these partitions.
@@ -67,7 +71,8 @@ impl Replication {
 
     /// Whether this node's replicas have been in sync since it started, so that another node may be stopped.
     ///
-    /// A partition without a leader does not count, which lets a whole cluster start. Nor does one that does not fit.
+    /// A partition that does not fit does not count. Nor does one that stays without a leader, so that the node is ready
+    /// during a partial outage.
     pub fn has_caught_up(&self) -> bool {
         if self.was_in_sync.load(Relaxed) {
             return true;
@@ -78,8 +83,14 @@ impl Replication {
         let condition = self.condition(self.streams());
         let behind: BTreeSet<_> =
             admitted.iter().filter(|id| !Phase::of(&map, **id, me, &condition).is_in_sync()).collect();
-        self.was_in_sync.fetch_or(!admitted.is_empty() && behind.is_empty(), Relaxed);
-        behind.into_iter().filter_map(|id| map.get(*id)).all(|partition| partition.leader.is_none())
+        let mut since = self.leaderless_since.lock();
+        let is_leaderless =
+            |id: &&Partition| map.get(**id).is_none_or(|partition| partition.leader.is_none());
+        let awaits_leaders = !behind.is_empty() && behind.iter().all(is_leaderless);
+        *since = awaits_leaders.then(|| since.unwrap_or_else(Instant::now));
+        let has_caught_up = behind.is_empty() || since.is_some_and(|since| since.elapsed() >= ELECTION_WAIT);
+        self.was_in_sync.fetch_or(has_caught_up && !admitted.is_empty(), Relaxed);
+        has_caught_up
     }
 
     /// The disk space of the spools, and the number of partitions whose writers are being slowed down.

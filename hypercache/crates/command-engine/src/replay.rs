@@ -25,6 +25,14 @@ pub struct Destination {
     pub index: usize,
     /// The last record that its keys already reflect.
     pub covered: Sequence,
+    /// The last record that may be applied.
+    pub last: Sequence,
+}
+
+impl Destination {
+    fn lacks(&self, sequence: Sequence) -> bool {
+        self.covered < sequence && sequence <= self.last
+    }
 }
 
 /// A record that cannot be replayed.
@@ -90,7 +98,7 @@ impl<'a> Replay<'a> {
         let mut scope = Scope::Nothing;
         let widen = |request: Request<'_>| {
             let destination = destinations.get(&request.inputs.store);
-            let Some(destination) = destination.filter(|there| there.covered < sequence) else { return };
+            let Some(destination) = destination.filter(|there| there.lacks(sequence)) else { return };
             let command = table().resolve(request.args);
             if command.spec.flags.has(Flags::DENYOOM) && request.args.extent() >= BYTES_MIN {
                 self.large_write_bytes += request.args.extent() as u64;
@@ -127,7 +135,7 @@ impl<'a> Replay<'a> {
         let (mut done, mut outcome) = (0, Ok(()));
         self.requests.read(record, |request| {
             let destination = destinations.get(&request.inputs.store);
-            let Some(destination) = destination.filter(|there| there.covered < sequence) else { return };
+            let Some(destination) = destination.filter(|there| there.lacks(sequence)) else { return };
             let mut replay = || run(registry, destination.index, &request, reply);
             let result = if has_exact_growth(request.args) {
                 stop_before_growth(&mut replay)

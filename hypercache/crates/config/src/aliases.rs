@@ -84,6 +84,7 @@ fn persistence_mode(persistence: &mut PersistenceSection, reader: &mut Reader) {
             }
         }
     } else if aof.is_some() || snapshots.is_some() {
-        stores.mode = Some(PersistenceMode::of(aof.unwrap_or(false), snapshots.unwrap_or(false)));
+        let logs = aof.unwrap_or(false);
+        stores.mode = Some(PersistenceMode::of(logs, snapshots.unwrap_or(!logs)));
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::Config;
 use super::address::{is_host, overlap};
-use super::notice::{Findings, Notice, in_quotes};
+use super::notice::{Findings, in_quotes};
 use super::secret::secret;
 use super::units::HumanDuration;
 use crate::sections::cluster::ClusterSection;
@@ -21,29 +21,18 @@ const SECRET_BYTES_MIN: usize = 16;
 /// The error message for a replication factor above 1 on a standalone node.
 pub const ALONE: &str = "is more than 1, but this node is standalone (cluster.enabled is false)";
 
-const SHARDED_BY_DEFAULT: &str = "is not set, so stores are sharded by default. The keys of a script or a transaction \
-    then need the same {hash tag}, which breaks most job queues. To give each store one leader, set it to false before \
-    the cluster forms, or run STORE ALTER default SHARDED NO afterwards. To keep sharding, set it to true. Either \
-    value ends this warning";
-
-const NO_REPLICAS_BY_DEFAULT: &str = "is not set, so stores have no replicas by default, and a node's keys are \
-    unavailable while it is down. For failover, set it to 3 before the cluster forms, or run STORE ALTER default \
-    REPLICAS 3 afterwards. To run without replicas, set it to 1. Any value ends this warning";
+/// The replication factor of a cluster that sets none, if it has enough nodes.
+pub(crate) const RECOMMENDED_FACTOR: u8 = 3;
 
 impl Cluster {
     /// The default replication factor of stores; 1 on a standalone node.
     pub fn default_replication_factor(&self) -> u8 {
-        if self.enabled { self.replication_factor } else { 1 }
+        let recommended = self.expect.clamp(1, RECOMMENDED_FACTOR.into()) as u8;
+        if self.enabled { self.replication_factor.unwrap_or(recommended) } else { 1 }
     }
 }
 
 pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: &mut Findings) {
-    if cluster.enabled && section.sharded.is_none() {
-        findings.warnings.push(Notice::new(None, "cluster.sharded", SHARDED_BY_DEFAULT));
-    }
-    if cluster.enabled && section.replication_factor.is_none() {
-        findings.warnings.push(Notice::new(None, "cluster.replication_factor", NO_REPLICAS_BY_DEFAULT));
-    }
     cluster.secret = secret("cluster.secret", "secret", cluster.secret.take(), section.secret_file, findings);
     let (previous, file) = (cluster.previous_secret.take(), section.previous_secret_file);
     cluster.previous_secret = secret("cluster.previous_secret", "secret", previous, file, findings);
@@ -111,7 +100,8 @@ pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings
 
 /// Rejects replication factors that exceed the number of nodes.
 fn copies(config: &Config, unlisted: usize, findings: &mut Findings) {
-    let Cluster { enabled, expect, replication_factor, .. } = config.cluster;
+    let Cluster { enabled, expect, .. } = config.cluster;
+    let replication_factor = config.cluster.default_replication_factor();
     let is_too_much = |copies: u8| copies > 1 && usize::from(copies) > expect;
     let message = |copies: u8| {
         format!("is {copies}, must be at most cluster.expect ({expect}): each replica needs its own node")

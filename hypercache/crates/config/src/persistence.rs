@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use super::units::HumanDuration;
 use crate::notice::in_quotes;
@@ -107,9 +107,28 @@ impl PersistenceChange {
         self.assign(persistence);
     }
 
-    /// Whether the update has no effect because it sets options, but no mode, on a non-persistent store.
+    /// Whether the update has no effect because it sets no mode, although the store is not persistent, or lacks the
+    /// WAL that `fsync: always` needs.
     pub fn is_in_vain(&self, before: &Persistence) -> bool {
-        self.mode.is_none() && before.mode == PersistenceMode::Disabled && *self != Self::default()
+        let lacks_wal = self.fsync == Some(Fsync::Always) && !before.mode.logs();
+        self.mode.is_none()
+            && (lacks_wal || before.mode == PersistenceMode::Disabled && *self != Self::default())
+    }
+}
+
+impl Persistence {
+    /// Redis's default save point for a busy server: the time since the last snapshot, and the number of changes.
+    pub const BUSY_SAVE_POINT: (Duration, u64) = (Duration::from_secs(60), 10_000);
+
+    /// Whether a snapshot is due, this long after the last one. An interval that the operator has chosen is the only
+    /// save point.
+    pub fn is_snapshot_due(&self, age: Duration, changes: u64) -> bool {
+        let (busy_age, busy_changes) = Self::BUSY_SAVE_POINT;
+        let is_busy = self.mode == PersistenceMode::SnapshotOnly
+            && self.snapshot_interval == Self::default().snapshot_interval
+            && age >= busy_age
+            && changes >= busy_changes;
+        self.mode.snapshots() && changes > 0 && (age >= self.snapshot_interval || is_busy)
     }
 }
 
@@ -213,10 +232,29 @@ mod tests {
     }
 
     #[test]
+    fn the_default_snapshots_are_as_fresh_as_those_of_redis() {
+        let default = crate::NodePersistence::default().stores;
+        let hourly = Persistence { snapshot_interval: Duration::from_secs(3600), ..default.clone() };
+        let logged = Persistence { mode: PersistenceMode::AofAndSnapshot, ..default.clone() };
+        for (seconds, changes, expected) in [
+            (3600, 1, [true, true, true]),
+            (300, 100, [true, false, true]),
+            (60, 10_000, [true, false, false]),
+            (59, 1_000_000, [false; 3]),
+            (299, 9_999, [false; 3]),
+            (86_400, 0, [false; 3]),
+        ] {
+            let is_due = |it: &Persistence| it.is_snapshot_due(Duration::from_secs(seconds), changes);
+            assert_eq!([&default, &hourly, &logged].map(is_due), expected, "{seconds} {changes}");
+        }
+    }
+
+    #[test]
     fn options_have_no_effect_on_a_non_persistent_store() {
         let kept = Persistence { mode: PersistenceMode::AofOnly, ..Persistence::default() };
         let careful = PersistenceChange { fsync: Some(Fsync::Always), ..PersistenceChange::default() };
         assert!(careful.is_in_vain(&Persistence::default()) && !careful.is_in_vain(&kept));
+        assert!(careful.is_in_vain(&Persistence { mode: PersistenceMode::SnapshotOnly, ..kept }));
         let off = PersistenceChange { mode: Some(PersistenceMode::Disabled), ..careful };
         assert!(!off.is_in_vain(&Persistence::default()));
         assert!(!PersistenceChange::default().is_in_vain(&Persistence::default()));

@@ -47,7 +47,7 @@ fn lines(value: &Printed) -> Vec<String> {
 fn entry(name: &str, value: &Printed) -> Vec<String> {
     let first = format!("{name}: {}", value.text()).trim_end().to_owned();
     match value {
-        Printed::Omitted => Vec::new(),
+        Printed::Omitted | Printed::Derived(_) => Vec::new(),
         Printed::Hidden => vec![format!("# {name}: set, but not shown")],
         Printed::Redacted(_, comment) => vec![format!("# {comment}"), first],
         _ => std::iter::once(first).chain(lines(value).iter().map(|line| format!("  {line}"))).collect(),

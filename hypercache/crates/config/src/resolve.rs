@@ -20,8 +20,9 @@ pub const DATA_PARENT: &str = "./data";
 
 pub const PASSWORD_BYTES_MAX: usize = 512;
 
-/// The error message for persistence options on a store without a persistence mode.
-pub const MODE_MISSING: &str = "is missing: the other persistence settings need a mode (aof+snapshot, aof_only, snapshot_only or disabled)";
+/// The error message for persistence options that the store's mode does not use.
+pub const MODE_MISSING: &str = "is missing: the other persistence settings need a mode that uses them (aof+snapshot, aof_only or, \
+                                without fsync, snapshot_only)";
 
 /// Fills in the defaults. Errors are recorded in `findings`; the result is valid only if there are none.
 pub fn resolve(file: File, findings: &mut Findings) -> Config {
@@ -33,6 +34,9 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     network(&mut config.network, file.network.unwrap_or_default());
     if let Some(MemoryLimit::Bytes(bytes)) = file.cache.and_then(|cache| cache.max_memory) {
         (config.cache.max_memory, config.cache.derives_max_memory) = (bytes, false);
+    }
+    if !config.persistence.enabled && file.persistence.and_then(|it| it.stores?.mode).is_none() {
+        config.persistence.stores.mode = PersistenceMode::Disabled;
     }
     cluster::resolve(&mut config.cluster, file.cluster.unwrap_or_default(), findings);
     let listed = file.stores.unwrap_or_default().listed;
@@ -97,7 +101,8 @@ fn ignore_replication_when_standalone(
     if config.cluster.enabled {
         return;
     }
-    let of_cluster = (config.cluster.replication_factor > 1).then(|| "cluster.replication_factor".to_owned());
+    let of_cluster =
+        (config.cluster.replication_factor > Some(1)).then(|| "cluster.replication_factor".to_owned());
     if let Some(key) = replicated.map(|index| format!("stores[{index}].replication_factor")).or(of_cluster) {
         let message = "takes effect only in a cluster; this node is standalone (cluster.enabled is false), so no \
                        store is replicated";
@@ -112,9 +117,9 @@ fn apply_persistence_switch(config: &mut Config, findings: &mut Findings) {
     let keeps = |store: &&mut Store| store.persistence.mode != PersistenceMode::Disabled;
     let keeping: Vec<&mut Store> = config.stores.iter_mut().filter(keeps).collect();
     if config.persistence.enabled {
-        if keeping.is_empty() && config.persistence.stores.fsync == Fsync::Always {
-            let message =
-                "is always, but no store is persistent: set persistence.mode, or persistence of a store";
+        let has_wal = keeping.iter().any(|store| store.persistence.mode.logs());
+        if !has_wal && config.persistence.stores.fsync == Fsync::Always {
+            let message = "is always, but no store has a WAL: set persistence.mode to aof+snapshot";
             findings.warn("persistence.fsync", message);
         }
         return;

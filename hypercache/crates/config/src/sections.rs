@@ -59,11 +59,18 @@ settings! {
     }
     derived {
         /// The stores, in order: the index is what `SELECT` takes, 0 is `default`.
-        stores: Vec<Store> = vec![Store::default()];
+        stores: Vec<Store> = vec![Store { persistence: NodePersistence::default().stores, ..Store::default() }];
     }
 }
 
 impl Config {
+    /// The defaults, but no store is persistent.
+    pub fn without_persistence() -> Self {
+        let mut config = Self { stores: vec![Store::default()], ..Self::default() };
+        config.persistence.stores = Store::default().persistence;
+        config
+    }
+
     /// Returns a store with the defaults from `cache`, `persistence` and `cluster`.
     pub fn new_store(&self, name: String) -> Store {
         Store {

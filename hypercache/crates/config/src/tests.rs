@@ -77,7 +77,11 @@ fn the_reference_file_documents_every_key_and_its_range() {
         text.lines()
             .map(|line| line.trim_start().trim_start_matches("- "))
             // Keys whose default comes from another section are commented out.
-            .map(|line| line.strip_prefix("# ").filter(|key| key.starts_with("eviction: ")).unwrap_or(line))
+            .map(|line| {
+                let is_key =
+                    |key: &&str| key.starts_with("eviction: ") || key.starts_with("replication_factor: ");
+                line.strip_prefix("# ").filter(is_key).unwrap_or(line)
+            })
             .filter(|line| !line.starts_with('#'))
             .filter_map(|line| line.split_once(':'))
             .map(|(key, _)| key.to_owned())
@@ -318,10 +322,10 @@ fn stores_have_policies_and_filters() {
 
 #[test]
 fn explicitly_disabled_features_are_accepted() {
-    let text = "persistence: {enabled: true}\ncluster: {enabled: false}\nsecurity:\nstores:\n  - name: default\n    \
+    let text = "persistence: {enabled: true, mode: disabled}\ncluster: {enabled: false}\nsecurity:\nstores:\n  - name: default\n    \
                 eviction: none\n    persistence: {mode: disabled, snapshot_interval: 5m}\n    \
                 cuckoo_filter: {enabled: false, false_positive_rate: 0.01}\n    replication_factor: 1\n";
-    assert_eq!(loaded(text), Config::default());
+    assert_eq!(loaded(text), Config::without_persistence());
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub(crate) fn telemetry(keys: KeyRedaction) -> (Telemetry, TelemetryGuard) {
 
 /// A standalone node without a WAL, after it has run these commands.
 fn node_after(commands: &[&str]) -> (Arc<Diagnoser>, TelemetryGuard) {
-    let config = Config::default();
+    let config = Config::without_persistence();
     let (telemetry, guard) = telemetry(config.telemetry.log.keys);
     let registry = Arc::new(Registry::new(&config.stores, &config.cache, HashSeed(7)));
     let (clients, profiler) =

@@ -59,7 +59,7 @@ fn persistence(state: &NodeState) -> String {
     let directory = shell_word(&state.config.node.data_dir);
     match on[..] {
         [] if state.config.persistence.enabled => {
-            "off, data is only in memory (enable with --persistence aof+snapshot)".to_owned()
+            "off, data is only in memory (enable with --persistence snapshot_only)".to_owned()
         }
         [] => "off, data is only in memory".to_owned(),
         [first, ..] if all.iter().all(|mode| mode == first) => format!("{} in {directory}", first.word()),

@@ -6,6 +6,7 @@ use std::{fs, io};
 use hypercache_config::{Config, Notice, PersistenceMode};
 use hypercache_persistence_files::DataDir;
 use hypercache_persistence_files::data_dir::DataDirError;
+use hypercache_persistence_files::disk::is_full;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 use rustix::fs::Access;
@@ -20,7 +21,9 @@ use crate::persistence;
 /// Another node holds the directory, or it is needed and cannot be used.
 pub fn open_data_dir(config: &mut Config) -> Result<Option<DataDir>, DataDirError> {
     match DataDir::open(&config.node.data_dir) {
-        Err(DataDirError::Unusable { path, error }) if is_read_only(&error) && !needs_data_dir(config) => {
+        Err(DataDirError::Unusable { path, error })
+            if (is_read_only(&error) || is_full(&error)) && !needs_data_dir(config) =>
+        {
             if std::mem::take(&mut config.persistence.enabled) {
                 let message = format!(
                     "{} is not writable ({error}); persistence cannot be enabled until the node restarts with a \
@@ -38,7 +41,8 @@ pub fn open_data_dir(config: &mut Config) -> Result<Option<DataDir>, DataDirErro
 fn needs_data_dir(config: &Config) -> bool {
     let path = &config.node.data_dir;
     // A store that was made persistent at run time is recorded there only. Starting without it would lose its keys.
-    let may_hold_data = path.exists() && !matches!(persistence::find(config, path), Ok(None));
+    let may_hold_data =
+        config.persistence.enabled && path.exists() && !matches!(persistence::find(config, path), Ok(None));
     config.cluster.enabled
         || config.persistence.stores.mode != PersistenceMode::Disabled
         || persistence::is_needed(config, None)

@@ -51,7 +51,7 @@ pub fn offer(state: &NodeState, cluster: &Cluster) {
         durability: Arc::clone(&state.durability),
         configured: state.config.stores.clone(),
         settings: shared::founding_settings(state),
-        default_factor: state.config.cluster.replication_factor,
+        default_factor: state.config.cluster.default_replication_factor(),
         default_sharded: state.config.cluster.sharded,
     }));
     let (mut has_refused, stop) = (cluster.founder().has_refused(), state.stop.clone());

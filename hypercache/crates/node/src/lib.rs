@@ -213,7 +213,7 @@ impl Opened {
         certificates::report(&tls.now());
         let data_dir = directories::open_data_dir(&mut config)?;
         let directory = config.node.data_dir.clone();
-        let manifest = persistence::find(&config, &directory)?;
+        let manifest = if data_dir.is_some() { persistence::find(&config, &directory)? } else { None };
         founding::check_standalone(&config, manifest.as_ref())?;
         // Reusing the hash seed keeps `SCAN` cursors valid across a restart.
         let seed = HashSeed(manifest.as_ref().map_or_else(rand::random, |manifest| manifest.hash_seed));

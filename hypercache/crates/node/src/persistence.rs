@@ -12,9 +12,13 @@ use hypercache_persistence::durability::ShutdownSnapshots;
 use hypercache_persistence::{OpenParams, Reason, RecoveryError, Storage};
 use hypercache_persistence_files::Manifest;
 use hypercache_persistence_files::disk::RealDisk;
+use hypercache_store::Store;
 use hypercache_store::captures::Captures;
 use hypercache_store::clock::unix_millis;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::config::ConfigWarned;
 
+use crate::hidden_data::is_member;
 use crate::{NodeError, stoppable};
 
 /// The delay before each attempt at a requested snapshot. Requests that arrive during the delay share one round.
@@ -22,9 +26,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the thread checks for automatic snapshots. A request wakes it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Reads the manifest of a data directory. Returns none if there is none, or if persistence is disabled.
+/// Reads the manifest of a data directory. Returns none if there is none, or if it is that of a cluster member and
+/// `persistence.enabled` is false.
 pub fn find(config: &Config, directory: &Path) -> Result<Option<Manifest>, RecoveryError> {
-    if !config.persistence.enabled {
+    if !config.persistence.enabled && (config.cluster.enabled || is_member(directory)) {
         return Ok(None);
     }
     OpenParams::manifest(&RealDisk, directory)
@@ -52,7 +57,18 @@ pub fn recover(state: &NodeState, manifest: Option<Manifest>) -> Result<(), Reco
     if !must_load(state, manifest.as_ref()) {
         return Ok(());
     }
-    state.open_storage(manifest)
+    state.open_storage(manifest)?;
+    let is_outdated = |store: &Store| store.disk_id() == 0 && store.census().keys > 0;
+    let stores = state.registry.names_where(is_outdated);
+    // `first_import` warns for a node that is started like `redis-server`.
+    if state.cluster.is_none() && state.rdb_file.get().is_none() && !stores.is_empty() {
+        let directory = state.config.node.data_dir.display();
+        let message = format!(
+            "persistence is off for {stores}, but each start loads the data that was saved in {directory}"
+        );
+        ConfigWarned { name: "persistence.mode", message: &message }.emit();
+    }
+    Ok(())
 }
 
 /// The thread that takes snapshots when they are due.

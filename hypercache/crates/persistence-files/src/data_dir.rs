@@ -37,10 +37,10 @@ pub enum DataDirError {
 fn advice(path: &Path, error: &io::Error) -> &'static str {
     if error.kind() == io::ErrorKind::PermissionDenied && path.exists() {
         "run the node as the owner of this directory, or give its user the directory and its files (chown -R)"
-    } else if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+    } else if crate::disk::is_full(error) {
         "free some space on this file system, or enlarge it"
     } else {
-        "choose a writable data directory with --data-dir"
+        "choose a writable data directory with --data-dir, or run without files with --persistence disabled"
     }
 }
 
@@ -88,8 +88,8 @@ impl DataDir {
             Err(rustix::io::Errno::WOULDBLOCK) => return Err(DataDirError::Taken { path: path.to_owned() }),
             Err(errno) => return Err(unusable(errno.into())),
         }
-        // The process ID is only for operators. The lock itself is the `flock`.
-        lock.set_len(0).and_then(|()| writeln!(lock, "{}", std::process::id())).map_err(unusable)?;
+        // The process ID is only for operators, so a full disk may refuse it. The lock itself is the `flock`.
+        drop(lock.set_len(0).and_then(|()| writeln!(lock, "{}", std::process::id())));
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         entries.filter(|it| is_own(&it.file_name().to_string_lossy())).for_each(|it| make_private(&it));
         Ok(Self { path: path.to_owned(), _lock: lock })

@@ -76,6 +76,12 @@ pub trait Disk: Debug + Send + Sync {
     }
 }
 
+/// Whether the error ends when space is freed.
+pub fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
+}
+
 pub trait DiskFile: Debug + Send + Sync {
     /// Appends some or all of the bytes, and returns how many.
     fn append(&self, bytes: &[u8]) -> io::Result<usize>;

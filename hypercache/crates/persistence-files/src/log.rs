@@ -55,11 +55,13 @@ pub struct LogOptions {
     pub segment_size: u64,
     /// If more bytes than this are buffered, the appending thread writes them itself.
     pub buffer_limit: u64,
+    /// Whether an existing WAL opens as `LogState::Broken` if the disk has no space for a new segment.
+    pub opens_on_full_disk: bool,
 }
 
 impl Default for LogOptions {
     fn default() -> Self {
-        Self { segment_size: 64 << 20, buffer_limit: 64 << 20 }
+        Self { segment_size: 64 << 20, buffer_limit: 64 << 20, opens_on_full_disk: false }
     }
 }
 

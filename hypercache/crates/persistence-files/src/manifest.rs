@@ -70,6 +70,10 @@ pub struct StoreEntry {
     pub indexes: Vec<StoredIndex>,
     /// The WAL has every change after this record. `None` if the store does not use the WAL.
     pub logged_since: Option<Sequence>,
+    /// The first and the last record at which the store has resumed its WAL since its last snapshot. The WAL lacks the
+    /// writes that came before each, so a replay ends at the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed_at: Option<[Sequence; 2]>,
     /// Whether the store was empty at `logged_since`, so that the WAL alone can rebuild it.
     pub was_empty: bool,
     /// Newest first.
@@ -97,6 +101,32 @@ impl StoreEntry {
         // data.
         let left_behind = all().filter(|base| base.covered.is_none());
         all().filter(|base| base.covered.is_some()).chain(from_nothing).chain(left_behind)
+    }
+
+    /// Whether the files have every write of a store that uses the WAL.
+    pub fn is_complete(&self) -> bool {
+        self.resumed_at.is_none() && self.bases().any(|base| base.covered.is_some())
+    }
+
+    /// Notes that the WAL has the store's writes after `record`. The earlier files stay valid until the next snapshot.
+    pub fn begin_wal(&mut self, record: Sequence, is_empty: bool) {
+        if is_empty || self.logged_since.is_none() {
+            (self.logged_since, self.resumed_at, self.was_empty) = (Some(record), None, is_empty);
+        } else {
+            self.resumed_at = Some([self.resumed_at.map_or(record, |[first, _]| first), record]);
+        }
+    }
+
+    /// Adds a snapshot, and retains this many. `logs` is whether the store uses the WAL.
+    pub fn add_snapshot(&mut self, snapshot: SnapshotFile, retained: usize, logs: bool) {
+        if !logs {
+            (self.logged_since, self.resumed_at) = (None, None);
+        } else if let Some([_, last]) = self.resumed_at.take_if(|[_, last]| *last <= snapshot.covered) {
+            self.logged_since = Some(last);
+        }
+        self.snapshots.insert(0, snapshot);
+        self.snapshots.truncate(retained);
+        self.was_empty = false;
     }
 
     /// The store needs all WAL records after the returned record, so that the store can recover from any of its

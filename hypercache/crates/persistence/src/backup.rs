@@ -14,7 +14,6 @@ use hypercache_persistence_files::layout::{
 };
 use hypercache_persistence_files::log::{Sealed, segment};
 use hypercache_persistence_files::manifest::StoreEntry;
-use hypercache_store::Store;
 use hypercache_store::captures::Work;
 use hypercache_store::recorder::Sequence;
 
@@ -65,22 +64,13 @@ impl Storage {
     /// The stores whose files lack some of their data.
     fn unsaved_stores(&self) -> Vec<usize> {
         let snapshot_statuses = self.snapshot_statuses();
-        let incomplete = self.incomplete(&self.manifest.upgradable_read());
+        let incomplete = self.incomplete_stores();
         let is_behind = |index: &usize| {
             incomplete.contains(index)
                 || self.registry.get(*index).is_some_and(|store| store.wal_policy().is_none())
                     && snapshot_statuses.get(index).is_some_and(|status| status.changes > 0)
         };
         self.persistent_stores().into_iter().filter(is_behind).collect()
-    }
-
-    /// The stores with a WAL that cannot be rebuilt from files, because the WAL lacks their first writes.
-    fn incomplete(&self, manifest: &Manifest) -> Vec<usize> {
-        let is_complete = |persisted: &StoreEntry| persisted.bases().any(|base| base.covered.is_some());
-        let is_incomplete = |store: &&Store| {
-            store.wal_policy().is_some() && !manifest.store_entry(store.disk_id()).is_some_and(is_complete)
-        };
-        self.registry.all().filter(is_incomplete).map(Store::index).collect()
     }
 
     /// Creates the backup. Returns its last record, its number of files and their size.

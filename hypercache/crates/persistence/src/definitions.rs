@@ -215,6 +215,7 @@ impl Definitions {
             StoreEntry {
                 rules: present.filter(|it| it.name == earlier.name).unwrap_or(earlier).rules.clone(),
                 logged_since: files.logged_since,
+                resumed_at: files.resumed_at,
                 was_empty: files.was_empty,
                 snapshots: files.snapshots.clone(),
                 ..earlier.clone()

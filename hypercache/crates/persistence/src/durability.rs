@@ -118,6 +118,7 @@ impl Durability {
             let positions = self.replication().map(|replication| Arc::clone(&replication.positions));
             let storage = opening.open_with(manifest, positions)?;
             self.set_log(Arc::clone(&storage.log));
+            self.set_snapshots_failing(storage.fails_on_disk());
             self.storage.get_or_init(|| storage);
         }
         Ok(())

@@ -160,6 +160,15 @@ impl Storage {
         Ok(result)
     }
 
+    /// Writes what a start has to record. `has_changed` is whether the manifest differs from its file.
+    fn record_start(&self, has_changed: bool) -> io::Result<()> {
+        if has_changed {
+            self.manifest.upgradable_read().write(&*self.disk, &self.directory)?;
+        }
+        self.note_running()?;
+        self.clean(0)
+    }
+
     /// Removes the snapshots that the manifest no longer names, and the WAL segments that no store needs. A failed
     /// removal is retried next time. A dropped store's files stay while a point-in-time recovery can restore the store,
     /// unless the store was dropped before the time `forgets_before`.

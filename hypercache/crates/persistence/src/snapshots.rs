@@ -200,7 +200,7 @@ struct Begun {
 }
 
 impl Storage {
-    /// Takes a snapshot of each of these stores, all at one point in time. Skips stores without persistence. Waits for
+    /// Takes a snapshot of each of these stores, all at one point in time. Skips stores without files. Waits for
     /// other capture work, and starts over if it is cancelled, so the caller must hold no claim on these stores.
     ///
     /// After an error, at least one store has no new snapshot and keeps its older ones.
@@ -348,12 +348,7 @@ impl Storage {
                     .all()
                     .any(|store| store.disk_id() == number && store.wal_policy().is_some());
                 let Some(persisted) = manifest.store_entry_mut(number) else { continue };
-                persisted.snapshots.insert(0, file);
-                persisted.snapshots.truncate(reason.files_retained());
-                persisted.was_empty = false;
-                if !logs {
-                    persisted.logged_since = None;
-                }
+                persisted.add_snapshot(file, reason.files_retained(), logs);
             }
         })?;
         held.retain(|number, _| counts.iter().any(|(written, _)| written == number));
@@ -377,7 +372,7 @@ impl Storage {
         let meters = self.telemetry.meters();
         let mut begun = Vec::new();
         for store in stores.iter().filter_map(|index| self.registry.get(*index)) {
-            let number = store.disk_id();
+            let number = self.number_of(store);
             if number == 0 {
                 continue;
             }
@@ -487,6 +482,13 @@ impl Storage {
     pub(super) fn mark_unsaved(&self, store: &Store) {
         self.snapshots.counted.lock().remove(&store.disk_id());
         self.telemetry.meters().changed(store.index() as u16, 1);
+    }
+
+    /// Counts a start on a full disk as a failed round, so that snapshot-only stores refuse writes too.
+    pub(super) fn fail_until_repaired(&self, error: String) {
+        let (reason, ended_at, took) = (Reason::Incomplete, unix_millis(), Duration::ZERO);
+        let round = Round { reason, ended_at, took, error: Some(error), has_damaged_value: false };
+        *self.snapshots.last.lock() = Some(round);
     }
 
     /// The round in progress.

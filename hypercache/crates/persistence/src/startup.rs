@@ -19,8 +19,9 @@ use std::time::Instant;
 use hashbrown::HashMap;
 use hypercache_cluster_replication::positions::Positions;
 use hypercache_command_engine::replay::Destination;
+use hypercache_config as config;
 use hypercache_config::{NodePersistence, PersistenceMode, RecoverTo, Recovery};
-use hypercache_persistence_files::disk::{Disk, if_found};
+use hypercache_persistence_files::disk::{Disk, if_found, is_full};
 use hypercache_persistence_files::log::read::Damage;
 use hypercache_persistence_files::log::{LogOptions, read, segment};
 use hypercache_persistence_files::manifest::StoreEntry;
@@ -113,6 +114,7 @@ impl OpenParams<'_> {
         let manifest = manifest.unwrap_or_else(|| Manifest::new(rand::random(), self.registry.hash_seed().0));
         let rewound = self.rewind(&manifest);
         self.make_stores(rewound.as_ref().map_or(&manifest, |(rewound, _)| rewound))?;
+        self.apply_persistence_switch()?;
         let is_replicated =
             positions.is_some() && self.registry.all().any(|store| store.replication_factor() > 1);
         if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
@@ -132,6 +134,16 @@ impl OpenParams<'_> {
         let settings = &NodePersistence { recover_to: None, ..self.settings.clone() };
         let present = OpenParams { disk: Arc::clone(&self.disk), settings, ..*self };
         present.load((manifest.clone(), None), &manifest, is_new, Some(positions))
+    }
+
+    /// Applies `persistence.enabled: false` to the stores that only the manifest has.
+    fn apply_persistence_switch(&self) -> Result<(), RecoveryError> {
+        for store in self.registry.all().filter(|_| !self.settings.enabled) {
+            let disable = |rules: &mut config::Store| rules.persistence.mode = PersistenceMode::Disabled;
+            let altered = self.registry.alter(store.index().to_string().as_bytes(), disable);
+            altered.map_err(|it| RecoveryError::Store { store: store.name(), reason: it.to_string() })?;
+        }
+        Ok(())
     }
 
     /// Ends a point-in-time recovery. Returns the ID of the WAL that continues from its target.
@@ -188,13 +200,13 @@ impl OpenParams<'_> {
         let duration_ns = nanoseconds(began.elapsed());
         RecoveryFinished { keys, records, damages, cut_bytes, duration_ns }.emit();
         let is_rewinding = self.settings.recover_to.is_some();
-        let is_complete = |persisted: &StoreEntry| {
-            persisted.logged_since.is_none()
-                || destinations.get(&persisted.number).is_some_and(|store| store.covered != Sequence::MAX)
-        };
+        let has_gap = manifest.stores.iter().any(|persisted| persisted.resumed_at.is_some());
         let evidence = Evidence {
             is_new,
-            is_damaged: damages > harmless || has_evicted || !manifest.stores.iter().all(is_complete),
+            is_damaged: damages > harmless
+                || has_evicted
+                || has_gap
+                || !is_wal_replayed(&manifest, &destinations),
             is_torn: cut_bytes > 0,
             is_rewound: is_rewinding,
             last: next - 1,
@@ -202,13 +214,13 @@ impl OpenParams<'_> {
             previous: places::read(&*self.disk, self.directory, manifest.log_id, next - 1),
             present: Run::present(self.directory, manifest.log_id),
         };
-        let needs_snapshots = damages > 0 || is_rewinding || has_evicted;
+        let needs_snapshots = damages > 0 || is_rewinding || has_evicted || has_gap;
         let loss = match () {
             () if is_new => None,
             () if is_rewinding => Some("point-in-time recovery"),
             () if damages > harmless => Some("repair"),
             () if has_evicted => Some("memory limit"),
-            () => self.unpersists_keys(&manifest, needs_snapshots).then_some("persistence disabled"),
+            () => (positions.is_some() && self.unpersists_keys()).then_some("persistence disabled"),
         };
         if let Some(reason) = loss {
             self.set_aside(on_disk, reason)?;
@@ -264,7 +276,8 @@ impl OpenParams<'_> {
             };
             // If the WAL does not continue from the loaded data, replay nothing into the store.
             let covered = covered.unwrap_or(Sequence::MAX);
-            destinations.insert(persisted.number, Destination { index: store.index(), covered });
+            let last = persisted.resumed_at.map_or(Sequence::MAX, |[first, _]| first);
+            destinations.insert(persisted.number, Destination { index: store.index(), covered, last });
         }
         Ok(destinations)
     }
@@ -352,7 +365,11 @@ impl OpenParams<'_> {
         let directory = wal_directory(self.directory, manifest.log_id);
         self.disk.create_dir(&snapshot_directory(self.directory)).map_err(disk_error)?;
         snapshot::remove_unfinished(&*self.disk, &snapshot_directory(self.directory)).map_err(disk_error)?;
-        let options = LogOptions { segment_size: self.settings.segment_size, ..LogOptions::default() };
+        // Only a standalone node whose files are up to date can do without writing.
+        let is_new = !self.has_manifest();
+        let opens_on_full_disk = positions.is_none() && !needs_snapshots && !is_new;
+        let segment_size = self.settings.segment_size;
+        let options = LogOptions { segment_size, opens_on_full_disk, ..LogOptions::default() };
         let observer = Arc::new(WalTelemetry::new(self.telemetry.clone()));
         let log = Log::open(
             Arc::clone(&self.disk),
@@ -366,33 +383,18 @@ impl OpenParams<'_> {
         let log = Arc::new(log.map_err(disk_error)?);
         let before = manifest.clone();
         for store in self.registry.all() {
-            let rules = store.rules();
-            log.set_policy(store.index() as u16, &rules.persistence);
-            let mode = rules.persistence.mode;
-            if mode == PersistenceMode::Disabled {
-                manifest
-                    .stores
-                    .retain(|it| it.number != store.disk_id() || self.retains(it, needs_snapshots));
-                store.set_disk_id(0);
-                continue;
-            }
-            if manifest.store_entry(store.disk_id()).is_none() {
-                store.set_disk_id(manifest.add(&rules.name, rules_of(&rules)));
-            }
-            let Some(persisted) = manifest.store_entry_mut(store.disk_id()) else { continue };
-            (persisted.rules, persisted.index) = (rules_of(&rules), Some(store.index()));
-            (persisted.shared_as, persisted.indexes) =
-                (store.assigned_cluster_id(), store.indexes().to_vec());
-            if needs_snapshots {
-                (persisted.logged_since, persisted.was_empty) = (None, false);
-                persisted.snapshots.clear();
-            }
-            if mode.logs() && persisted.logged_since.is_none() {
-                (persisted.logged_since, persisted.was_empty) = (Some(next - 1), store.census().keys == 0);
-            }
+            log.set_policy(store.index() as u16, &store.rules().persistence);
+            self.update_entry(&mut manifest, store, next - 1, (needs_snapshots, positions.is_some()));
         }
+        let mut definitions = Definitions::read(&self.disk, self.directory, manifest.log_id)?;
+        let noted = if before.stores.is_empty() {
+            Ok(())
+        } else {
+            definitions.note_stores(&before, &manifest, next - 1)
+        };
+        let has_changed = needs_snapshots || manifest != before || is_new;
         let storage = Storage {
-            definitions: parking_lot::Mutex::new(self.open_definitions(&before, &manifest, next - 1)?),
+            definitions: parking_lot::Mutex::new(definitions),
             disk: Arc::clone(&self.disk),
             directory: self.directory.to_owned(),
             registry: Arc::clone(self.registry),
@@ -408,32 +410,54 @@ impl OpenParams<'_> {
             positions,
         };
         let storage = Arc::new(storage);
-        if needs_snapshots {
+        if needs_snapshots && noted.is_ok() {
             // The old manifest stays valid until the snapshots exist, so a crash before then loses nothing.
-            storage.take_snapshots(&storage.persistent_stores(), Reason::Incomplete)?;
+            storage.take_snapshots(&storage.stores_with_files(), Reason::Incomplete)?;
         }
-        if needs_snapshots || *storage.manifest.upgradable_read() != before || !self.has_manifest() {
-            storage.manifest.upgradable_read().write(&*self.disk, self.directory).map_err(disk_error)?;
+        match noted.and_then(|()| storage.record_start(has_changed)) {
+            Err(error) if opens_on_full_disk && is_full(&error) => storage.log.suspend(&error),
+            recorded => recorded.map_err(disk_error)?,
         }
-        storage.note_running().map_err(disk_error)?;
-        storage.clean(0).map_err(disk_error)?;
+        if let Err(failure) = storage.log.check() {
+            storage.fail_until_repaired(failure.to_string());
+        } else if !is_new {
+            storage.complete_wal();
+        }
         self.registry.set_recorder(Arc::clone(&storage) as Arc<dyn Recorder>);
         Ok(storage)
     }
 
-    /// Reads the earlier definitions of the stores, and records the changes that the configuration has made since.
-    fn open_definitions(
+    /// Makes a store's entry match its settings. Its keys are loaded up to record `last`.
+    fn update_entry(
         &self,
-        before: &Manifest,
-        after: &Manifest,
-        record: Sequence,
-    ) -> Result<Definitions, RecoveryError> {
-        let mut definitions = Definitions::read(&self.disk, self.directory, after.log_id)?;
-        if !before.stores.is_empty() {
-            let noted = definitions.note_stores(before, after, record);
-            noted.map_err(|error| RecoveryError::Disk { path: self.directory.to_owned(), error })?;
+        manifest: &mut Manifest,
+        store: &Store,
+        last: Sequence,
+        (needs_snapshots, is_member): (bool, bool),
+    ) {
+        let (rules, mut number) = (store.rules(), store.disk_id());
+        let mode = rules.persistence.mode;
+        if mode == PersistenceMode::Disabled {
+            store.set_disk_id(0);
+            // See `Storage::retains_files`.
+            manifest.stores.retain(|persisted| !is_member || persisted.number != number);
+        } else if manifest.store_entry(number).is_none() {
+            number = manifest.add(&rules.name, rules_of(&rules));
+            store.set_disk_id(number);
         }
-        Ok(definitions)
+        let Some(persisted) = manifest.store_entry_mut(number) else { return };
+        if mode != PersistenceMode::Disabled {
+            (persisted.rules, persisted.index) = (rules_of(&rules), Some(store.index()));
+            (persisted.shared_as, persisted.indexes) =
+                (store.assigned_cluster_id(), store.indexes().to_vec());
+        }
+        if needs_snapshots {
+            (persisted.logged_since, persisted.resumed_at, persisted.was_empty) = (None, None, false);
+            persisted.snapshots.clear();
+        }
+        if mode.logs() && persisted.logged_since.is_none() {
+            persisted.begin_wal(last, store.census().keys == 0);
+        }
     }
 
     /// Removes the old WAL after a point-in-time recovery.
@@ -446,6 +470,14 @@ impl OpenParams<'_> {
     fn has_manifest(&self) -> bool {
         matches!(Manifest::read(&*self.disk, self.directory), Ok(Some(_)))
     }
+}
+
+/// Whether the WAL continues from the loaded data of every store that uses it.
+fn is_wal_replayed(manifest: &Manifest, destinations: &HashMap<u64, Destination>) -> bool {
+    manifest.stores.iter().all(|persisted| {
+        persisted.logged_since.is_none()
+            || destinations.get(&persisted.number).is_some_and(|store| store.covered != Sequence::MAX)
+    })
 }
 
 /// Discards a store's keys.

@@ -3,9 +3,12 @@
 use std::io;
 
 use hypercache_config as config;
-use hypercache_config::{PersistenceMode, database};
+use hypercache_config::{Compression, Fsync, PersistenceMode};
+use hypercache_persistence_files::record;
 use hypercache_store::Store;
+use hypercache_store::clock::unix_millis;
 use hypercache_store::indexes::StoredIndex;
+use hypercache_store::recorder::{Recorder as _, Sequence, WalPolicy};
 
 use crate::{Reason, Storage, rules_of};
 
@@ -19,26 +22,36 @@ impl Storage {
             positions.note_unlogged(store.group());
             self.checkpoint(&[]);
         }
+        let number = self.number_of(store);
         if mode == PersistenceMode::Disabled {
-            if self.retains_files_of(store, rules) {
-                store.set_disk_id(0);
-                return Ok(());
+            if number == 0 || !self.retains_files() {
+                return self.forget_store(store);
             }
-            return self.forget_store(store);
+            if store.disk_id() != 0 {
+                self.change_manifest(|manifest| {
+                    manifest.store_entry_mut(number).into_iter().for_each(|it| it.rules = rules_of(rules));
+                })?;
+            }
+            store.set_disk_id(0);
+            return Ok(());
         }
-        let (number, since) = (store.disk_id(), self.log.appended());
+        let begins_wal = mode.logs() && (number == 0 || store.wal_policy().is_none());
+        let since = if begins_wal && number != 0 { self.append_marker(store) } else { self.log.appended() };
         if self.positions.is_some() {
-            // Recovery may read the WAL only from this point on, so it needs a checkpoint of the positions here. The
-            // WAL reports its own sync failures.
+            // Recovery may read the WAL only from this point on, so it needs a checkpoint of the positions here.
             self.checkpoint(&[]);
+        }
+        if begins_wal && number != 0 {
+            // Otherwise a crash could give the marker's number to a write.
+            self.log.sync().map_err(io::Error::other)?;
+        } else if self.positions.is_some() {
+            // The WAL reports its own sync failures.
             drop(self.log.sync());
         }
         let is_empty = !store.is_live() || store.census().keys == 0;
-        let replaces_retained = number == 0 && self.settings.retains_files;
+        let is_newly_persistent = store.is_live() && store.disk_id() == 0;
+        let has_files = number != 0;
         let number = self.change_manifest(|manifest| {
-            if replaces_retained {
-                manifest.stores.retain(|retained| retained.name != rules.name);
-            }
             let number = if manifest.store_entry(number).is_some() {
                 number
             } else {
@@ -48,27 +61,48 @@ impl Storage {
                 (persisted.rules, persisted.index) = (rules_of(rules), Some(store.index()));
                 persisted.shared_as = store.assigned_cluster_id();
                 persisted.indexes = store.indexes().to_vec();
-                if mode.logs() && persisted.logged_since.is_none() {
-                    (persisted.logged_since, persisted.was_empty) = (Some(since), is_empty);
+                if begins_wal || mode.logs() && persisted.logged_since.is_none() {
+                    persisted.begin_wal(since, is_empty);
                 }
             }
             number
         })?;
         store.set_disk_id(number);
         self.log.set_policy(store.index() as u16, &rules.persistence);
-        if replaces_retained && !is_empty {
+        if is_newly_persistent && !mode.logs() && (has_files || !is_empty) {
             // Scheduling is enough, because a node that stops first takes its scheduled snapshots.
             self.schedule(Reason::Incomplete);
         }
         Ok(())
     }
 
-    /// Whether a store whose persistence is turned off stays in the manifest. A numbered database stays only if the
-    /// default store's persistence is off too, because the database gets that store's settings at the next start.
-    fn retains_files_of(&self, store: &Store, rules: &config::Store) -> bool {
-        let follows_default = database::is_numbered(store.index(), &rules.name)
-            && self.registry.get(0).is_some_and(|default| default.disk_id() == 0);
-        self.settings.retains_files && (store.index() == 0 || follows_default)
+    /// Appends a record without commands, and returns its number. Writes without a WAL advance no record number, so
+    /// only this record shows that the earlier snapshots may lack some.
+    fn append_marker(&self, store: &Store) -> Sequence {
+        let mut marker = Vec::new();
+        record::push_note(&mut marker, unix_millis(), &[]);
+        let wal_policy = WalPolicy { fsync: Fsync::Never, compression: Compression::None };
+        self.append(&marker, store.index(), wal_policy)
+    }
+
+    /// Whether a store whose persistence is turned off stays in the manifest, so that each start loads its files, as in
+    /// Redis. A cluster member's files would be an outdated replica.
+    fn retains_files(&self) -> bool {
+        self.positions.is_none()
+    }
+
+    /// The number of a store's entry in the manifest, even if the store is no longer persistent. 0 if it has none.
+    pub(super) fn number_of(&self, store: &Store) -> u64 {
+        if store.disk_id() != 0 || !store.is_live() || !self.retains_files() {
+            return store.disk_id();
+        }
+        let name = store.name();
+        self.manifest.read().stores.iter().find(|it| it.name == name).map_or(0, |it| it.number)
+    }
+
+    /// The indexes of the stores that are in the manifest.
+    pub fn stores_with_files(&self) -> Vec<usize> {
+        self.registry.all().filter(|store| self.number_of(store) != 0).map(Store::index).collect()
     }
 
     /// Records a store's search indexes, before they take effect.
@@ -87,7 +121,7 @@ impl Storage {
 
     /// Removes a store from the manifest.
     pub(super) fn forget_store(&self, store: &Store) -> io::Result<()> {
-        let number = store.disk_id();
+        let number = self.number_of(store);
         if number == 0 {
             return Ok(());
         }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use super::turn::Turn;
 use crate::Cluster;
+use crate::baseline::BASELINE;
 
 /// A configuration in which a node that a loaded machine stalls for seconds is not marked down.
 pub const STABLE_LEADERS: &str = "cluster: {election_timeout: 5s}";
 
-/// The options of a [`Cluster`]. An option that is not set has the server's default.
+/// The options of a [`Cluster`]. See [`Cluster::builder`] for those that are not set.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct ClusterBuilder {
@@ -47,6 +48,11 @@ impl ClusterBuilder {
     /// Enables network and disk faults. They need Linux, `cc` and a dynamically linked server.
     pub fn faults(self) -> Self {
         Self { has_faults: true, ..self }
+    }
+
+    /// Leaves persistence, sharding and the replication factor to the server.
+    pub fn server_defaults(self) -> Self {
+        BASELINE.iter().fold(self, |options, (variable, ..)| options.env(variable, ""))
     }
 
     /// The replication factor.

@@ -43,20 +43,3 @@ fn the_writes_after_a_recovery_target_are_kept_and_a_repeated_start_is_refused()
     }
     assert_eq!(start(&home, PERSISTENT).query("EXISTS a c"), "2");
 }
-
-#[test]
-fn the_files_of_a_store_that_is_no_longer_persistent_are_kept() {
-    let node = restart_with(&temp_dir(), "--persistence disabled --data-dir data");
-    assert_eq!(node.query("DBSIZE"), "3");
-}
-
-#[test]
-fn a_stop_right_after_the_wal_is_enabled_discards_nothing() {
-    for mode in ["disabled", "snapshot_only"] {
-        let home = temp_dir();
-        let mut node = start(&home, &format!("--persistence {mode} --data-dir data"));
-        assert_eq!([node.query("SET a 1"), node.query("CONFIG SET appendonly yes")], ["OK", "OK"]);
-        node.stop();
-        assert_eq!(start(&home, PERSISTENT).query("GET a"), "1", "{mode}");
-    }
-}

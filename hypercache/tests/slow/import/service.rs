@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use hypercache_data::rdb::payload;
+use hypercache_persistence_files::Manifest;
+use hypercache_persistence_files::disk::RealDisk;
 use hypercache_test_support::{Outcome, TestNode, hypercache, program};
 use rand::{RngExt as _, SeedableRng as _};
 use tempfile::TempDir;
@@ -136,8 +138,10 @@ fn the_rdb_file_is_imported_again_if_the_node_has_no_saved_store() {
     service.write("dump.rdb", &old_rdb('1'), -10);
     service.query("PING");
     // This leaves the same files as an earlier release without persistence.
-    let flags = ["--persistence", "disabled", "--data-dir", "hypercache-data"];
-    TestNode::start_in(&service.volume, |command| _ = command.args(flags)).stop();
+    let directory = service.path("hypercache-data");
+    let (mut manifest, _) = Manifest::read(&RealDisk, &directory).unwrap().unwrap();
+    manifest.stores.clear();
+    manifest.write(&RealDisk, &directory).unwrap();
     assert_eq!(service.query("GET k"), "1");
 }
 

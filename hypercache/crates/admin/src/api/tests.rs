@@ -85,7 +85,7 @@ impl Fixture {
 
     fn with_telemetry(telemetry: Telemetry, setup: Setup<'_>) -> Self {
         let Setup { password, allowed_hosts, limit, default_ttl, key_filter, executor } = setup;
-        let mut config = Config::default();
+        let mut config = Config::without_persistence();
         let name = store_names()[1].clone();
         config.stores.push(StoreRules { name, max_memory: limit, default_ttl, ..config.stores[0].clone() });
         config.stores[0].cuckoo_filter = key_filter.or(config.stores[0].cuckoo_filter);

@@ -199,7 +199,12 @@ pub fn changed(node: &NodeState) -> Words {
 pub(super) fn store(node: &NodeState, intend: impl FnOnce(&mut Record)) -> Result<(), Refusal> {
     let Some(stored) = node.overrides.stored.get() else { return Ok(()) };
     let has_joined = node.overrides.shared.lock().has_joined;
-    let stores = node.registry.all().filter(|_| !has_joined);
+    // While `persistence.enabled` is false, only the manifest knows how a store that a command has created is persisted.
+    let storage = node.durability.storage().filter(|_| !node.config.persistence.enabled);
+    let mut in_manifest = storage.map(|storage| storage.stores_with_files()).unwrap_or_default();
+    let is_configured = |name: String| node.config.stores.iter().any(|it| it.name == name);
+    in_manifest.retain(|index| node.registry.get(*index).is_some_and(|it| !is_configured(it.name())));
+    let stores = node.registry.all().filter(|it| !has_joined && !in_manifest.contains(&it.index()));
     let mut record = Record {
         configured: node.overrides.configured().clone(),
         parameters: node.overrides.values(|it| !has_joined || it.scope() == Some(Scope::Node)),

@@ -43,6 +43,14 @@ fn differences<'a>(node: &'a NodeState, metadata: &ClusterMetadata) -> Result<Ve
         let in_file =
             source.as_ref().map(|_| earlier.map_or(configured.words(), |it| configured.words_unlike(&it)));
         changes.retain(|key, _| in_file.as_ref().is_some_and(|it| it.contains_key(key)));
+        let cluster = &node.config.cluster;
+        if cluster.replication_factor.is_none()
+            && configured.replication_factor == cluster.default_replication_factor()
+            && usize::from(current.replication_factor) > cluster.expect
+        {
+            // `cluster.expect` limits only the default of a new cluster. Lowering it removes no replica.
+            changes.remove("replication_factor");
+        }
         if !changes.is_empty() {
             all.push(Difference { configured, current: Some(current), changes });
         }
@@ -116,6 +124,13 @@ fn apply(node: &NodeState, cluster: &Cluster, difference: &Difference<'_>) -> Re
         return Ok(());
     }
     let mut options = configured.options(&changes);
+    if let Some(current) = current
+        .as_ref()
+        .filter(|_| changes.contains_key("persistence.fsync") && !changes.contains_key("persistence.mode"))
+    {
+        // Without a mode, `FSYNC always` is refused for a store that has no WAL.
+        options.extend(["PERSISTENCE".to_owned(), current.persistence.mode.word().to_owned()]);
+    }
     let position = node.config.stores.iter().position(|it| it.name == configured.name);
     if let Some(index) =
         position.filter(|at| current.is_none() && !cluster.metadata().stores.contains_key(at))

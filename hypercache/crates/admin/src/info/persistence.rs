@@ -56,7 +56,9 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     let is_rewrite = running.as_ref().is_some_and(|running| running.reason == Reason::Rewrite);
     let seconds = running.as_ref().map_or(-1, |running| running.since.elapsed().as_secs().cast_signed());
     let saving = running.is_some() && !is_rewrite || scheduled.contains(&Reason::Command);
-    let rewriting = is_rewrite || scheduled.contains(&Reason::Rewrite);
+    // As in Redis, a WAL that has just been enabled is complete when its first rewrite has ended.
+    let is_incomplete = storage.is_some_and(|storage| !storage.incomplete_stores().is_empty());
+    let rewriting = is_rewrite || is_incomplete || scheduled.contains(&Reason::Rewrite);
     let last = storage.and_then(|storage| storage.last_round());
     let snapshots = Saves {
         changes,

@@ -56,13 +56,14 @@ settings! {
         /// Number of partitions into which the hash slots are divided. Each has one leader. Must be a power
         /// of two, at most `cache.shards`. Range: 1 to 64.
         partitions: usize = 16;
-        /// Replication factor for stores that do not set their own: 1, 2, 3 or 5, at most `expect`. A cluster
-        /// member logs a warning at startup if this key is not set.
-        replication_factor: u8 as ReplicationFactor = 1, env("HYPERCACHE_REPLICATION_FACTOR"),
+        /// Replication factor for stores that do not set their own: 1, 2, 3 or 5, at most `expect`. Defaults to
+        /// 3, or to `expect` if that is lower.
+        replication_factor: Option<u8> as ReplicationFactor, documented_default(""),
+            env("HYPERCACHE_REPLICATION_FACTOR"),
             flag("COUNT", "Default replication factor in a cluster: 1, 2, 3 or 5");
-        /// Whether stores are sharded unless they set `sharded` themselves. Most job queues need false. A
-        /// cluster member logs a warning at startup if this key is not set.
-        sharded: bool = true, env("HYPERCACHE_CLUSTER_SHARDED"),
+        /// Whether stores are sharded unless they set `sharded` themselves. Sharding lets a store outgrow one
+        /// node, but the keys of a script or a transaction then need the same hash tag.
+        sharded: bool = false, env("HYPERCACHE_CLUSTER_SHARDED"),
             flag("BOOL", "Whether stores in a cluster are sharded by default; false gives each store one leader");
         /// Heartbeat interval of the Raft leader.
         heartbeat: Duration = millis(150), range(time(millis(20), seconds(10)));

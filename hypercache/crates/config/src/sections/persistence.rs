@@ -16,8 +16,9 @@ settings! {
         /// Set to false to disable persistence for every store, whatever its own settings.
         enabled: bool = true;
         /// The defaults for all stores, including those created at runtime.
-        stores: Persistence as PersistenceChange, inline();
-        /// Aliases that together select `mode`.
+        stores: Persistence as PersistenceChange
+            = Persistence { mode: PersistenceMode::SnapshotOnly, ..Persistence::default() }, inline();
+        /// Aliases that together select `mode`. Snapshots stay on unless the WAL replaces them.
         aof_enabled as bool;
         snapshot_enabled as bool;
         /// How startup handles corrupt files: `strict` (report the location and exit) or `repair` (load the
@@ -40,11 +41,6 @@ settings! {
         /// RDB file, append-only file or AOF directory that a standalone node imports at its first start. The
         /// node does not start unless the import is complete. Empty imports nothing.
         import_from: Option<PathBuf>;
-    }
-    derived {
-        /// As in Redis, a database whose persistence is turned off retains its files, and each start loads them. This
-        /// is not a setting: it applies to a node that is started like `redis-server`.
-        retains_files: bool = false;
     }
 }
 
@@ -70,7 +66,8 @@ settings! {
             store_option("FSYNCINTERVAL");
         /// With periodic fsync, sync early once this many writes are pending.
         batch_size: usize = 10_000, range(count(1, 1_000_000_000)), store_option("BATCHSIZE");
-        /// Interval between snapshots. A snapshot is skipped if nothing has changed.
+        /// Interval between snapshots. A snapshot is skipped if nothing has changed. At the default interval,
+        /// a `snapshot_only` store also takes one after a minute if it has 10,000 changes, as Redis does.
         snapshot_interval: Duration = minutes(5), range(time(seconds(1), days(30))),
             env("HYPERCACHE_SNAPSHOT_INTERVAL"), store_option("SNAPSHOTINTERVAL");
         /// Compression of the WAL and snapshots: `none`, `lz4` (faster) or `zstd` (smaller). `true` selects

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::address::Permissions;
+use crate::cluster::RECOMMENDED_FACTOR;
 use crate::file::{CuckooFilter, ReplicationFactor, StorePersistence};
 use crate::parameters::Parameters;
 use crate::read::{Names, join};
@@ -27,6 +28,8 @@ pub enum Printed {
     Number(String, u128),
     /// A value whose secrets are replaced, and a comment that says so.
     Redacted(String, &'static str),
+    /// The usual value of a key that is not set, and follows other keys.
+    Derived(String),
     /// A secret that is set.
     Hidden,
     /// A key that is only read, such as an alias.
@@ -61,7 +64,7 @@ impl Printed {
     /// What follows the key on its line.
     pub fn text(&self) -> &str {
         match self {
-            Self::Yaml(text) | Self::Number(text, _) | Self::Redacted(text, _) => text,
+            Self::Yaml(text) | Self::Number(text, _) | Self::Redacted(text, _) | Self::Derived(text) => text,
             Self::Map(entries) if entries.is_empty() => "{}",
             _ => "",
         }
@@ -170,6 +173,9 @@ forms! {
     usize as Size => |it| it.0.try_into().unwrap_or(usize::MAX), |bytes| Size(*bytes as u64).printed();
     u32 as Permissions => |it| it.0, |mode| Printed::string(&format!("{mode:o}"));
     u8 as ReplicationFactor => |it| it.0, |factor| factor.printed();
+    Option<u8> as ReplicationFactor => |it| Some(it.0), |factor| {
+        factor.map_or_else(|| Printed::Derived(RECOMMENDED_FACTOR.to_string()), |factor| factor.printed())
+    };
     // The recovery target is not printed, because it applies to one start only.
     Option<RecoverTo> as RecoverTo => |it| Some(*it), |_| Printed::Omitted;
     Vec<String> as Names => |it| it.0.clone(), |names| Printed::strings(names.clone(), None);

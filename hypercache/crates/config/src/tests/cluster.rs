@@ -81,18 +81,22 @@ fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
 }
 
 #[test]
-fn a_member_with_default_settings_is_warned_that_it_is_sharded_and_has_no_replicas() {
-    let loaded = File::new(&taking_part("")).load().unwrap();
-    let [warning, replicas] = &loaded.warnings[..] else { panic!("{:?}", loaded.warnings) };
-    assert!(warning.key == "cluster.sharded" && warning.message.contains("job queues"), "{warning}");
-    assert!(
-        replicas.key == "cluster.replication_factor" && replicas.message.contains("no replicas"),
-        "{replicas}"
-    );
-    assert!(loaded.config.stores[0].sharded && loaded.config.stores[0].replication_factor == 1);
-    for (sharded, factor) in [(true, 1), (false, 3)] {
-        let text = taking_part(&format!("  sharded: {sharded}\n  replication_factor: {factor}\n"));
-        assert_eq!(File::new(&text).load().unwrap().warnings, []);
+fn a_new_cluster_is_unsharded_with_up_to_three_replicas() {
+    for (lines, sharded, factor) in [
+        ("", false, 3),
+        ("  expect: 1\n", false, 1),
+        ("  expect: 2\n", false, 2),
+        ("  expect: 7\n", false, 3),
+        ("  sharded: true\n", true, 3),
+        ("  sharded: true\n  replication_factor: 1\n", true, 1),
+    ] {
+        let Loaded { config, warnings, .. } = File::new(&taking_part(lines)).load().unwrap();
+        assert_eq!(
+            (config.stores[0].sharded, config.stores[0].replication_factor),
+            (sharded, factor),
+            "{lines}"
+        );
+        assert_eq!((warnings, loaded(&config.to_yaml())), (vec![], config));
     }
 }
 

@@ -24,9 +24,9 @@ fn alternative_spellings_mean_the_same() {
         ("persistence: {aof_enabled: Yes}", "persistence: {mode: aof_only}"),
         ("persistence: {aof_enabled: false, snapshot_enabled: true}", "persistence: {mode: snapshot_only}"),
         ("persistence: {aof_enabled: true, mode: AOF+Snapshot}", "persistence: {mode: aof+snapshot}"),
-        ("persistence: {aof_enabled: false, snapshot_enabled: false}", ""),
+        ("persistence: {aof_enabled: false, snapshot_enabled: false}", "persistence: {mode: disabled}"),
         ("persistence: {compression: true, fsync: no}", "persistence: {compression: lz4, fsync: never}"),
-        ("persistence: {compression: false, fsync: everysec, mode: off}", ""),
+        ("persistence: {compression: false, fsync: everysec, mode: off}", "persistence: {mode: disabled}"),
         (
             "security: {protected_mode: no, enable_debug_command: true}",
             "security: {protected_mode: false, enable_debug_command: 'yes'}",
@@ -80,7 +80,7 @@ fn variables_override_alternative_keys() {
     let file = File::new("network: {resp_port: 1}\npersistence: {aof_enabled: true}");
     let variables = [("HYPERCACHE_RESP_ADDR", "localhost:2"), ("HYPERCACHE_PERSISTENCE", "Disabled")];
     let config = Config::load(&file.flags(), environment(&variables)).unwrap().config;
-    assert_eq!(config, loaded("network: {resp_port: 2}"));
+    assert_eq!(config, loaded("network: {resp_port: 2}\npersistence: {mode: disabled}"));
 }
 
 #[test]

@@ -36,6 +36,22 @@ fn store_persistence_is_a_mode_or_a_map() {
 }
 
 #[test]
+fn snapshots_stay_on_unless_a_setting_turns_them_off() {
+    for (section, mode) in [
+        ("{}", PersistenceMode::SnapshotOnly),
+        ("{aof_enabled: false}", PersistenceMode::SnapshotOnly),
+        ("{aof_enabled: true}", PersistenceMode::AofOnly),
+        ("{snapshot_enabled: false}", PersistenceMode::Disabled),
+        ("{enabled: false}", PersistenceMode::Disabled),
+        ("{mode: disabled}", PersistenceMode::Disabled),
+    ] {
+        let Loaded { config, warnings, .. } = File::new(&format!("persistence: {section}")).load().unwrap();
+        assert_eq!((config.stores[0].persistence.mode, warnings), (mode, vec![]), "{section}");
+    }
+    assert_eq!(loaded("persistence: {mode: disabled}"), Config::without_persistence());
+}
+
+#[test]
 fn stores_inherit_the_persistence_defaults() {
     let text = "persistence: {mode: aof+snapshot, fsync: always, snapshot_interval: 1m}\nstores:\n  - name: a\n  - name: b\n    \
                 persistence: disabled\n  - name: c\n    persistence: {fsync: never}\n";

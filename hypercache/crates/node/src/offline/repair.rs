@@ -95,7 +95,7 @@ pub fn repair_directory(directory: &Path, is_damaged: bool) -> Result<Vec<String
         let storage = opening.open(manifest).map_err(|error| error.to_string())?;
         // If recovery discarded data, it has already written new snapshots.
         if is_damaged && storage.rounds() == 0 {
-            let written = storage.take_snapshots(&storage.persistent_stores(), Reason::Rewrite);
+            let written = storage.take_snapshots(&storage.stores_with_files(), Reason::Rewrite);
             written.map_err(|error| error.to_string())?;
         }
         storage.close()

@@ -220,7 +220,7 @@ fn check(
     for store in registry.all() {
         let image = images.remove(&store.disk_id());
         let covered = image.as_ref().map_or(0, |image| image.covered);
-        destinations.insert(store.disk_id(), Destination { index: store.index(), covered });
+        destinations.insert(store.disk_id(), Destination { index: store.index(), covered, last: u64::MAX });
         for (key, value, deadline) in image.into_iter().flat_map(|image| image.entries) {
             let keyspace = other.get(store.index()).unwrap().keyspace();
             let hashed = keyspace.hashed(&key);

@@ -13,6 +13,7 @@ use hypercache_persistence_files::layout::{snapshot_directory, wal_directory};
 use hypercache_persistence_files::manifest;
 
 mod backup;
+mod modes;
 
 /// A node's stores on an in-memory disk.
 struct World {

@@ -14,7 +14,7 @@ use hypercache_config::Persistence;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::disk::if_found;
+use crate::disk::{if_found, is_full};
 use crate::log::background::Signal;
 use crate::log::buffer::{Buffer, Plan};
 use crate::log::end::RecordedEnd;
@@ -71,6 +71,52 @@ impl Inner {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the header record is too long"));
         }
         location.disk.create_dir(&location.directory)?;
+        let closed = Self::earlier_segments(&location, next)?;
+        let header =
+            segment::Header { first: next, log_id: location.log_id, synced: next - 1, record: header_record };
+        let (writer, failure) = match Writer::open(&location, closed, header.clone()) {
+            Err(error) if options.opens_on_full_disk && is_full(&error) => {
+                let Some(writer) = Writer::at_end(&location, header)? else { return Err(error) };
+                (writer, Some(error))
+            }
+            opened => (opened?, None),
+        };
+        let counters = Counters::default();
+        for segment in writer.closed.iter().chain([&writer.current]) {
+            counters.began(segment.bytes);
+        }
+        let position = || AtomicU64::new(next - 1);
+        let inner = Self {
+            location,
+            options,
+            sync_lock: Mutex::default(),
+            writer: Mutex::new(writer),
+            buffer: Mutex::new(Buffer::new(next - 1)),
+            removing: Mutex::default(),
+            first: next,
+            appended: position(),
+            written: position(),
+            synced: position(),
+            queued_bytes: AtomicU64::new(0),
+            reached: position(),
+            condition: AtomicU8::new(HEALTHY),
+            reason: Mutex::default(),
+            rotation_requested: AtomicBool::new(false),
+            closed: AtomicBool::new(false),
+            wrote: tokio::sync::Notify::new(),
+            progress: watch::Sender::new(()),
+            signal: Signal::default(),
+            counters,
+            writing: Stopwatch::default(),
+            syncing: Stopwatch::default(),
+            observer,
+        };
+        failure.iter().for_each(|error| inner.suspend(error));
+        Ok(inner)
+    }
+
+    /// Syncs and returns the segments before record `next`. Later ones must be empty.
+    fn earlier_segments(location: &Location, next: Sequence) -> io::Result<VecDeque<segment::Segment>> {
         let mut closed = VecDeque::from(segment::list(&*location.disk, &location.directory)?);
         while let Some(last) = closed.pop_back_if(|last| last.first >= next) {
             let bytes = location.disk.read(&last.path, last.bytes)?;
@@ -98,39 +144,12 @@ impl Inner {
         for segment in &closed {
             location.disk.open(&segment.path)?.sync_data()?;
         }
-        let header =
-            segment::Header { first: next, log_id: location.log_id, synced: next - 1, record: header_record };
-        let writer = Writer::open(&location, closed, header)?;
-        let counters = Counters::default();
-        for segment in writer.closed.iter().chain([&writer.current]) {
-            counters.began(segment.bytes);
-        }
-        let position = || AtomicU64::new(next - 1);
-        Ok(Self {
-            location,
-            options,
-            sync_lock: Mutex::default(),
-            writer: Mutex::new(writer),
-            buffer: Mutex::new(Buffer::new(next - 1)),
-            removing: Mutex::default(),
-            first: next,
-            appended: position(),
-            written: position(),
-            synced: position(),
-            queued_bytes: AtomicU64::new(0),
-            reached: position(),
-            condition: AtomicU8::new(HEALTHY),
-            reason: Mutex::default(),
-            rotation_requested: AtomicBool::new(false),
-            closed: AtomicBool::new(false),
-            wrote: tokio::sync::Notify::new(),
-            progress: watch::Sender::new(()),
-            signal: Signal::default(),
-            counters,
-            writing: Stopwatch::default(),
-            syncing: Stopwatch::default(),
-            observer,
-        })
+        Ok(closed)
+    }
+
+    /// Refuses writes until a repair, because the node has started on a full disk.
+    pub fn suspend(&self, error: &io::Error) {
+        self.mark_broken(&mut self.writer.lock(), LogOperation::Write, error);
     }
 
     /// Sets a store's fsync interval and batch size.

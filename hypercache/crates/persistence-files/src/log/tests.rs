@@ -25,7 +25,7 @@ const ALWAYS: AppendOptions =
     AppendOptions { store: 0, fsync: Fsync::Always, compression: Compression::None };
 
 fn options() -> LogOptions {
-    LogOptions { segment_size: 2000, buffer_limit: 1 << 20 }
+    LogOptions { segment_size: 2000, buffer_limit: 1 << 20, ..LogOptions::default() }
 }
 
 /// A WAL without its background thread, so that disk calls are deterministic.
@@ -328,7 +328,7 @@ fn a_crash_during_a_repair_ends_the_wal_where_it_broke() {
 fn the_buffer_is_bounded_while_writes_fail() {
     let disk = FaultyDisk::default();
     let location = Location { disk: Arc::new(disk.clone()), directory: DIRECTORY.into(), log_id: ID };
-    let options = LogOptions { segment_size: 1 << 20, buffer_limit: 1000 };
+    let options = LogOptions { segment_size: 1 << 20, buffer_limit: 1000, ..LogOptions::default() };
     let log = Inner::open(location, options, 1, Vec::new(), None).unwrap();
     for _ in 0..20 {
         append(&log);

@@ -88,7 +88,23 @@ impl Writer {
     ) -> io::Result<Self> {
         let (current, file) = begin(location, &header, true)?;
         location.disk.sync_dir(&location.directory)?;
-        Ok(Self {
+        Ok(Self::of(closed, (current, file), header))
+    }
+
+    /// Stands at the last existing segment, for a WAL that is broken from the start. None if there is no segment.
+    pub(super) fn at_end(location: &Location, header: segment::Header) -> io::Result<Option<Self>> {
+        let mut closed = VecDeque::from(segment::list(&*location.disk, &location.directory)?);
+        let Some(current) = closed.pop_back() else { return Ok(None) };
+        let file = location.disk.open(&current.path)?;
+        Ok(Some(Self::of(closed, (current, file), header)))
+    }
+
+    fn of(
+        closed: VecDeque<Segment>,
+        (current, file): (Segment, Arc<dyn DiskFile>),
+        header: segment::Header,
+    ) -> Self {
+        Self {
             queue: VecDeque::new(),
             closed,
             current,
@@ -101,7 +117,7 @@ impl Writer {
             file_changed: false,
             directory_changed: false,
             marked: header.synced,
-        })
+        }
     }
 
     /// Writes the queued frames. A frame that fails is truncated from the file and stays in the queue.

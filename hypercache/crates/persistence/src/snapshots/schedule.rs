@@ -6,7 +6,9 @@ use hashbrown::HashMap;
 use hypercache_base::memory_policy::{RECOVERY_SLACK, WRITES};
 use hypercache_config::setting::Slot;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_persistence_files::Manifest;
 use hypercache_persistence_files::log::LogState;
+use hypercache_persistence_files::manifest::StoreEntry;
 use hypercache_store::Store;
 
 use crate::Storage;
@@ -61,6 +63,10 @@ impl Storage {
             self.log.begin_repair(b"").map_err(SnapshotError::Log)?;
         }
         if is_broken || matches!(self.log.state(), LogState::Repairing(_)) {
+            if self.positions.is_none() {
+                // The node may have started on a full disk.
+                self.record_start(true)?;
+            }
             self.try_snapshots(&self.logged_stores(), Reason::Incomplete)?;
             return self.log.finish_repair().map_err(SnapshotError::Log);
         }
@@ -74,19 +80,42 @@ impl Storage {
 
     /// The stores whose WAL was enabled when they had keys, and that have had no snapshot since.
     pub fn incomplete_stores(&self) -> Vec<usize> {
-        let manifest = self.manifest.upgradable_read().clone();
-        let persisted = |store: &Store| manifest.store_entry(store.disk_id()).cloned();
-        let incomplete = |store: &&Store| {
+        self.incomplete(&self.manifest.read())
+    }
+
+    /// As `incomplete_stores`, for a caller that has locked the manifest.
+    pub(crate) fn incomplete(&self, manifest: &Manifest) -> Vec<usize> {
+        let is_incomplete = |store: &&Store| {
             store.wal_policy().is_some()
-                && persisted(store)
-                    .is_some_and(|persisted| persisted.bases().all(|base| base.covered.is_none()))
+                && !manifest.store_entry(store.disk_id()).is_some_and(StoreEntry::is_complete)
         };
-        self.registry.all().filter(incomplete).map(Store::index).collect()
+        self.registry.all().filter(is_incomplete).map(Store::index).collect()
+    }
+
+    /// Takes the snapshots without which a crash would lose the writes in the WAL. A failure is logged and retried.
+    pub(crate) fn complete_wal(&self) {
+        let incomplete = self.incomplete_stores();
+        if !incomplete.is_empty() {
+            drop(self.take_snapshots(&incomplete, Reason::Incomplete));
+        }
+    }
+
+    /// The stores that no longer write to the WAL, but whose files keep a growing WAL from being compacted.
+    fn stores_pinning_wal(&self) -> Vec<usize> {
+        let pins = |store: &&Store| {
+            let number = self.number_of(store);
+            store.wal_policy().is_none()
+                && self.manifest.read().store_entry(number).is_some_and(|it| it.logged_since.is_some())
+        };
+        let is_growing = !self.logged_stores().is_empty();
+        self.registry.all().filter(|_| is_growing).filter(pins).map(Store::index).collect()
     }
 
     /// The stores that need a snapshot now.
     fn due(&self, now: UnixMillis) -> Option<(Vec<usize>, Reason)> {
-        let incomplete = self.incomplete_stores();
+        let mut incomplete = [self.incomplete_stores(), self.stores_pinning_wal()].concat();
+        incomplete.sort_unstable();
+        incomplete.dedup();
         if !incomplete.is_empty() {
             return Some((incomplete, Reason::Incomplete));
         }
@@ -137,7 +166,8 @@ impl Storage {
         let changed = self.registry.all().filter_map(|store| {
             let (rules, status) = (store.rules(), statuses.get(&store.index())?);
             let interval = rules.persistence.snapshot_interval;
-            let has_passed = Duration::from_millis(now.saturating_sub(status.taken_at)) >= interval;
+            let age = Duration::from_millis(now.saturating_sub(status.taken_at));
+            let has_passed = rules.persistence.is_snapshot_due(age, status.changes);
             (rules.persistence.mode.snapshots() && status.changes > 0)
                 .then_some((store, interval, has_passed))
         });

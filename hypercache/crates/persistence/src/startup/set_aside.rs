@@ -7,7 +7,6 @@ use hypercache_config::PersistenceMode;
 use hypercache_persistence_files::Manifest;
 use hypercache_persistence_files::disk::{Disk, append_all, if_found, read_up_to};
 use hypercache_persistence_files::layout::{definitions_directory, functions_file, set_aside_directory};
-use hypercache_persistence_files::manifest::StoreEntry;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::persistence::FilesSetAside;
 
@@ -18,19 +17,11 @@ use crate::{snapshot_directory, wal_directory};
 const COPY_BUFFER_BYTES: usize = 1 << 20;
 
 impl OpenParams<'_> {
-    /// Whether the files of a store that is no longer persistent stay in the manifest. The files are dropped if this
-    /// start replaces all files, or if they would prevent the compaction of a growing WAL.
-    pub(super) fn retains(&self, persisted: &StoreEntry, replaces_files: bool) -> bool {
-        let is_wal_growing = self.registry.all().any(|store| store.persistence_mode().logs());
-        let pins_wal = is_wal_growing && persisted.logged_since.is_some();
-        self.settings.retains_files && !replaces_files && !pins_wal
-    }
-
-    /// Whether a store loses its keys on disk, because it is no longer persistent.
-    pub(super) fn unpersists_keys(&self, manifest: &Manifest, replaces_files: bool) -> bool {
+    /// Whether a store has loaded keys, but is no longer persistent.
+    pub(super) fn unpersists_keys(&self) -> bool {
         self.registry.all().any(|store| {
             store.persistence_mode() == PersistenceMode::Disabled
-                && manifest.store_entry(store.disk_id()).is_some_and(|it| !self.retains(it, replaces_files))
+                && store.disk_id() != 0
                 && store.census().keys > 0
         })
     }

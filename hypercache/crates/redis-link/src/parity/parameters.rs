@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hypercache_config::{Eviction, Fsync, PersistenceMode, STORES_MAX, Word as _, database};
+use hypercache_config::{Eviction, Fsync, Persistence, PersistenceMode, STORES_MAX, Word as _, database};
 use hypercache_store::events::Selection;
 
 use crate::parity::settings::{Fields, Settings, store_parameters};
@@ -141,9 +141,23 @@ fn save(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     };
     Some(match present.iter().min() {
         None => Loss("a restart loses the data"),
+        Some(interval) if meets_save_points(from, to, *interval) => Harmless,
         Some(interval) if interval > longest => Loss("a crash loses more writes"),
         Some(interval) => Warning("a crash under load loses more writes").only_if(interval > shortest),
     })
+}
+
+/// Whether the target is a node that takes a snapshot by each save point of the source. A busy node takes more
+/// snapshots than its `save` parameter shows.
+fn meets_save_points(from: Side<'_>, to: Side<'_>, interval: u64) -> bool {
+    let snapshot_interval = Duration::from_secs(interval);
+    let node =
+        Persistence { mode: PersistenceMode::SnapshotOnly, snapshot_interval, ..Persistence::default() };
+    let words = from.text("save").unwrap_or_default().split_whitespace();
+    let numbers: Vec<u64> = words.filter_map(|word| word.parse().ok()).collect();
+    let is_met =
+        |[seconds, changes]: &[u64; 2]| node.is_snapshot_due(Duration::from_secs(*seconds), *changes);
+    !to.settings.takes_directives && numbers.as_chunks().0.iter().all(is_met)
 }
 
 const UNLIMITED: Effect = Warning("the data can grow until the memory is exhausted");

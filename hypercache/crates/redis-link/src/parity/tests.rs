@@ -14,7 +14,7 @@ fn fields(text: &str) -> Fields {
 /// A running standalone node with the default settings, apart from `changes`. A change survives a restart, unless a
 /// `restart.` entry overrides it.
 fn replies(changes: &str, users: &[&str]) -> Replies {
-    let mut config = configured_parameters(&Config::default());
+    let mut config = configured_parameters(&Config::without_persistence());
     config.extend(fields(changes));
     let restart = |(name, value): (String, String)| (format!("{RESTART_PREFIX}{name}"), value);
     config.extend(config.clone().into_iter().map(restart));
@@ -51,7 +51,9 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
         ("appendonly=yes;appendfsync=always", "appendonly=yes", Some("durability"), "`--fsync always`"),
         ("appendfsync=always", "", None, ""),
         ("save=3600 1 60 10000", "", Some("durability"), "CONFIG SET save '60 1'"),
-        ("save=3600 1 60 10000", "save=300 1", None, "under load"),
+        ("save=3600 1 60 10000", "save=600 1", None, "under load"),
+        ("save=3600 1 300 100 60 10000", "save=300 1", None, ""),
+        ("save=3600 1 60 100", "save=300 1", None, "under load"),
         ("save=60 1", "save=300 1", Some("durability"), "HYPERCACHE_SNAPSHOT_INTERVAL=60s"),
         ("save=60 1", "appendonly=yes", None, ""),
         ("bind=* -::*;protected-mode=no", "bind=0.0.0.0", Some("access"), "CONFIG SET protected-mode no"),

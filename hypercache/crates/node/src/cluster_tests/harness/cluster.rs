@@ -37,7 +37,7 @@ pub struct Cluster {
 /// A node's configuration. The node has one I/O thread and one thread for forwarded commands, so a paused command
 /// stalls the other commands on its thread.
 pub fn config(directory: &TempDir) -> Config {
-    let mut config = Config::default();
+    let mut config = Config::without_persistence();
     config.stores.push(config::Store { name: "other".to_owned(), ..config.stores[0].clone() });
     let by_session = config::Eviction::Session;
     config.stores.push(config::Store {
