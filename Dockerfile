@@ -136,13 +136,13 @@ USER 10001:10001
 WORKDIR /var/lib/hypercache
 # Protected mode is off because all clients of a container come from other addresses. Publish the
 # ports on 127.0.0.1 only, or set a password (HYPERCACHE_REQUIREPASS_FILE).
-# Started like redis-server, the node ignores the addresses and the data directory below. It then
+# The variables without IMAGE_ replace those with it. Started like redis-server, the node instead
 # serves RESP on 6379 and HTTP on 127.0.0.1:9080, and its data is in HYPERCACHE_REDIS_DIR.
 ENV HYPERCACHE_PROTECTED_MODE=no \
-    HYPERCACHE_RESP_ADDR=0.0.0.0:8080 \
-    HYPERCACHE_HTTP_ADDR=0.0.0.0:9080 \
-    HYPERCACHE_DATA_DIR=/var/lib/hypercache/node-1 \
-    HYPERCACHE_LOG_DIR=/var/log/hypercache/node-1 \
+    HYPERCACHE_IMAGE_RESP_ADDR=0.0.0.0:8080 \
+    HYPERCACHE_IMAGE_HTTP_ADDR=0.0.0.0:9080 \
+    HYPERCACHE_IMAGE_DATA_DIR=/var/lib/hypercache/node-1 \
+    HYPERCACHE_IMAGE_LOG_DIR=/var/log/hypercache/node-1 \
     HYPERCACHE_LOG_FORMAT=json \
     HYPERCACHE_REDIS_DIR=/data
 VOLUME /var/lib/hypercache

@@ -83,20 +83,16 @@ default_http_port_is_taken() {
   flock --nonblock --conflict-exit-code 100 "$lock" 2>/dev/null
   [ $? = 100 ]
 }
-if [[ " $*" != *" --http-addr"* ]]; then
-  if [ -n "${HYPERCACHE_HTTP_ADDR:-}" ]; then
-    set -- --http-addr "$HYPERCACHE_HTTP_ADDR" "$@"
-  elif [ "$(setting http_addr)" = 127.0.0.1:9080 ] && default_http_port_is_taken; then
-    warn "port 9080 is in use, so HTTP gets a free port; set HYPERCACHE_HTTP_ADDR to choose one"
-    set -- --http-addr 127.0.0.1:0 "$@"
-  fi
+if [[ " $*" != *" --http-addr"* && -z ${HYPERCACHE_HTTP_ADDR:-} && $(setting http_addr) == 127.0.0.1:9080 ]] &&
+  default_http_port_is_taken; then
+  warn "port 9080 is in use, so HTTP gets a free port; set HYPERCACHE_HTTP_ADDR to choose one"
+  set -- --http-addr 127.0.0.1:0 "$@"
 fi
-unset HYPERCACHE_HTTP_ADDR
 
 set -- "${config[@]}" "$@"
 "$drops_root" || exec "$server" "$@"
 
-data=$(setting data_dir) import=$(setting import_from) socket=$(setting unix_socket)
+data=${HYPERCACHE_DATA_DIR:-$(setting data_dir)} import=$(setting import_from) socket=$(setting unix_socket)
 directory=$(dirname -- "$data") backups=${HYPERCACHE_BACKUP_DESTINATION:-}
 choose_user "$directory"
 imported=(${import:+"$import"})

@@ -28,3 +28,18 @@ fn rules_hold_on_every_node_and_survive_a_failover_and_a_restart() {
         assert!(node.client().text_when_served("DBSIZE").parse::<u32>().is_ok());
     }
 }
+
+#[test]
+fn the_rules_and_mutes_of_a_standalone_node_move_into_its_cluster() {
+    let mut cluster = Cluster::builder().size(2).factor(1).yaml(STABLE_LEADERS).build();
+    let alone = cluster.start_standalone(1);
+    alone.query("RULE SET r COMMANDS keys DENY FOR 1h");
+    assert_eq!(alone.query("DIAGNOSE MUTE big-value * 1h"), "OK");
+    drop(alone);
+    cluster.start_all();
+    assert_eq!(cluster[1].client().text_when_served("KEYS *"), REFUSAL);
+    assert_eq!(cluster[0].query("KEYS *"), REFUSAL);
+    assert_eq!([cluster[0].query("DIAGNOSE UNMUTE big-value *"), cluster[0].query("RULE DEL r")], ["1", "1"]);
+    cluster.restart(1);
+    assert_eq!(cluster[1].client().text_when_served("RULE DEL r"), "0");
+}

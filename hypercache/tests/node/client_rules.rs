@@ -1,6 +1,6 @@
 //! Temporary client rules, over RESP and HTTP, on a standalone node and in a cluster.
 
-use hypercache_test_support::{TestNode, temp_dir, wait_for, wait_until, wire};
+use hypercache_test_support::{TestNode, node_command, temp_dir, wait_for, wait_until, wire};
 use serde_json::json;
 
 use crate::support::client_rules::{REFUSAL, check_denial, check_limits, count, named, pipeline, rules};
@@ -14,7 +14,7 @@ fn rules_refuse_and_delay_on_a_standalone_node() {
 }
 
 #[test]
-fn a_standalone_node_without_persistence_keeps_its_rules_until_they_end() {
+fn a_standalone_node_without_persistence_keeps_its_rules_and_mutes_until_they_end() {
     let directory = temp_dir();
     let start = || TestNode::start_in(&directory, |_| {});
     let mut node = start();
@@ -22,9 +22,11 @@ fn a_standalone_node_without_persistence_keeps_its_rules_until_they_end() {
         node.query(&format!("RULE SET {rule}"));
     }
     assert_eq!(node.query("RULE DEL deleted"), "1");
+    assert_eq!(node.query("DIAGNOSE MUTE big-value * 1h"), "OK");
     let until = count(&node, "until");
     node.kill();
     let mut node = start();
+    assert_eq!(node.query("DIAGNOSE UNMUTE big-value *"), "1");
     assert_eq!(
         (node.query("KEYS *").as_str(), rules(&node).len(), count(&node, "until")),
         (REFUSAL, 1, until)
@@ -37,12 +39,14 @@ fn a_standalone_node_without_persistence_keeps_its_rules_until_they_end() {
     let file = directory.path().join("data/node-1/client-rules.json");
     assert!(file.exists());
     std::fs::write(&file, "[{").unwrap();
+    let errors = TestNode::try_spawn(&mut node_command(directory.path())).err().unwrap();
+    assert!(errors.contains("client-rules.json"), "{errors}");
+    std::fs::remove_file(&file).unwrap();
     let node = start();
-    node.wait_for_event("rule-load-failed");
     std::fs::create_dir(file.with_extension("json.new")).unwrap();
     let reply = node.query("RULE SET r COMMANDS keys DENY FOR 1h");
-    assert!(reply.starts_with("ERR the change is in force, but a restart would undo it"), "{reply}");
-    assert_eq!(node.query("KEYS *"), REFUSAL);
+    assert!(reply.starts_with("ERR nothing has changed"), "{reply}");
+    assert_eq!(node.query("KEYS *"), "");
 }
 
 #[test]

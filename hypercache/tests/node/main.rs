@@ -54,6 +54,7 @@ mod redis_replication;
 mod redis_rs;
 mod released;
 mod renamed_commands;
+mod restored_settings;
 mod scans;
 mod scripts;
 mod search_aggregations;

@@ -70,7 +70,7 @@ fn the_image_runs_the_command_of_a_redis_container() {
     let (volume, elsewhere) = (temp_dir(), temp_dir());
     fs::write(volume.path().join("redis.conf"), "protected-mode yes\r\ndatabases 3\r\n").unwrap();
     let start = |command: &mut Command| {
-        command.env("HYPERCACHE_REDIS_DIR", volume.path()).env("HYPERCACHE_DATA_DIR", elsewhere.path());
+        command.env("HYPERCACHE_REDIS_DIR", volume.path()).env("HYPERCACHE_IMAGE_DATA_DIR", elsewhere.path());
         TestNode::spawn(command.env("HYPERCACHE_PROTECTED_MODE", "no"))
     };
     let mut node = start(&mut server(elsewhere.path(), "valkey-server redis.conf --databases 4"));

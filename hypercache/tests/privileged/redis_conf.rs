@@ -18,6 +18,6 @@ mod against_redis {
         let mut node = TestNode::spawn(server(directory.path(), STOCK).arg("--dir").arg(directory.path()));
         assert_eq!(node.query("CONFIG GET hash-max-listpack-entries"), "hash-max-listpack-entries\n512");
         assert!(directory.path().join("hypercache-data/manifest.json").exists());
-        assert_eq!(node.stop().stderr.matches("these directives have no effect here").count(), 1);
+        assert!(node.stop().stderr.contains("no effect here: daemonize, logfile, pidfile\n"));
     }
 }

@@ -193,9 +193,8 @@ fn a_restart_keeps_the_setting_unless_the_configured_list_has_changed() {
     assert!(has_warned(&node));
 }
 
-/// A store that the restore creates gets the archive's prefixes. An existing store keeps its own prefixes.
 #[test]
-fn a_restore_keeps_the_protection_or_warns() {
+fn a_restore_keeps_the_protection() {
     let (source, target, directory) = (TestNode::configured(CACHE), TestNode::configured(CACHE), temp_dir());
     let mut client = source.client();
     run(&mut client, "STORE ALTER default NOEVICTPREFIXES other:; SET other:1 v");
@@ -208,7 +207,8 @@ fn a_restore_keeps_the_protection_or_warns() {
     let restored = target.cli(&["restore", &archive]);
     let warnings = restored.stderr.clone();
     restored.success();
-    assert!(warnings.contains("had no-evict-prefixes other:") && !warnings.contains("job:"), "{warnings}");
+    assert!(!warnings.contains("no-evict-prefixes"), "{warnings}");
+    assert!(target.query("CONFIG GET no-evict-prefixes").contains("other:"));
     let mut client = target.client();
     run(&mut client, "SELECT jobs");
     overflow(&mut client);

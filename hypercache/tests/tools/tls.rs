@@ -1,13 +1,15 @@
 //! TLS with redis-cli and curl, and its logs and metrics.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use hypercache_fixtures::certificates::{Authority, Files};
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{TestNode, program, text, tool, wait_for, wait_until};
+use hypercache_test_support::{
+    Port, TestNode, hypercache, program, temp_dir, text, tool, wait_for, wait_until,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -164,6 +166,40 @@ fn client_certificates_can_be_required() {
         event(&node, "tls-handshake-failed", |line| line["event.reason"] == reason);
     }
     assert!(curl(&node, ca, "/health", &[]).is_err());
+    for address in [node.resp, node.http] {
+        assert!(plaintext_reply(address).contains("accepts only"), "{address}");
+    }
+}
+
+fn plaintext_reply(address: SocketAddr) -> String {
+    let (mut stream, mut reply) = (TcpStream::connect(address).unwrap(), String::new());
+    stream.write_all(b"PING\r\nQUIT\r\n").unwrap();
+    stream.read_to_string(&mut reply).unwrap();
+    reply
+}
+
+#[test]
+fn tls_port_beside_port_accepts_only_tls() {
+    let (authority, directory, ports) = (Authority::new(), temp_dir(), [Port::reserve(), Port::reserve()]);
+    let Files { cert, key } = authority.sign(&["localhost", "127.0.0.1"]);
+    let [plain, secure] = ports.each_ref().map(|port| port.number().to_string());
+    let mut command = hypercache(directory.path());
+    command.args([
+        "--bind",
+        "127.0.0.1",
+        "--port",
+        &plain,
+        "--tls-port",
+        &secure,
+        "--tls-auth-clients",
+        "no",
+    ]);
+    command.arg("--tls-cert-file").arg(cert).arg("--tls-key-file").arg(key);
+    let node = TestNode::spawn(command.args(["--http-addr", "127.0.0.1:0"]));
+    assert_eq!(redis_cli(&node, &authority.file(), &["-p", &secure, "PING"], b""), "PONG\n");
+    assert!(plaintext_reply(ports[0].address()).starts_with("+PONG"));
+    assert!(plaintext_reply(ports[1].address()).contains("TLS"));
+    assert_eq!([parameter(&node, "port"), parameter(&node, "tls-port")], [plain, secure]);
 }
 
 #[test]

@@ -24,6 +24,7 @@
 {{- $verifies := or .cluster (ne .clientCertificates "none") -}}
 {{- $_ = set $errors "tls.enabled needs tls.existingSecret" (and .enabled (not .existingSecret)) -}}
 {{- $_ = set $errors "tls.existingSecret, tls.cluster and tls.clientCertificates need tls.enabled" (and (not .enabled) (or .existingSecret $verifies)) -}}
+{{- $_ = set $errors "tls.clientCertificates=required needs tls.require=all" (and (eq .clientCertificates "required") (ne .require "all")) -}}
 {{- $_ = set $errors "tls.cluster and tls.clientCertificates need tls.caKey" (and $verifies (not .caKey)) -}}
 {{- end -}}
 

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use hypercache_command::error::Cause;
 use hypercache_command::{Outcome, ReplyError};
 use hypercache_config::units::HumanDuration;
+use hypercache_diagnosis::EditError;
 use hypercache_diagnosis::mutes::{Edit, MuteError, RESTRICTED};
 use hypercache_resp::{Args, Cursor, ReplyWriter};
 
@@ -28,7 +30,7 @@ pub(super) fn mute(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mu
     }
     let edit = Edit { kind, culprit, duration, user: editor.user.clone(), client: editor.address };
     let has_changed = node.diagnosis.edit_mutes(&edit).map_err(|error| match error {
-        MuteError::Unconfirmed(_) => ReplyError::with_prefix("CLUSTERDOWN", error.to_string()),
+        MuteError::Edit(error) => refusal(&error),
         _ => ReplyError::text(error.to_string()),
     })?;
     match duration {
@@ -36,6 +38,15 @@ pub(super) fn mute(args: Args<'_>, editor: &Editor, node: &NodeState, reply: &mu
         None => reply.integer(has_changed.into()),
     }
     Ok(())
+}
+
+/// The reply for a change to the mutes or the client rules that could not be stored.
+pub(super) fn refusal(error: &EditError) -> ReplyError {
+    match error {
+        EditError::Unconfirmed(_) => ReplyError::with_prefix("CLUSTERDOWN", error.to_string()),
+        EditError::Unsaved(_) => ReplyError::text(error.to_string()).caused_by(Cause::Server),
+        EditError::TooMany | EditError::Invalid(..) => ReplyError::text(error.to_string()),
+    }
 }
 
 /// A number of seconds, as in `EXPIRE`, or a duration with its unit.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use hypercache_cluster::survey::Scope;
 use hypercache_command::ReplyError;
 use hypercache_command::args::float;
-use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Group, Spec};
 use hypercache_diagnosis::client_rules::{RESTRICTED, Request, RuleError};
 use hypercache_diagnosis_reports::client_rules::Rules;
@@ -98,8 +97,7 @@ fn require_access(cx: &Context<'_>) -> Result<(), ReplyError> {
 
 fn refusal(error: &RuleError) -> ReplyError {
     match error {
-        RuleError::Unconfirmed(_) => ReplyError::with_prefix("CLUSTERDOWN", error.to_string()),
-        RuleError::Unsaved(_) => ReplyError::text(error.to_string()).caused_by(Cause::Server),
+        RuleError::Edit(error) => mutes::refusal(error),
         _ => ReplyError::text(error.to_string()),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hypercache_cluster::survey::Query as _;
 use hypercache_cluster::{Cluster, survey};
 use hypercache_command_engine::version::VERSION;
-use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::catalog::{Functions, Settings};
 use hypercache_persistence_files::backup::inventory::Capacity;
 use hypercache_persistence_files::backup::{Catalog, StoreInfo};
 use hypercache_store::Registry;
@@ -13,8 +13,11 @@ use hypercache_store::clock::unix_millis;
 
 use crate::rpc;
 
+/// Reads the node's settings, which belong to higher crates.
+pub type ReadSettings = Box<dyn Fn() -> Settings + Send + Sync>;
+
 /// The catalog of an archive that begins now.
-pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions) -> Catalog {
+pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions, settings: Settings) -> Catalog {
     let mut stores = Vec::new();
     for index in registry.indexes() {
         let Some(store) = registry.get(index).filter(|store| !store.is_shadow()) else { continue };
@@ -27,7 +30,14 @@ pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions) ->
         }
         stores.push(info);
     }
-    Catalog { time: unix_millis(), version: VERSION.to_owned(), stores, functions, fullest_node: None }
+    Catalog {
+        time: unix_millis(),
+        version: VERSION.to_owned(),
+        stores,
+        functions,
+        fullest_node: None,
+        settings,
+    }
 }
 
 /// Asks every member that is up.

@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use capacity::{capacity, catalog};
+pub use capacity::{ReadSettings, capacity, catalog};
 use hypercache_cluster::map::PartitionId;
 use hypercache_cluster::{Cluster, View};
 use hypercache_config::PlacementGroup;

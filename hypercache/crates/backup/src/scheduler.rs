@@ -30,12 +30,12 @@ pub use status::{Report, StateQuery, Status};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::oneshot;
 
-use crate::Source;
 use crate::listing::Receipt;
 use crate::scheduler::attempt::Attempt;
 use crate::scheduler::record::Record;
 use crate::scheduler::series::Peers;
 use crate::scheduler::turn::Turn;
+use crate::{ReadSettings, Source};
 
 /// How far another node's clock may be ahead, in seconds. An archive with a later time was made before a clock was set
 /// back.
@@ -54,6 +54,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Dependencies {
     pub source: Source,
     pub scripting: Arc<Scripting>,
+    pub settings: ReadSettings,
     pub cluster: Option<Arc<Cluster>>,
     pub telemetry: Telemetry,
     pub status: Arc<Status>,

@@ -13,6 +13,7 @@ pub(super) mod plan;
 mod reservation;
 mod restore;
 pub(super) mod room;
+mod settings;
 pub(super) mod survey;
 
 use std::path::Path;

@@ -30,7 +30,9 @@ pub(super) fn resolve(backup: &mut Backup, section: BackupSection, findings: &mu
             "backup.destination",
             "is missing: backup.schedule needs a directory or s3://bucket/prefix",
         ),
-        (false, true) => findings.warn("backup.destination", "has no effect without backup.schedule"),
+        (false, true) => {
+            findings.fault("backup.destination", "needs backup.schedule, or no backup is written")
+        }
         _ => {}
     }
     if let Some(name) = &backup.name {

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `HYPERCACHE_CONFIG` | the configuration file |
 //! | `HYPERCACHE_REDIS_DIR` | the default of Redis's `dir` |
+//! | `HYPERCACHE_IMAGE_RESP_ADDR` and the other `IMAGE_VARIABLES` | as without `IMAGE_`, unless that variable exists |
 //! | each other `HYPERCACHE_*` | see [`declared`] |
 //! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`, `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.tracing.endpoint` |
 //! | `OTEL_EXPORTER_OTLP_TRACES_TIMEOUT`, `OTEL_EXPORTER_OTLP_TIMEOUT`, `OTEL_BSP_EXPORT_TIMEOUT` (milliseconds) | `telemetry.tracing.timeout` |
@@ -40,6 +41,14 @@ pub const CONFIG_VARIABLE: &str = "HYPERCACHE_CONFIG";
 
 /// The variable that names the directory in which `redis-server` would have been started.
 const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
+
+/// The container image's own values, which have their own names so that they differ from an operator's.
+const IMAGE_VARIABLES: [(&str, &str); 4] = [
+    ("HYPERCACHE_IMAGE_RESP_ADDR", "network.resp_addr"),
+    ("HYPERCACHE_IMAGE_HTTP_ADDR", "network.http_addr"),
+    ("HYPERCACHE_IMAGE_DATA_DIR", "node.data_dir"),
+    ("HYPERCACHE_IMAGE_LOG_DIR", "telemetry.log.dir"),
+];
 
 /// The variable for `security.renamed_commands`.
 pub const RENAMES_VARIABLE: &str = "HYPERCACHE_RENAMED_COMMANDS";
@@ -79,6 +88,13 @@ pub struct Assignment {
     pub text: String,
 }
 
+impl Assignment {
+    /// Whether the container image gives the value.
+    pub(crate) fn is_of_image(&self) -> bool {
+        matches!(&self.place, Place::Variable(name) if IMAGE_VARIABLES.iter().any(|(known, _)| known == name))
+    }
+}
+
 /// The configuration read from environment variables.
 #[derive(Debug, Default)]
 pub struct Environment {
@@ -104,8 +120,14 @@ pub fn of_process() -> impl Iterator<Item = (String, String)> {
 /// Reads the `HYPERCACHE_*` and `OTEL_*` variables.
 pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
     let relevant = |name: &str| name.starts_with(PREFIX) || name.starts_with("OTEL_");
-    let variables: BTreeMap<String, String> =
-        variables.filter(|(name, value)| relevant(name) && !value.is_empty()).collect();
+    let mut variables: BTreeMap<String, String> = variables.filter(|(name, _)| relevant(name)).collect();
+    // An empty variable also replaces the image's value, so that the file applies.
+    for (name, _) in IMAGE_VARIABLES {
+        if variables.contains_key(&name.replace("IMAGE_", "")) {
+            variables.remove(name);
+        }
+    }
+    variables.retain(|_, value| !value.is_empty());
     let mut found = Environment::default();
     found.read_otel(&variables);
     found.read_own(&variables);
@@ -130,7 +152,8 @@ impl Environment {
                 self.config = Some(value.clone());
             } else if name == REDIS_DIR_VARIABLE {
                 self.redis_dir = Some(value.clone());
-            } else if let Some((_, key)) = declared().find(|(known, _)| known == name) {
+            } else if let Some((_, key)) = declared().chain(IMAGE_VARIABLES).find(|(known, _)| known == name)
+            {
                 self.settings.push(Assignment { place, key, text: value.clone() });
             } else {
                 let known = declared().map(|(known, _)| known).chain([CONFIG_VARIABLE, GO_BACK_VARIABLE]);

@@ -11,13 +11,16 @@ use super::redis_conf::DATA_DIRECTORY;
 use super::resolve::{DATA_PARENT, resolve};
 use super::validate::validate;
 use super::yaml::{Node, Value};
-use super::{Config, aliases, environment, image_password, redis_conf, text, yaml};
+use super::{
+    Config, PersistenceMode, Word as _, aliases, environment, image_password, redis_conf, text, yaml,
+};
 use crate::sections::File;
 use crate::setting;
 use crate::setting::Declared;
 use crate::text::Kind;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
+const LOG_DIR: &str = "telemetry.log.dir";
 
 /// Command-line settings, which have the highest precedence.
 #[derive(Debug, Clone, Default)]
@@ -161,15 +164,19 @@ fn load_redis(
     flags: &Overrides,
     environment: &Environment,
 ) -> Result<Loaded, ConfigErrors> {
-    let has_flag = |key: &str| flags.settings.iter().any(|setting| setting.key == key);
     let mut redis =
         redis_conf::translate(arguments, environment.redis_dir.clone().unwrap_or_default().into());
-    redis.set_default("telemetry.log.files", has_flag("telemetry.log.dir").to_string());
+    // The image's addresses and data directory would move the port, expose the data over HTTP despite `bind`, and put
+    // the data outside Redis's volume.
+    let mut variables = environment.settings.clone();
+    variables.retain(|it| !it.is_of_image() || it.key == LOG_DIR);
+    let has_log_dir =
+        variables.iter().chain(&flags.settings).any(|it| it.key == LOG_DIR && !it.is_of_image());
+    redis.set_default("telemetry.log.files", has_log_dir.to_string());
     let mut warnings = std::mem::take(&mut redis.warnings);
     warnings.extend_from_slice(&environment.warnings);
-    let mut variables = environment.settings.clone();
-    warnings.extend(drop_image_variables(&mut variables));
-    let faults = [environment.faults.clone(), redis.faults].concat();
+    let conflicts = variables.iter().filter_map(|it| conflict(it, &redis.settings, flags)).collect();
+    let faults = [environment.faults.clone(), redis.faults, conflicts].concat();
     let mut reader = Reader { faults, places: Default::default() };
     if flags.config.is_some() || environment.config.is_some() {
         let message = format!(
@@ -182,18 +189,18 @@ fn load_redis(
     for layer in [&redis.defaults, &variables, &redis.settings, &flags.settings] {
         given = put_over(layer, given, &mut reader);
     }
-    if let Some(replicaof) = given.replicaof.as_ref().filter(|it| it.guard == Some(false)) {
+    if given.replicaof.as_ref().is_some_and(|it| it.guard == Some(false)) {
         // Redis sends JSON documents to every replica.
         redis.parameters.entry("redis-replica-json".to_owned()).or_insert_with(|| "yes".to_owned());
-        if replicaof.address.is_some() {
-            reader.faults.append(&mut redis.replica_faults);
-        }
     }
     given.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
     let security = given.security.get_or_insert_default();
     security.users = Some(redis.users);
     security.renamed_commands.get_or_insert_default().0.extend(redis.renames);
     let (mut config, mut warnings) = finish(given, reader, warnings)?;
+    if config.replicaof.address.is_some() && !redis.replica_faults.is_empty() {
+        return Err(ConfigErrors(redis.replica_faults));
+    }
     // This warning comes first, because it explains why an application is locked out.
     let password = environment.image_password.as_deref();
     warnings.splice(..0, password.and_then(|value| image_password::apply(value, &mut config.security)));
@@ -202,15 +209,21 @@ fn load_redis(
     Ok(Loaded { config, warnings, file, redis_files: Some(redis.files), other_data_dirs })
 }
 
-/// Removes the variables that choose the addresses and the data directory. The container image sets them, and they
-/// would move the port, expose the data over HTTP despite `bind`, and put the data outside the volume.
-fn drop_image_variables(settings: &mut Vec<Assignment>) -> Option<Notice> {
-    const KEYS: [&str; 3] = ["network.resp_addr", "network.http_addr", "node.data_dir"];
-    let dropped = settings.extract_if(.., |setting| KEYS.contains(&setting.key));
-    let names = dropped.map(|setting| setting.place.to_string()).collect::<Vec<_>>().join(", ");
-    let message =
-        format!("these variables have no effect with Redis directives, but their flags do: {names}");
-    (!names.is_empty()).then(|| Notice::new(None, "", message))
+/// The error for a variable that a directive would override with more than it says: `port` would also replace a
+/// loopback address, `dir` would move the data, and `save` would turn off the WAL.
+fn conflict(variable: &Assignment, directives: &[Assignment], flags: &Overrides) -> Option<Notice> {
+    let directive = directives.iter().rfind(|it| it.key == variable.key)?;
+    let logs =
+        |it: &Assignment| PersistenceMode::from_word(it.text.trim()).is_some_and(PersistenceMode::logs);
+    let differs = match variable.key {
+        "network.resp_addr" | "node.data_dir" => directive.text != variable.text,
+        "persistence.mode" => logs(variable) && !logs(directive),
+        _ => false,
+    };
+    let Assignment { place, key, text } = directive;
+    let message = format!("conflicts with {place}, which sets it to {text}; remove one of them");
+    (differs && flags.settings.iter().all(|flag| flag.key != *key))
+        .then(|| Notice::new(Some(variable.place.clone()), *key, message))
 }
 
 /// Reads a YAML file. A file in another format gets one error that says so, instead of errors about its content.

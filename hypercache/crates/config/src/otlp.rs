@@ -157,14 +157,18 @@ pub(super) fn validate(telemetry: &Telemetry, findings: &mut Findings) {
         let Selected { is_enabled, key, endpoint, is_base, protocol } = telemetry.select(signal);
         if signal != Signal::Traces {
             let switch = format!("telemetry.otlp.{}", signal.name());
+            let place = findings.places.get(&switch);
             if !is_enabled {
-                if !is_base {
-                    findings.warn(key, format!("is ignored because {switch} is false"));
+                if !is_base && place.is_none() {
+                    findings.fault(key, format!("needs {switch}: true"));
                 }
                 continue;
             }
             if endpoint.is_none() {
-                findings.warn(&switch, "has no effect without an endpoint; set telemetry.otlp.endpoint");
+                // The OpenTelemetry specification does not let its variables stop a start.
+                let is_standard = matches!(place, Some(Place::Variable(name)) if name.starts_with("OTEL_"));
+                let message = "has no effect without an endpoint; set telemetry.otlp.endpoint";
+                if is_standard { findings.warn(&switch, message) } else { findings.fault(&switch, message) }
             }
         }
         let Some(endpoint) = endpoint.filter(|endpoint| !checked.contains(&(*endpoint, protocol))) else {

@@ -354,6 +354,13 @@ fn value_and_cross_key_constraints_are_enforced() {
             "x.yaml:4: network.output_limits.pubsub.soft_time: is 2ms, must be 0 or 1s to",
         ),
         ("scripts:\n  busy_after: 1us", "x.yaml:2: scripts.busy_after: is 1us, must be 0 or 1ms to"),
+        (
+            "telemetry: {log: {level: 'hypercache::server=debug'}}",
+            "x.yaml:1: telemetry.log.level: \"hypercache::server\" is not a log",
+        ),
+        ("telemetry: {otlp: {logs: true}}", "x.yaml:1: telemetry.otlp.logs: has no effect"),
+        ("telemetry: {otlp: {logs_endpoint: 'http://h:1'}}", "x.yaml:1: telemetry.otlp.logs_endpoint: needs"),
+        ("backup: {destination: a}", "x.yaml:1: backup.destination: needs"),
         ("telemetry:\n  log:\n    level: loud", "x.yaml:3: telemetry.log.level: \"loud\" is not valid"),
         (
             "telemetry:\n  tracing:\n    batch: 9000",

@@ -5,6 +5,17 @@ use super::{AuthClients, Config, RequireTls};
 use crate::Tls;
 
 impl Tls {
+    /// Whether no RESP port accepts plaintext. Plaintext would bypass `auth_clients`, so with it only the ports that
+    /// the operator has opened beside `port` do.
+    pub fn is_required_for_resp(&self) -> bool {
+        self.require.resp() || self.auth_clients == AuthClients::Yes && self.port == 0
+    }
+
+    /// Whether the HTTP port accepts no plaintext.
+    pub fn is_required_for_http(&self) -> bool {
+        self.require.http() || self.auth_clients == AuthClients::Yes
+    }
+
     /// Checks that the settings are consistent.
     ///
     /// # Errors
@@ -19,6 +30,7 @@ impl Tls {
             });
         }
         let asked = [
+            ("port", self.port != 0, false),
             ("require", self.require != RequireTls::None, false),
             ("cluster", self.cluster, true),
             ("auth_clients", self.auth_clients != AuthClients::No, true),
@@ -40,6 +52,10 @@ pub(super) fn validate(config: &Config, findings: &mut Findings) {
     let tls = &config.security.tls;
     if let Err((key, message)) = tls.check() {
         findings.fault(&format!("security.tls.{key}"), message);
+    }
+    let is_open = config.network.resp_addrs().iter().any(|address| address.port() == tls.port);
+    if tls.port != 0 && !is_open && !tls.is_required_for_resp() {
+        findings.fault("security.tls.port", format!("is {}, must be a port of network.resp_addr", tls.port));
     }
     let cluster = &config.cluster;
     let open = cluster.enabled && !cluster.rpc_addr.ip().is_loopback();

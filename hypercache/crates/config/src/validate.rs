@@ -23,6 +23,12 @@ use crate::setting::form::{Form, Printed};
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 const TEXT_BYTES_MAX: usize = 1024;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+/// The node's own log targets.
+const TARGETS: [&str; 5] =
+    ["hypercache", "hypercache::node", "hypercache::command", "hypercache::audit", "hypercache::operation"];
+/// The libraries that log. Their targets are the paths of their modules.
+const LIBRARIES: [&str; 8] =
+    ["openraft", "chitchat", "object_store", "h2", "hyper_util", "tonic", "tower", "opentelemetry"];
 
 /// Letters of `notify-keyspace-events`.
 const EVENT_LETTERS: &str = "KEAg$lshzxetdmnocaSTIV";
@@ -334,6 +340,11 @@ fn log_filter(filter: &str) -> Result<(), String> {
                 "{} is not valid: expected a level ({levels}) or target=level",
                 in_quotes(term)
             ));
+        }
+        let is_known = |it: &str| TARGETS.contains(&it) || LIBRARIES.iter().any(|name| it.starts_with(name));
+        if let Some((target, _)) = term.split_once('=').filter(|(target, _)| !is_known(target)) {
+            let known = [&TARGETS[..], &LIBRARIES].concat().join(", ");
+            return Err(format!("{} is not a log target; expected one of: {known}", in_quotes(target)));
         }
     }
     Ok(())

@@ -1,23 +1,16 @@
 //! Stores the temporary client rules, and puts them in force. `session::rules` applies them to commands.
-//!
-//! A cluster has the rules in its metadata. A standalone node has them in a file, also if it does not persist its keys.
 
 mod report;
 
-use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hypercache_cluster::metadata::ClusterMetadata;
-use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
-use hypercache_persistence_files::disk::{Disk, RealDisk};
-use hypercache_persistence_files::manifest;
 use hypercache_session::rules::{ActiveRule, Counts, InvalidRule, Rule};
 use hypercache_store::clock::unix_millis;
-use hypercache_telemetry::events::rules::{RuleApplied, RuleDeleted, RuleExpired, RuleSet, RulesUnreadable};
+use hypercache_telemetry::events::rules::{RuleApplied, RuleDeleted, RuleExpired, RuleSet};
 use hypercache_telemetry::{Event, nanoseconds};
 use parking_lot::Mutex;
 pub use report::Request;
@@ -26,8 +19,6 @@ pub(super) use report::{definition, merge, row, write_metrics};
 use crate::temporary::{ENTRIES_MAX, EditError, Entry, List};
 use crate::{Diagnoser, temporary};
 
-/// The file of a standalone node, in its data directory. It exists only while there are rules.
-const FILE: &str = "client-rules.json";
 /// The counts of a rule that matches commands are logged at this interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub const RESTRICTED: &str = "a rule applies to all users and keys, so RULE needs read access to all keys";
@@ -38,6 +29,14 @@ impl Entry for Rule {
     fn until(&self) -> UnixMillis {
         self.until
     }
+
+    fn replaces(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+
+    fn is_valid(&self) -> bool {
+        self.validate().is_ok()
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -46,26 +45,22 @@ pub enum RuleError {
     Invalid(#[from] InvalidRule),
     #[error("{ENTRIES_MAX} rules exist already; delete one with RULE DEL")]
     TooMany,
-    #[error("the change is not confirmed: {0}")]
-    Unconfirmed(ProposeError),
-    #[error("the change is in force, but a restart would undo it, because {FILE} could not be written: {0}")]
-    Unsaved(io::Error),
+    #[error(transparent)]
+    Edit(EditError),
 }
 
 impl From<EditError> for RuleError {
     fn from(error: EditError) -> Self {
         match error {
             EditError::TooMany => Self::TooMany,
-            EditError::Unconfirmed(error) => Self::Unconfirmed(error),
+            other => Self::Edit(other),
         }
     }
 }
 
 #[derive(Default)]
 pub(super) struct RuleStore {
-    list: List<Rule>,
-    /// The data directory of a standalone node, if it is writable. The mutex is locked during an edit.
-    directory: Mutex<Option<PathBuf>>,
+    pub(super) list: List<Rule>,
     /// Locked while the rules in force are replaced.
     log: Mutex<CountLog>,
 }
@@ -78,19 +73,11 @@ struct CountLog {
 }
 
 impl Diagnoser {
-    /// Loads the rules of a standalone node, and saves later changes in `directory`.
-    pub fn open_rules(&self, directory: &Path) {
-        let store = &self.rule_store;
-        *store.directory.lock() = Some(directory.to_owned());
-        let path = directory.join(FILE);
-        match std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-            Ok(rules) => *store.list.0.lock() = rules,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => {
-                RulesUnreadable { path: &path.display().to_string(), message: &error.to_string() }.emit();
-            }
+    /// Puts the rules of a standalone node in force.
+    pub(super) fn enforce_own_rules(&self) {
+        if self.sources.cluster.is_none() {
+            self.enforce(|| self.rule_store.list.current(None));
         }
-        self.enforce(|| store.list.current(None));
     }
 
     /// Puts the rules of a cluster in force: the rules in `metadata`, unless the node has newer metadata.
@@ -124,28 +111,23 @@ impl Diagnoser {
             user,
             client,
         };
-        self.edit_rules(&rule.name, Some(rule), || event.emit()).map(drop)
+        self.edit_rules(&rule.name, std::slice::from_ref(rule), || event.emit()).map(drop)
     }
 
     /// Returns whether the rule existed. Blocks as `set_rule` does.
     pub fn delete_rule(&self, name: &str, user: &str, client: SocketAddr) -> Result<bool, RuleError> {
         let rules = self.rule_store.list.current(self.sources.cluster.as_deref());
         let dry_run = rules.iter().any(|rule| rule.name == name && rule.dry_run);
-        self.edit_rules(name, None, || RuleDeleted { name, dry_run, user, client }.emit())
+        self.edit_rules(name, &[], || RuleDeleted { name, dry_run, user, client }.emit())
     }
 
-    fn edit_rules(&self, name: &str, new: Option<&Rule>, audit: impl FnOnce()) -> Result<bool, RuleError> {
-        let (store, cluster) = (&self.rule_store, self.sources.cluster.as_deref());
-        let directory = store.directory.lock();
-        if !store.list.edit(cluster, |rule| rule.name == name, new)? {
+    fn edit_rules(&self, name: &str, new: &[Rule], audit: impl FnOnce()) -> Result<bool, RuleError> {
+        if !self.rule_store.list.edit(self.sources.cluster.as_deref(), |rule| rule.name == name, new)? {
             return Ok(false);
         }
         audit();
-        if cluster.is_none() {
-            self.enforce(|| store.list.current(None));
-        }
-        let saved = directory.as_ref().map(|directory| save(directory, &store.list.current(None)));
-        saved.transpose().map(|_| true).map_err(RuleError::Unsaved)
+        self.enforce_own_rules();
+        Ok(true)
     }
 
     /// Ends the rules that have expired, and logs the counts that have changed.
@@ -187,15 +169,5 @@ impl CountLog {
             let delay_ns = counts.delay_micros.saturating_mul(1000);
             RuleApplied { name, action, dry_run, matched, refused, delayed, over_limit, delay_ns }.emit();
         }
-    }
-}
-
-fn save(directory: &Path, rules: &[Rule]) -> io::Result<()> {
-    if !rules.is_empty() {
-        return manifest::replace(&RealDisk, directory, FILE, &serde_json::to_vec(rules)?);
-    }
-    match RealDisk.remove(&directory.join(FILE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| RealDisk.sync_dir(directory)),
     }
 }

@@ -48,6 +48,7 @@ use hypercache_store::{Registry, Store};
 use hypercache_telemetry::Telemetry;
 use parking_lot::Mutex;
 use serde::Serialize;
+pub use temporary::EditError;
 pub use viewer::Viewer;
 
 use crate::metrics::Series;

@@ -1,9 +1,8 @@
-//! Findings that an operator has muted. A cluster stores the mutes in its metadata, and a standalone node in memory.
+//! Findings that an operator has muted.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_diagnosis_reports::findings::Mute;
 use hypercache_store::clock::unix_millis;
@@ -23,6 +22,15 @@ impl Entry for Mute {
 
     fn until(&self) -> UnixMillis {
         self.until
+    }
+
+    fn replaces(&self, other: &Self) -> bool {
+        (&self.kind, &self.culprit) == (&other.kind, &other.culprit)
+    }
+
+    /// A kind that this version lacks mutes nothing.
+    fn is_valid(&self) -> bool {
+        self.culprit.len() <= CULPRIT_BYTES_MAX
     }
 }
 
@@ -47,15 +55,15 @@ pub enum MuteError {
     Duration,
     #[error("{ENTRIES_MAX} findings are muted already; unmute one, or mute a whole kind with the culprit *")]
     TooMany,
-    #[error("the change is not confirmed: {0}")]
-    Unconfirmed(ProposeError),
+    #[error(transparent)]
+    Edit(EditError),
 }
 
 impl From<EditError> for MuteError {
     fn from(error: EditError) -> Self {
         match error {
             EditError::TooMany => Self::TooMany,
-            EditError::Unconfirmed(error) => Self::Unconfirmed(error),
+            other => Self::Edit(other),
         }
     }
 }
@@ -87,7 +95,7 @@ impl Diagnoser {
         let until = duration.map(|duration| unix_millis() + duration.as_secs() * 1000);
         let new = until.map(|until| Mute { kind: kind.clone(), culprit: culprit.clone(), until });
         let is_replaced = |mute: &Mute| (&mute.kind, &mute.culprit) == (kind, culprit);
-        let has_changed = self.mutes.edit(self.sources.cluster.as_deref(), is_replaced, new.as_ref())?;
+        let has_changed = self.mutes.edit(self.sources.cluster.as_deref(), is_replaced, new.as_slice())?;
         if has_changed {
             let duration_ns = hypercache_telemetry::nanoseconds(duration.unwrap_or_default());
             MuteChanged { kind, duration_ns, user, client: *client }.emit();

@@ -1,41 +1,97 @@
 //! A list of entries that an operator has set for a time, such as mutes and client rules.
 //!
-//! A cluster stores the list as JSON among its settings. A standalone node holds it in memory.
+//! A cluster stores the list as JSON among its settings. A standalone node has it in a file, also if it does not persist
+//! its keys.
 
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::raft::ProposeError;
 use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_persistence_files::disk::{Disk, RealDisk};
+use hypercache_persistence_files::manifest;
 use hypercache_store::clock::unix_millis;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::Diagnoser;
+
 pub(super) const ENTRIES_MAX: usize = 64;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) trait Entry: Clone + Serialize + DeserializeOwned {
-    /// The name of the list among the cluster's settings.
+    /// The name of the list among the cluster's settings and in an archive, and the stem of its file.
     const SETTING: &str;
 
     /// When the entry ends.
     fn until(&self) -> UnixMillis;
+
+    /// Whether a list can have only one of the two.
+    fn replaces(&self, other: &Self) -> bool;
+
+    fn is_valid(&self) -> bool;
 }
 
-#[derive(Debug)]
-pub(super) enum EditError {
+#[derive(Debug, thiserror::Error)]
+pub enum EditError {
+    #[error("there would be more than {ENTRIES_MAX} rules or mutes")]
     TooMany,
+    #[error("the change is not confirmed: {0}")]
     Unconfirmed(ProposeError),
+    #[error("nothing has changed, because the data directory cannot be written: {0}")]
+    Unsaved(io::Error),
+    #[error("{0} is not valid: {1}")]
+    Invalid(&'static str, String),
+}
+
+impl Diagnoser {
+    /// Loads the rules and mutes of a standalone node, and saves later changes in `directory`. In a cluster, they wait
+    /// for `share_lists`.
+    pub fn open_lists(&self, directory: &Path) -> Result<(), String> {
+        self.mutes.open(directory)?;
+        self.rule_store.list.open(directory)?;
+        self.enforce_own_rules();
+        Ok(())
+    }
+
+    /// Moves the rules and mutes that the node had while it was standalone into its cluster. Blocks.
+    pub fn share_lists(&self, cluster: &Cluster) -> Result<(), EditError> {
+        self.rule_store.list.share(cluster).and(self.mutes.share(cluster))
+    }
+
+    /// The lists that have entries, as JSON by name.
+    pub fn export_lists(&self) -> BTreeMap<String, String> {
+        let cluster = self.sources.cluster.as_deref();
+        self.rule_store.list.export(cluster).into_iter().chain(self.mutes.export(cluster)).collect()
+    }
+
+    /// Sets the entries of `export_lists` that have not ended. Blocks.
+    pub fn import_lists(&self, lists: &BTreeMap<String, String>) -> Result<(), EditError> {
+        let cluster = self.sources.cluster.as_deref();
+        self.rule_store.list.import(cluster, lists)?;
+        self.enforce_own_rules();
+        self.mutes.import(cluster, lists)
+    }
 }
 
 /// The entries of a standalone node.
-pub(super) struct List<T>(pub Mutex<Vec<T>>);
+pub(super) struct List<T> {
+    entries: Mutex<Vec<T>>,
+    /// Locked during an edit, so that reading the entries does not wait for the disk.
+    editing: Mutex<()>,
+    /// The data directory, if it is writable. The file exists only while there are entries.
+    directory: OnceLock<PathBuf>,
+}
 
 impl<T> Default for List<T> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self { entries: Mutex::default(), editing: Mutex::default(), directory: OnceLock::new() }
     }
 }
 
@@ -44,7 +100,7 @@ impl<T: Entry> List<T> {
     pub(super) fn current(&self, cluster: Option<&Cluster>) -> Vec<T> {
         let mut entries = match cluster {
             Some(cluster) => stored(&cluster.metadata_updates().borrow()),
-            None => self.0.lock().clone(),
+            None => self.entries.lock().clone(),
         };
         let now = unix_millis();
         entries.retain(|entry: &T| entry.until() > now);
@@ -57,10 +113,16 @@ impl<T: Entry> List<T> {
         &self,
         cluster: Option<&Cluster>,
         is_replaced: impl Fn(&T) -> bool,
-        new: Option<&T>,
+        new: &[T],
     ) -> Result<bool, EditError> {
         let Some(cluster) = cluster else {
-            return apply(&mut self.0.lock(), is_replaced, new, unix_millis());
+            let _editing = self.editing.lock();
+            let mut entries = self.current(None);
+            let has_changed = apply(&mut entries, is_replaced, new, unix_millis())?;
+            if has_changed {
+                self.save(entries).map_err(EditError::Unsaved)?;
+            }
+            return Ok(has_changed);
         };
         let mut outcome = Ok(false);
         let update = |metadata: &ClusterMetadata| {
@@ -70,6 +132,67 @@ impl<T: Entry> List<T> {
         };
         cluster.update_setting(T::SETTING, COMMIT_TIMEOUT, update).map_err(EditError::Unconfirmed)?;
         outcome
+    }
+
+    fn file() -> String {
+        format!("{}.json", T::SETTING)
+    }
+
+    fn open(&self, directory: &Path) -> Result<(), String> {
+        let path = self.directory.get_or_init(|| directory.to_owned()).join(Self::file());
+        match std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Ok(entries) => *self.entries.lock() = entries,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => {
+                return Err(format!(
+                    "cannot read {}: {error}; delete the file to start without it",
+                    path.display()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn save(&self, entries: Vec<T>) -> io::Result<()> {
+        match self.directory.get() {
+            None => {}
+            Some(directory) if entries.is_empty() => match RealDisk.remove(&directory.join(Self::file())) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                removed => removed.and_then(|()| RealDisk.sync_dir(directory))?,
+            },
+            Some(directory) => {
+                manifest::replace(&RealDisk, directory, &Self::file(), &serde_json::to_vec(&entries)?)?;
+            }
+        }
+        *self.entries.lock() = entries;
+        Ok(())
+    }
+
+    /// An entry that the cluster has already stays as it is.
+    fn share(&self, cluster: &Cluster) -> Result<(), EditError> {
+        if self.entries.lock().is_empty() {
+            return Ok(());
+        }
+        let (mut new, shared) = (self.current(None), self.current(Some(cluster)));
+        new.retain(|entry| !shared.iter().any(|other| other.replaces(entry)));
+        self.edit(Some(cluster), |_| false, &new)?;
+        self.save(Vec::new()).map_err(EditError::Unsaved)
+    }
+
+    fn export(&self, cluster: Option<&Cluster>) -> Option<(String, String)> {
+        let entries = Some(self.current(cluster)).filter(|entries| !entries.is_empty())?;
+        Some((T::SETTING.to_owned(), serde_json::to_string(&entries).expect("an entry is valid JSON")))
+    }
+
+    fn import(&self, cluster: Option<&Cluster>, lists: &BTreeMap<String, String>) -> Result<(), EditError> {
+        let Some(json) = lists.get(T::SETTING) else { return Ok(()) };
+        let mut new: Vec<T> =
+            serde_json::from_str(json).map_err(|error| EditError::Invalid(T::SETTING, error.to_string()))?;
+        new.retain(|entry| entry.until() > unix_millis());
+        if !new.iter().all(T::is_valid) {
+            return Err(EditError::Invalid(T::SETTING, "this version cannot apply an entry".to_owned()));
+        }
+        self.edit(cluster, |_| false, &new).map(drop)
     }
 }
 
@@ -83,18 +206,18 @@ pub(super) fn stored<T: Entry>(metadata: &ClusterMetadata) -> Vec<T> {
 fn apply<T: Entry>(
     entries: &mut Vec<T>,
     is_replaced: impl Fn(&T) -> bool,
-    new: Option<&T>,
+    new: &[T],
     now: UnixMillis,
 ) -> Result<bool, EditError> {
     entries.retain(|entry| entry.until() > now);
     let before = entries.len();
-    entries.retain(|entry| !is_replaced(entry));
-    let Some(new) = new else { return Ok(entries.len() < before) };
-    if entries.len() >= ENTRIES_MAX {
+    entries.retain(|entry| !is_replaced(entry) && !new.iter().any(|new| new.replaces(entry)));
+    if entries.len() + new.len() > ENTRIES_MAX {
         return Err(EditError::TooMany);
     }
-    entries.push(new.clone());
-    Ok(true)
+    let has_changed = entries.len() < before || !new.is_empty();
+    entries.extend_from_slice(new);
+    Ok(has_changed)
 }
 
 #[cfg(test)]
@@ -105,7 +228,7 @@ mod tests {
 
     fn edit(mutes: &mut Vec<Mute>, culprit: &str, until: Option<u64>, now: u64) -> Result<bool, EditError> {
         let new = until.map(|until| Mute { kind: "hot-key".to_owned(), culprit: culprit.to_owned(), until });
-        apply(mutes, |mute| mute.culprit == culprit, new.as_ref(), now)
+        apply(mutes, |mute| mute.culprit == culprit, new.as_slice(), now)
     }
 
     #[test]

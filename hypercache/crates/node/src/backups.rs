@@ -3,19 +3,32 @@
 use std::sync::Arc;
 
 use hypercache_admin::NodeState;
+use hypercache_backup::ReadSettings;
 use hypercache_backup::Source;
 use hypercache_backup::scheduler::{Dependencies, SchedulerThread};
+use hypercache_persistence_files::backup::catalog::Settings;
 use tokio::runtime::Handle;
 
 use crate::NodeError;
 
+/// Reads the settings that an archive has besides those of the stores.
+pub fn settings(state: &Arc<NodeState>) -> ReadSettings {
+    let node = Arc::downgrade(state);
+    let read = |state: Arc<NodeState>| Settings {
+        parameters: hypercache_admin::config::changed(&state),
+        lists: state.diagnosis.export_lists(),
+    };
+    Box::new(move || node.upgrade().map(read).unwrap_or_default())
+}
+
 /// The node's data must be loaded.
-pub fn start(state: &NodeState) -> Result<SchedulerThread, NodeError> {
+pub fn start(state: &Arc<NodeState>) -> Result<SchedulerThread, NodeError> {
     let status = Arc::clone(&state.backups);
     state.accounting.count_uploads(move || status.buffered_bytes());
     let node = Dependencies {
         source: source(state),
         scripting: Arc::clone(&state.scripting),
+        settings: settings(state),
         cluster: state.cluster.clone(),
         telemetry: state.telemetry.clone(),
         status: Arc::clone(&state.backups),

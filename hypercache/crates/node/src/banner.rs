@@ -6,7 +6,7 @@ use std::path::Path;
 use hypercache_admin::NodeState;
 use hypercache_base::human::bytes;
 use hypercache_command_engine::version::VERSION;
-use hypercache_config::{Addresses, AuthClients, Listen, PersistenceMode, RequireTls};
+use hypercache_config::{Addresses, AuthClients, Listen, PersistenceMode};
 
 /// What a user must know about a debug build.
 pub const BUILD_NOTE: Option<&str> = if cfg!(debug_assertions) {
@@ -19,18 +19,15 @@ pub(super) fn render(state: &NodeState) -> String {
     let config = &state.config;
     let [(_, Listen(resp)), (_, Listen(http)), _] = config.network.listeners();
     let tls = &config.security.tls;
-    let requires_tls = |port| [port, RequireTls::All].contains(&tls.require);
     let mut redis: Vec<_> = resp.iter().flat_map(Addresses::iter).map(|it| it.to_string()).collect();
     redis.extend(config.network.unix_socket.as_deref().map(shell_word));
     let redis = if redis.is_empty() { "off".to_owned() } else { redis.join(", ") };
-    let needs = [
-        (requires_tls(RequireTls::Resp), ", TLS only"),
-        (state.authenticator.required(), ", password required"),
-    ];
+    let needs =
+        [(tls.is_required_for_resp(), ", TLS only"), (state.authenticator.required(), ", password required")];
     let needs: String = needs.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
-    let scheme = if requires_tls(RequireTls::Http) { "https" } else { "http" };
+    let scheme = if tls.is_required_for_http() { "https" } else { "http" };
     let console = http.map_or_else(|| "off".to_owned(), |http| format!("{scheme}://{}/", reachable(&http)));
-    let command = command(state, resp.as_ref().map(reachable), requires_tls(RequireTls::Resp));
+    let command = command(state, resp.as_ref().map(reachable), tls.is_required_for_resp());
     format!(
         "\nHyperCache {VERSION}, node {}\n\n  Redis        {redis}{needs}\n  Console      {console}\n  Persistence  {}\n  \
          Memory       {}\n{}{}\n",

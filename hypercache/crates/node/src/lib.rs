@@ -229,8 +229,8 @@ impl Opened {
         let cluster_port = membership.as_mut().and_then(|membership| membership.port.take());
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
         rdb_writer.into_iter().for_each(|writer| RdbFile::install(&parts.state, writer));
-        if data_dir.is_some() && parts.state.cluster.is_none() {
-            parts.state.diagnosis.open_rules(&directory);
+        if data_dir.is_some() {
+            parts.state.diagnosis.open_lists(&directory).map_err(NodeError::Settings)?;
         }
         membership::shared_state::open_users(&parts.state, data_dir.is_some())
             .map_err(NodeError::Settings)?;

@@ -201,7 +201,7 @@ fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authentica
 }
 
 fn http_state(
-    state: &NodeState,
+    state: &Arc<NodeState>,
     executor: &Arc<dyn Executor>,
     stopping: &watch::Receiver<bool>,
 ) -> HttpState {
@@ -213,6 +213,7 @@ fn http_state(
         accounting: Arc::clone(&state.accounting),
         bulk_jobs: Arc::<BulkJobs>::clone(&state.bulk_jobs),
         diagnosis: Arc::clone(&state.diagnosis),
+        archived_settings: crate::backups::settings(state),
         data_dir: state.config.node.data_dir.clone(),
         max_body: state.config.network.http_max_body,
         started: state.started,

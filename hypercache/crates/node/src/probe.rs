@@ -32,7 +32,7 @@ fn start_advisor(state: &Arc<NodeState>) {
         let Some(state) = node.upgrade() else { return LocalState::default() };
         let is_behind = state.authenticator.catch_up.metadata.borrow().is_behind;
         LocalState {
-            is_https: state.config.security.tls.require.http(),
+            is_https: state.tls.now().rules.is_required_for_http(),
             data_dir: data_dir.clone(),
             disk_error: state.durability.disk_error(),
             is_behind,

@@ -39,6 +39,7 @@ pub struct Contents {
     pub truncation: Option<String>,
     /// As in `Catalog`.
     pub fullest_node: Option<catalog::NodeMemory>,
+    pub settings: catalog::Settings,
 }
 
 /// Data that can be restored into a running node. It can be scanned more than once.

@@ -45,6 +45,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use hypercache_backup::ReadSettings;
 use hypercache_command_dispatch::Services;
 use hypercache_command_engine::Executor;
 use hypercache_diagnosis::Diagnoser;
@@ -66,6 +67,7 @@ pub struct HttpState {
     pub bulk_jobs: Arc<dyn Any + Send + Sync>,
     /// The reports by key pattern and by client, and the diagnosis.
     pub diagnosis: Arc<Diagnoser>,
+    pub archived_settings: ReadSettings,
     /// `node.data_dir`, where backups spool.
     pub data_dir: PathBuf,
     /// Set once this node is in the Raft group and no identity that it replaces is still a voter.

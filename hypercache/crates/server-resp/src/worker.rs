@@ -176,7 +176,7 @@ impl Serving {
                 let Ok(stream) = TcpStream::from_std(stream) else { return };
                 let client = Arc::clone(admission.registration.client());
                 // The Unix socket never uses TLS.
-                let acceptor = self.shared.node.tls.now().resp().cloned();
+                let acceptor = self.shared.node.tls.now().resp_at(client.local_address.port()).cloned();
                 let Some(acceptor) = acceptor.filter(|_| client.unix_socket.get().is_none()) else {
                     return self.serve(Open::plain(stream, admission, &self.shared));
                 };

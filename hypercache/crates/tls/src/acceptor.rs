@@ -88,8 +88,7 @@ impl Acceptor {
             Some(_) => {
                 turn_away(&mut stream, hint).await;
                 let message =
-                    "the client connected without TLS, which this port requires (security.tls.require)"
-                        .to_owned();
+                    "the client connected without TLS, which this port requires (security.tls)".to_owned();
                 Err(Failure { reason: "plaintext", message })
             }
             None => Ok(Opened::Nothing),

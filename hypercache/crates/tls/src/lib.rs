@@ -127,7 +127,8 @@ impl State {
             Ok(Acceptor { acceptor: config.into(), is_required, handshake_timeout: rules.handshake_timeout })
         };
         let nodes = roots.filter(|_| rules.cluster).map(|roots| Nodes::new(&identity, roots)).transpose()?;
-        let (resp, http) = (build(&[], rules.require.resp())?, build(&[b"http/1.1"], rules.require.http())?);
+        let resp = build(&[], rules.is_required_for_resp() || rules.port != 0)?;
+        let http = build(&[b"http/1.1"], rules.is_required_for_http())?;
         let keys = Keys { resp, http, nodes, certificate };
         Ok(Self { rules, keys: Some(keys) })
     }
@@ -135,6 +136,11 @@ impl State {
     /// The acceptor for RESP clients, or `None` if TLS is disabled.
     pub fn resp(&self) -> Option<&Acceptor> {
         self.keys.as_ref().map(|keys| &keys.resp)
+    }
+
+    /// The acceptor for RESP clients of this local port, or `None` if the port has no TLS.
+    pub fn resp_at(&self, port: u16) -> Option<&Acceptor> {
+        self.resp().filter(|_| [0, port].contains(&self.rules.port) || self.rules.is_required_for_resp())
     }
 
     /// The acceptor for HTTP clients, or `None` if TLS is disabled.

@@ -93,6 +93,23 @@ async fn client_certificates_are_verified() {
     }
 }
 
+#[test]
+fn each_port_accepts_plaintext_only_as_configured() {
+    let authority = Authority::new();
+    let rules = rules(&authority, authority.sign(&["localhost"]));
+    // Whether RESP ports 1 and 2 and HTTP require TLS; none for a port without TLS.
+    for (port, auth_clients, expected) in [
+        (0, AuthClients::Optional, [Some(false); 3]),
+        (0, AuthClients::Yes, [Some(true); 3]),
+        (2, AuthClients::No, [None, Some(true), Some(false)]),
+        (2, AuthClients::Yes, [None, Some(true), Some(true)]),
+    ] {
+        let state = State::load(config::Tls { port, auth_clients, ..rules.clone() }).unwrap();
+        let acceptors = [state.resp_at(1), state.resp_at(2), state.http()];
+        assert_eq!(acceptors.map(|it| it.map(|it| it.is_required)), expected, "{port} {auth_clients:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_client_rejects_an_untrusted_server_certificate() {
     let (authority, other) = (Authority::new(), Authority::new());

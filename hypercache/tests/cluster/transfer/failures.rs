@@ -221,6 +221,8 @@ fn a_restore_completes_although_its_estimate_was_too_low() {
     let (_, output) = run_cli(work.path(), &format!("restore all.hcb {}", url(&tiny)));
     let estimate = output.split("at least ").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
     for policy in ["lru", "none"] {
+        assert_eq!(source.query(&format!("STORE ALTER default EVICTION {policy}")), "OK");
+        succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
         let stores = format!("stores: [{{name: default, max_memory: {estimate}, eviction: {policy}}}]");
         let target = TestNode::configured(&stores);
         let output = succeeds(work.path(), &format!("restore all.hcb {}", url(&target)));
@@ -240,8 +242,9 @@ fn a_restore_completes_although_its_estimate_was_too_low() {
 fn evicted_or_refused_keys_fail_a_restore() {
     let (work, source) = (temp_dir(), TestNode::start());
     fill_bulk(&source, 1000);
-    succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
     for (policy, reason) in [("lru", "has evicted"), ("none", "HTTP 507")] {
+        assert_eq!(source.query(&format!("STORE ALTER default EVICTION {policy}")), "OK");
+        succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
         let target =
             TestNode::configured(&format!("cache: {{eviction_policy: {policy}, value_compression: no}}"));
         // The limit falls after the check, while the writes are paused.

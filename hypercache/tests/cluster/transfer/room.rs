@@ -101,7 +101,7 @@ fn a_reservation_applies_on_every_node_until_it_is_released() {
 
 #[test]
 fn other_writes_neither_evict_nor_displace_the_restored_keys() {
-    let (work, source) = (temp_dir(), limited(0, "none"));
+    let (work, source) = (temp_dir(), limited(0, "lru"));
     write(&source, 6000, |at| format!("SETRANGE key:{at} 999 x"));
     succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
     let (target, stop) = (limited(used(&source) * 3 / 2, "lru"), AtomicBool::new(false));

@@ -69,7 +69,7 @@ async fn edit(
     let editing = tokio::task::spawn_blocking(move || telemetry.scope(|| diagnosis.edit_mutes(&edit)));
     match editing.await.map_err(|_| Problem::stopping())? {
         Ok(changed) => Ok(Json(MuteResult { changed })),
-        Err(error @ MuteError::Unconfirmed(_)) => Err(Problem::unavailable("CLUSTERDOWN", error.to_string())),
+        Err(MuteError::Edit(error)) => Err(crate::mutes::refusal(&error).into()),
         Err(error) => Err(Problem::bad_request(error.to_string())),
     }
 }

@@ -140,6 +140,7 @@ impl Fixture {
                 Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&profiler)))
             }),
             accounting: Arc::new(accounting),
+            archived_settings: Box::new(Default::default),
             data_dir: std::env::temp_dir(),
             max_body: 1 << 20,
             started: Instant::now(),

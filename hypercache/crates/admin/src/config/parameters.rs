@@ -97,7 +97,7 @@ const PARAMETERS: &[Parameter] = &[
     }),
     fixed("enable-debug-command", |node| node.config.security.enable_debug_command.word().to_owned()),
     fixed("io-threads", |node| node.config.network.io_threads.to_string()),
-    fixed("port", |node| tls::port(node, tls::accepts_plaintext(node))),
+    fixed("port", tls::plaintext_port),
     text("replica-read-only", |_| "yes".to_owned(), Change::AlwaysYes(NO_REPLICAS)),
     fixed("tcp-backlog", |node| node.config.network.tcp_backlog.to_string()),
     fixed("unixsocket", |node| format_path(node.config.network.unix_socket.as_ref())),

@@ -35,18 +35,17 @@ pub const PARAMETERS: &[Parameter] = &[
         |node| format_path(node.tls.now().rules.key_file.as_ref()),
         Change::Tls(|value| file(value, |tls, path| tls.key_file = path)),
     ),
-    // TLS and plaintext share one port, unless TLS is required.
-    fixed("tls-port", |node| port(node, node.tls.now().resp().is_some())),
+    fixed("tls-port", |node| port(node, |tls, port| tls.resp_at(port).is_some())),
 ];
 
-/// The RESP port if `is_enabled`, otherwise 0, as in Redis.
-pub(super) fn port(node: &NodeState, is_enabled: bool) -> String {
-    if is_enabled { node.config.network.resp_addr.port() } else { 0 }.to_string()
+/// The first RESP port that `accepts`, or 0, as in Redis. TLS and plaintext may share a port.
+fn port(node: &NodeState, accepts: fn(&State, u16) -> bool) -> String {
+    let (tls, addresses) = (node.tls.now(), node.config.network.resp_addrs());
+    addresses.iter().map(|address| address.port()).find(|port| accepts(&tls, *port)).unwrap_or(0).to_string()
 }
 
-/// Whether Redis clients may connect without encryption.
-pub(super) fn accepts_plaintext(node: &NodeState) -> bool {
-    !node.tls.now().rules.require.resp()
+pub(super) fn plaintext_port(node: &NodeState) -> String {
+    port(node, |tls, port| !tls.rules.is_required_for_resp() && port != tls.rules.port)
 }
 
 fn file(value: &str, set: fn(&mut hypercache_config::Tls, Option<PathBuf>)) -> Result<TlsChange, String> {

@@ -39,7 +39,12 @@ impl LocalOrigin<'_> {
         }
         registry.note_backup();
         let libraries = node.scripting.libraries().map_err(|error| error.text.into_owned())?;
-        let catalog = crate::catalog(registry, node.cluster.is_some(), Functions::of_libraries(&libraries));
+        let catalog = crate::catalog(
+            registry,
+            node.cluster.is_some(),
+            Functions::of_libraries(&libraries),
+            (node.settings)(),
+        );
         let Some(cluster) = &node.cluster else {
             let replicas = BTreeMap::from([(PlacementGroup::sharded(1), vec![Vec::new()])]);
             let nodes = BTreeMap::from([(String::new(), rpc::Report.answer(registry)?)]);

@@ -28,10 +28,12 @@ pub(crate) const RESTORE_HELP: &str = "Examples:
   hypercache restore s3://backups/cache --latest
 
 The target can be a standalone node or a cluster of any size. Nothing is changed unless the archive
-is intact, the target has no keys and the data fits its memory limits. If a restore is interrupted,
+is intact, the target has no keys and the data is estimated to fit its memory limits. The target gets
+the archive's store settings, CONFIG SET values, client rules and mutes. If a restore is interrupted,
 run it again with --replace.
 
-With --merge, the target may have keys and receive writes. It keeps them unless you add --overwrite.
+With --merge, the target keeps its settings, and may have keys and receive writes. It keeps those
+keys unless you add --overwrite.
 If a merge is interrupted, run the same command again.";
 
 pub(crate) const IMPORT_HELP: &str = "Examples:

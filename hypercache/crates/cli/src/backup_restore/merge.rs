@@ -69,7 +69,8 @@ impl Merge {
         restore::check_file(&survey, options).map_err(unchanged)?;
         self.select_stores(&mut survey).map_err(unchanged)?;
         let target = client.inventory()?;
-        let mut plan = Plan::new(&survey, &target).map_err(unchanged)?;
+        let mut plan =
+            Plan::new(&survey, &target).and_then(|it| it.compare_settings(&survey)).map_err(unchanged)?;
         if self.patterns.is_empty() {
             plan = plan.with_indexes(&survey, &target, options).map_err(unchanged)?;
         }
@@ -162,6 +163,6 @@ fn prepare(client: &mut Client, plan: &Plan, libraries: &[Vec<u8>], options: &Op
         let existing = client.inventory().map_err(Failure::Permanent)?.catalog.stores;
         let mut stores = plan.new_stores.clone();
         stores.retain(|new| !existing.iter().any(|store| store.index == new.index && store.name == new.name));
-        restore::prepare(client, plan, stores, libraries.iter().collect(), options)
+        restore::prepare(client, plan, stores, libraries.iter().collect(), (options, &Default::default()))
     })
 }

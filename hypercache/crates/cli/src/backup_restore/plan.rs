@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hypercache_config::index::StoredIndex;
 use hypercache_config::{
-    Eviction, NO_EVICT_PREFIXES_KEY, PARTITIONS_MAX, PersistenceMode, PlacementGroup, STORES_MAX, Store,
+    Eviction, NO_EVICT_PREFIXES_KEY, PARTITIONS_MAX, PlacementGroup, STORES_MAX, Store,
     VALUE_COMPRESSION_KEY, database,
 };
 use hypercache_persistence_files::backup::StoreInfo;
@@ -19,15 +19,17 @@ pub struct Plan {
     pub destinations: BTreeMap<usize, usize>,
     /// The stores to create.
     pub new_stores: Vec<StoreInfo>,
+    /// The existing stores whose settings change.
+    pub altered_stores: Vec<StoreInfo>,
     /// The search indexes to create, by the target's store index.
     pub indexes: BTreeMap<usize, Vec<StoredIndex>>,
     /// Differences between the source and the target that the operator should know.
     pub warnings: Vec<String>,
     /// The target's stores after the restore, by index.
-    stores: BTreeMap<usize, Store>,
+    pub(super) stores: BTreeMap<usize, Store>,
 }
 
-fn is_session_store(store: &Store) -> bool {
+pub(super) fn is_session_store(store: &Store) -> bool {
     store.eviction == Eviction::Session
 }
 
@@ -193,22 +195,6 @@ impl Plan {
                 "{name} has eviction {before} in the archive but {after} on the target, which would change its \
                  TTLs; use session eviction for both or neither"
             ));
-        }
-        let is_persistent = |store: &Store| store.persistence.mode != PersistenceMode::Disabled;
-        if is_persistent(&original) && !is_persistent(store) {
-            self.warnings.push(format!("{name} was persistent, but has persistence disabled on the target"));
-        }
-        if !original.no_evict_prefixes.all().iter().all(|prefix| store.no_evict_prefixes.covers(prefix)) {
-            let prefixes = &original.no_evict_prefixes;
-            self.warnings
-                .push(format!("{name} had no-evict-prefixes {prefixes}, but the target may evict such keys"));
-        }
-        for ((key, before), (_, after)) in original.all_rules().into_iter().zip(store.all_rules()) {
-            if before != after
-                && ["max_memory", "eviction", "default_ttl", VALUE_COMPRESSION_KEY].contains(&key)
-            {
-                self.warnings.push(format!("{name} has {key} {after} on the target instead of {before}"));
-            }
         }
         Ok(())
     }

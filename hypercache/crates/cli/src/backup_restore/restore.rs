@@ -5,12 +5,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use hypercache_backup::retry::Retrying as _;
-use hypercache_base::memory_policy::TOLERATED_EXCESS;
 use hypercache_base::memory_policy::fit::{Fit, Loading};
 use hypercache_config::units::Size;
 use hypercache_data::rdb::payload;
 use hypercache_data::value::hash::SharingEstimate;
-use hypercache_persistence_files::backup::catalog::Functions;
+use hypercache_persistence_files::backup::catalog::{Functions, Settings};
 use hypercache_persistence_files::backup::inventory::{Inventory, Preparation};
 use hypercache_persistence_files::backup::{Dataset, Key, StoreInfo};
 
@@ -22,7 +21,7 @@ use crate::backup_restore::plan::Plan;
 use crate::backup_restore::reservation::Reservation;
 use crate::backup_restore::room::Room;
 use crate::backup_restore::survey::{SLOT_BYTES, Survey, has_expired, is_large, parts};
-use crate::backup_restore::{Options, summary};
+use crate::backup_restore::{Options, settings, summary};
 
 /// How far the clocks of the target's nodes may differ without failing the final count, in milliseconds.
 pub(super) const CLOCK_SKEW_MS: u64 = 2000;
@@ -38,12 +37,14 @@ pub fn restore(
 ) -> Result<String, String> {
     let before = client.inventory()?;
     let clock = Clock::of(&before);
-    let (plan, room) = check((dataset, survey), client.url(), &before, options)
+    let check = |target: &Inventory| check((&mut *dataset, survey), client.url(), target, options);
+    let ((plan, room), settings) = settings::checked(survey, &before, check)
         .map_err(|reason| format!("{reason}. Nothing was changed"))?;
+    let changes = plan.settings_summary(&settings);
     print_warnings(survey, &plan);
     room.print_warning();
     if options.dry_run {
-        return Ok(format!("would load {}{}", survey.summary(), plan.index_summary()));
+        return Ok(format!("would load {}{}{changes}", survey.summary(), plan.index_summary()));
     }
     let mut checked = Some((plan, before));
     let prepared = client.retry("cannot prepare the target", |client| {
@@ -52,14 +53,12 @@ pub fn restore(
             Some(checked) => checked,
             None => {
                 let target = client.inventory().map_err(Failure::Permanent)?;
-                let plan =
-                    Plan::new(survey, &target).and_then(|it| it.with_indexes(survey, &target, options));
-                (plan.map_err(Failure::Permanent)?, target)
+                (make_plan(survey, &target, options).map_err(Failure::Permanent)?, target)
             }
         };
         let loaded = target.catalog.functions.libraries().map_err(Failure::Permanent)?;
         let missing = survey.contents.libraries.iter().filter(|code| !loaded.contains(code)).collect();
-        prepare(client, &plan, plan.new_stores.clone(), missing, options).map(|()| plan)
+        prepare(client, &plan, plan.new_stores.clone(), missing, (options, &settings)).map(|()| plan)
     });
     let plan = prepared.map_err(|reason| format!("{reason}. No keys were written"))?;
     let reservation = Reservation::new(&room.reserved, |index| plan.bytes_for(index, &survey.usage));
@@ -78,7 +77,7 @@ pub fn restore(
         format!("{reason}. The target has only part of the data; fix the cause and run again with --replace")
     })?;
     let loaded = summary(keys, plan.destinations.len(), survey.contents.libraries.len());
-    Ok(format!("loaded {loaded}; skipped {expired} expired keys{}", plan.index_summary()))
+    Ok(format!("loaded {loaded}; skipped {expired} expired keys{}{changes}", plan.index_summary()))
 }
 
 pub(super) fn print_warnings(survey: &Survey, plan: &Plan) {
@@ -121,14 +120,21 @@ fn check(
     if let Some(reason) = &survey.oversized {
         return Err(reason.clone());
     }
-    let plan = Plan::new(survey, target)?.with_indexes(survey, target, options)?;
+    let plan = make_plan(survey, target, options)?;
     let selection = Selection { keys: None, keeps_indexes: !options.replace };
     let room = Estimate::of((&plan, survey), dataset, target, &selection)?
         .check_replacement(target, Loading::Restore)?;
     Ok((plan, room))
 }
 
-/// Warns about each memory limit that the restored data exceeds by more than `TOLERATED_EXCESS`.
+fn make_plan(survey: &Survey, target: &Inventory, options: &Options) -> Result<Plan, String> {
+    Plan::new(survey, target)?
+        .with_settings(survey)?
+        .compare_settings(survey)?
+        .with_indexes(survey, target, options)
+}
+
+/// Warns about each memory limit that the restored data exceeds, which a low estimate can cause.
 fn warn_of_excess(target: &Inventory) {
     let stores: Vec<_> =
         target.catalog.stores.iter().filter_map(|it| Some((it.index, it.parse().ok()?))).collect();
@@ -140,7 +146,7 @@ fn warn_of_excess(target: &Inventory) {
         for (setting, limit, used) in
             of_stores.chain([("cache.max_memory".to_owned(), report.max_memory, total)])
         {
-            if limit != 0 && used > limit + TOLERATED_EXCESS.of(limit) {
+            if limit != 0 && used > limit {
                 let (used, limit) = (Size(used.next_multiple_of(1 << 10)), Size(limit));
                 eprintln!(
                     "warning: {node} holds {used}, but {setting} is {limit}; raise it, or writes will evict keys \
@@ -151,17 +157,19 @@ fn warn_of_excess(target: &Inventory) {
     }
 }
 
-/// Creates `stores` and the planned search indexes, and loads `libraries`.
+/// Creates `stores` and the planned search indexes, loads `libraries`, and applies the settings.
 pub(super) fn prepare(
     client: &mut Client,
     plan: &Plan,
     stores: Vec<StoreInfo>,
     libraries: Vec<&Vec<u8>>,
-    options: &Options,
+    (options, settings): (&Options, &Settings),
 ) -> Result<(), Failure> {
     let functions = (!libraries.is_empty()).then(|| Functions::of_libraries(libraries));
     let (replace, merge) = (options.replace, options.merge.is_requested);
-    let preparation = Preparation { replace, merge, stores, functions, indexes: plan.indexes.clone() };
+    let (indexes, altered_stores, settings) =
+        (plan.indexes.clone(), plan.altered_stores.clone(), settings.clone());
+    let preparation = Preparation { replace, merge, stores, functions, indexes, altered_stores, settings };
     let json = serde_json::to_vec(&preparation).map_err(|error| Failure::Permanent(error.to_string()))?;
     client.send("POST", "/api/admin/restore", json.into()).map(drop)
 }

@@ -127,7 +127,7 @@ impl Endpoint {
 fn local_node() -> Result<(String, Credentials), String> {
     let config = process::config()?;
     let tls = config.security.tls;
-    let scheme = if tls.require.http() { "https" } else { "http" };
+    let scheme = if tls.is_required_for_http() { "https" } else { "http" };
     let url = format!("{scheme}://{}", reachable(config.network.http_addr));
     let ca_cert_files = tls.cert_file.iter().chain(&tls.ca_cert_file).cloned().collect();
     Ok((url, Credentials { ca_cert_files, identity: tls.cert_file.zip(tls.key_file), any_name: true }))

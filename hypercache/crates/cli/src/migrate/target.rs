@@ -63,6 +63,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
             stores: stores(target)?,
             functions,
             fullest_node: None,
+            settings: Default::default(),
         },
         keys: BTreeMap::new(),
         replicas,

@@ -27,12 +27,11 @@ pub fn bind(translation: &mut Translation, place: &Place, values: &[String]) -> 
 
 /// `tls-protocols VERSION...`. A node always accepts TLS 1.2 and 1.3. A list without TLS 1.2 is refused, because the
 /// node would be less strict than the list. Adding TLS 1.3 weakens nothing.
-pub fn tls_protocols(translation: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
+pub fn tls_protocols(_: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
     let versions = list(values);
     if !versions.is_empty() && !versions.iter().any(|version| version.eq_ignore_ascii_case("TLSv1.2")) {
         return Err(unsupported("TLS 1.2 and TLS 1.3 are always enabled"));
     }
-    translation.ignored.insert("tls-protocols");
     Ok(())
 }
 
@@ -54,10 +53,7 @@ pub fn output_limits(translation: &mut Translation, place: &Place, values: &[Str
                 "network.output_limits.pubsub.soft",
                 "network.output_limits.pubsub.soft_time",
             ],
-            _ => {
-                translation.ignored.insert("client-output-buffer-limit replica");
-                continue;
-            }
+            _ => continue,
         };
         let seconds = format!("{}s", integer(seconds, 0, i64::MAX)?);
         for (key, text) in keys.into_iter().zip([*hard, *soft, seconds.as_str()]) {
@@ -71,17 +67,19 @@ pub fn output_limits(translation: &mut Translation, place: &Place, values: &[Str
 pub fn resolve(translation: &mut Translation) {
     let given_port = translation.take("port");
     let bind = translation.deferred.remove("bind");
-    let place = bind.as_ref().or(given_port.as_ref()).map_or_else(default_place, |(place, _)| place.clone());
-    let (port_place, port) = given_port.unwrap_or_else(|| (default_place(), DEFAULT_PORT.to_owned()));
+    let tls_port = translation.take("tls-port");
+    let given = bind.as_ref().or(given_port.as_ref()).or(tls_port.as_ref().filter(|(_, port)| port != "0"));
+    let place = given.map_or_else(default_place, |(place, _)| place.clone());
+    let (port_place, port) = given_port.clone().unwrap_or_else(|| (default_place(), DEFAULT_PORT.to_owned()));
     let mut ports = Vec::from_iter(Some(port).filter(|port| port != "0"));
-    if let Some((tls_place, tls_port)) = translation.take("tls-port").filter(|(_, port)| port != "0") {
-        tls(translation, &tls_place, !ports.is_empty());
-        ports.push(tls_port);
-    }
-    for name in TLS_FILES.map(|(name, _)| name).into_iter().chain(["tls-auth-clients"]) {
-        if translation.take(name).is_some() {
-            translation.ignored.insert(name);
+    match tls_port {
+        Some((_, port)) if port == "0" => {}
+        Some((place, port)) => {
+            tls(translation, &place, &port, given_port.as_ref().map(|(_, port)| port.as_str()));
+            ports.push(port);
         }
+        // These are also the node's own flags, which enable TLS on its ports.
+        None => tls_settings(translation),
     }
     let hosts = bind.as_ref().map_or(DEFAULT_BIND, |(_, hosts)| hosts);
     if ports.is_empty() || hosts.is_empty() {
@@ -118,30 +116,35 @@ fn addresses(hosts: &str, ports: &[String]) -> String {
     text.strip_prefix('-').unwrap_or(&text).to_owned()
 }
 
-/// A node accepts TLS on all its ports, and plaintext on all or none.
-fn tls(translation: &mut Translation, place: &Place, has_plaintext_port: bool) {
+/// `tls-port` accepts only TLS, and `port` only plaintext. `plaintext_port` is none unless a directive gives it.
+fn tls(translation: &mut Translation, place: &Place, port: &str, plaintext_port: Option<&str>) {
+    if plaintext_port == Some(port) || plaintext_port.is_none() && port == DEFAULT_PORT {
+        return translation.fail(Some(place), "tls-port", "is the same as `port`; set `port 0`");
+    }
     if translation.deferred.get("tls-cert-file").is_none_or(|(_, path)| path.is_empty()) {
         return translation.fail(Some(place), "tls-port", "requires tls-cert-file and tls-key-file");
     }
+    let needs_certificate = translation.deferred.get("tls-auth-clients").is_none_or(|(_, it)| it == "yes");
+    if needs_certificate && plaintext_port.is_none() {
+        let message = "requires client certificates, but the default port would accept clients without one; set \
+                       `port 0`, or `port 6379` to allow that";
+        translation.fail(Some(place), "tls-port", message);
+    }
+    translation.set_default("security.tls.auth_clients", "yes");
+    tls_settings(translation);
+    translation.set(place, "security.tls.port", port);
+    if plaintext_port == Some("0") {
+        translation.set_default("security.tls.require", "resp");
+    }
+}
+
+fn tls_settings(translation: &mut Translation) {
     for (name, key) in TLS_FILES {
         translation.set_path(name, key);
     }
-    let (auth_place, auth) =
-        translation.take("tls-auth-clients").unwrap_or_else(|| (place.clone(), "yes".to_owned()));
-    match (has_plaintext_port, auth == "yes") {
-        (true, true) => {
-            let reason = "while `port` is open, this port would also accept plaintext clients without a certificate; \
-                          set `port 0`, or `tls-auth-clients no`";
-            translation.fail(Some(place), "tls-port", unsupported(reason));
-        }
-        (true, false) => {
-            translation.warn(place, "tls-port", "also accepts plaintext while `port` is open; set `port 0`");
-        }
-        // Plaintext HTTP would bypass client certificate authentication.
-        (false, true) => translation.set(place, "security.tls.require", "all"),
-        (false, false) => translation.set(place, "security.tls.require", "resp"),
+    if let Some((place, auth)) = translation.take("tls-auth-clients") {
+        translation.set(&place, "security.tls.auth_clients", auth);
     }
-    translation.set(&auth_place, "security.tls.auth_clients", auth);
 }
 
 /// Redis allows a query buffer that is smaller than the longest argument, and the buffer is then the limit.

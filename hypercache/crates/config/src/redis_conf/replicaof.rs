@@ -5,9 +5,10 @@ use crate::redis_conf::Translation;
 use crate::redis_conf::translation::unsupported;
 
 /// The directives of which a replica honours only one value, and why.
-const FIXED: [(&str, &str, &str); 3] = [
+const FIXED: [(&str, &str, &str); 4] = [
     ("replica-read-only", "yes", "a replica is always read-only"),
     ("replica-serve-stale-data", "yes", "a replica serves reads while its link is down"),
+    ("replica-ignore-maxmemory", "yes", "a replica evicts no keys of its own"),
     ("tls-client-key-file-pass", "", "the private key must not have a passphrase"),
 ];
 
@@ -37,15 +38,11 @@ pub(super) fn resolve(translation: &mut Translation) {
             translation.set(&place, key, translation.directory.join(path).display().to_string());
         }
     }
-    for name in ["tls-client-cert-file", "tls-client-key-file"] {
-        if translation.take(name).is_some() && !uses_tls {
-            translation.ignored.insert(name);
-        }
-    }
     for (name, honoured, reason) in FIXED {
         let Some((place, value)) = translation.deferred.remove(name) else { continue };
-        translation.ignored.insert(name);
         if value != honoured {
+            // A primary often has the same file as its replicas.
+            translation.unapplied.insert(name);
             translation.replica_faults.push(Notice::new(Some(place), name, unsupported(reason)));
         }
     }

@@ -26,13 +26,15 @@ pub enum Action {
     Deferred(Kind),
     /// Has its own rules.
     Special(Handler),
-    /// Affects security or durability. Only these values are honoured; the text says why.
+    /// Affects results, security or durability. Only these values are honoured; the text says why.
     Only(&'static [&'static str], &'static str),
     /// Affects security or durability and is never honoured; the text says why.
     Refused(&'static str),
-    /// Has no effect, and takes one value.
+    /// Concerns only the process, and is not refused because stock files have it. A value other than these is reported.
+    Unapplied(&'static [&'static str]),
+    /// Tunes Redis's internals, and takes one value.
     Ignored,
-    /// Has no effect, and takes a list of values.
+    /// Tunes Redis's internals, and takes a list of values.
     IgnoredList,
 }
 
@@ -99,11 +101,37 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("unixsocketgroup", Only(&[""], "the socket belongs to the group of the process")),
     ("socket-mark-id", Only(&["0"], "sockets cannot be marked")),
     ("rdma-port", Only(&["0"], "RDMA is not available")),
-    // The process and its log.
+    ("tls-session-caching", Only(&["yes"], "sessions can always be resumed")),
+    ("bind-source-addr", Only(&[""], "the operating system chooses the source address")),
+    ("locale-collate", Only(&["", "C", "POSIX"], "SORT always compares bytes")),
+    ("propagation-error-behavior", Only(&["ignore"], "the node never exits for an error of its primary")),
+    ("replica-ignore-maxmemory slave-ignore-maxmemory", Deferred(Kind::YesNo)),
+    ("slowlog-entry-max-argc", Only(&["32"], "a slow log entry has up to 32 arguments")),
+    ("slowlog-entry-max-string-len", Only(&["128"], "a slow log entry has up to 128 bytes of an argument")),
+    ("search-default-dialect", Only(&["1"], "add DIALECT to each search")),
+    ("search-default-scorer", Only(&["BM25STD"], "BM25STD is the only scorer")),
+    ("search-on-timeout", Only(&["return", "fail"], "a search never returns partial results")),
+    ("search-min-prefix", Only(&["1", "2"], "a prefix may have any length")),
+    ("search-min-stem-len", Only(&["4"], "words are stemmed from 4 characters")),
+    ("search-ext-load", Only(&[""], "extensions cannot be loaded")),
     (
-        "log-timestamp-format syslog-ident syslog-facility always-show-logo proc-title-template locale-collate \
+        // Redis Stack's image passes 10000.
+        "search-max-search-results search-max-aggregate-results",
+        Only(&["-1", "10000", "1000000", "2147483648"], "the limit of LIMIT is fixed"),
+    ),
+    // The process and its log.
+    ("hide-user-data-from-log", Special(translation::hide_user_data)),
+    ("shutdown-timeout", Special(translation::shutdown_timeout)),
+    ("daemonize", Unapplied(&["no"])),
+    ("supervised", Unapplied(&["no"])),
+    ("pidfile", Unapplied(&["", "/var/run/redis_6379.pid", "/var/run/valkey_6379.pid"])),
+    ("logfile", Unapplied(&["", "/dev/stdout"])),
+    ("syslog-enabled", Unapplied(&["no"])),
+    ("oom-score-adj", Unapplied(&["no"])),
+    (
+        "log-timestamp-format syslog-ident syslog-facility always-show-logo proc-title-template \
          server-cpulist server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist \
-         bgsave_cpulist shutdown-timeout use-exit-on-panic enable-debug-assert debug-context req-res-logfile",
+         bgsave_cpulist use-exit-on-panic enable-debug-assert debug-context req-res-logfile",
         Ignored,
     ),
     ("oom-score-adj-values ignore-warnings rdma-bind", IgnoredList),
@@ -125,12 +153,12 @@ const DIRECTIVES: &[(&str, Action)] = &[
          search-_numeric-ranges-parents search-_print-profile-clock search-_prioritize-intersect-union-children \
          search-_simulate-in-flex search-_trimming-state-check-delay-ms search-bg-index-sleep-duration-us \
          search-bg-index-sleep-gap search-conn-per-shard search-connect-timeout search-cursor-max-idle \
-         search-cursor-reply-threshold search-default-scorer search-disk-buffer-percentage \
-         search-enable-unstable-features search-ext-load search-fork-gc-clean-threshold search-fork-gc-retry-interval \
+         search-cursor-reply-threshold search-disk-buffer-percentage \
+         search-enable-unstable-features search-fork-gc-clean-threshold search-fork-gc-retry-interval \
          search-fork-gc-run-interval search-fork-gc-sleep-before-exit search-friso-ini search-gc-scan-size \
          search-index-cursor-limit search-indexer-yield-every-ops search-io-threads search-max-aggregate-groups \
-         search-max-aggregate-results search-max-doctablesize search-max-prefix-expansions search-max-search-results \
-         search-min-operation-workers search-min-phonetic-term-len search-min-prefix search-min-stem-len \
+         search-max-doctablesize search-max-prefix-expansions \
+         search-min-operation-workers search-min-phonetic-term-len \
          search-monitor-expiration search-multi-text-slop search-no-gc search-no-mem-pools search-on-oom \
          search-partial-indexed-docs search-raw-docid-encoding search-threads search-tiered-hnsw-buffer-limit \
          search-topology-validation-timeout search-union-iterator-heap search-vss-max-resize search-workers \
@@ -138,11 +166,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
         Ignored,
     ),
     // Tuning of Redis replication.
-    (
-        "propagation-error-behavior rdb-del-sync-files repl-mptcp replica-ignore-disk-write-errors \
-         replica-ignore-maxmemory slave-ignore-maxmemory",
-        Ignored,
-    ),
+    ("rdb-del-sync-files repl-mptcp replica-ignore-disk-write-errors", Ignored),
     // These directives matter only with `cluster-enabled yes`.
     (
         "cluster-allow-pubsubshard-when-down cluster-allow-replica-migration cluster-announce-client-ipv4 \

@@ -29,7 +29,7 @@ pub struct Translation {
     /// Where Redis would persist its data.
     pub files: DataFiles,
     pub faults: Vec<Notice>,
-    /// Errors only for a node that must behave like a Redis replica.
+    /// Errors only for a node that follows a primary.
     pub replica_faults: Vec<Notice>,
     pub warnings: Vec<Notice>,
     /// The directory that Redis would be in now.
@@ -40,8 +40,8 @@ pub struct Translation {
     pub(super) save_interval: Option<i64>,
     /// The files that are being read, outermost first.
     pub(super) open_files: Vec<PathBuf>,
-    /// The directives that have no effect.
-    pub(super) ignored: BTreeSet<&'static str>,
+    /// The directives that ask for something outside the data, which the node does not do.
+    pub(super) unapplied: BTreeSet<&'static str>,
 }
 
 impl Translation {
@@ -92,16 +92,18 @@ impl Translation {
                 }
             }
             Action::Refused(reason) => return Err(unsupported(reason)),
-            Action::Ignored => {
-                single(values)?;
-                self.ignored.insert(name);
+            Action::Unapplied(usual) => {
+                let value = single(values)?;
+                self.unapplied.remove(name);
+                if !usual.iter().any(|word| word.eq_ignore_ascii_case(value)) {
+                    self.unapplied.insert(name);
+                }
             }
+            Action::Ignored => single(values).map(drop)?,
             Action::IgnoredList if values.iter().any(|value| value.starts_with("--")) => {
                 return Err("has no value".to_owned());
             }
-            Action::IgnoredList => {
-                self.ignored.insert(name);
-            }
+            Action::IgnoredList => {}
         }
         Ok(())
     }
@@ -149,18 +151,25 @@ impl Translation {
         most.to_string()
     }
 
-    /// Resolves the password and the users, and reports the ignored directives.
+    /// Resolves the password and the users, and reports the directives that are not applied.
     pub(super) fn finish(&mut self) {
         // An empty value is Redis's default, and must not remove a password that a variable sets.
         if let Some((place, password)) = self.take("requirepass") {
-            if self.users.iter().any(|user| user.name == "default") {
-                self.warn(&place, "requirepass", "has no effect, because `user default` replaces it");
+            let default = self.users.iter().filter(|user| user.name == "default");
+            let others =
+                Vec::from_iter(default.flat_map(|user| &user.rules).filter_map(|it| it.0.strip_prefix('>')));
+            if !others.is_empty() && !others.contains(&password.as_str()) {
+                self.fail(
+                    Some(&place),
+                    "requirepass",
+                    "is not a password of `user default`; remove one of them",
+                );
             }
             self.set(&place, "security.requirepass", password);
         }
         self.set_path("aclfile", "security.users_file");
-        if !self.ignored.is_empty() {
-            let names = Vec::from_iter(self.ignored.iter().copied()).join(", ");
+        if !self.unapplied.is_empty() {
+            let names = Vec::from_iter(self.unapplied.iter().copied()).join(", ");
             self.warnings.push(Notice::new(
                 None,
                 "",
@@ -169,13 +178,15 @@ impl Translation {
         }
     }
 
+    /// What no directive has set, at `default_place`, is only a default.
     pub(super) fn set(&mut self, place: &Place, key: &'static str, text: impl Into<String>) {
-        self.settings.push(Assignment { place: place.clone(), key, text: text.into() });
+        let layer = if *place == default_place() { &mut self.defaults } else { &mut self.settings };
+        layer.push(Assignment { place: place.clone(), key, text: text.into() });
     }
 
     /// Sets a default, which a directive, a variable or a flag can override.
     pub(crate) fn set_default(&mut self, key: &'static str, text: impl Into<String>) {
-        self.defaults.push(Assignment { place: default_place(), key, text: text.into() });
+        self.set(&default_place(), key, text);
     }
 
     /// Removes the value of a deferred directive. An empty value counts as none.
@@ -208,9 +219,34 @@ pub(super) fn log_format(
     let format = single(values)?;
     if LogFormat::from_word(format).is_some() {
         translation.set(place, "telemetry.log.format", format);
-    } else {
-        translation.ignored.insert("log-format");
+    } else if !format.eq_ignore_ascii_case("legacy") {
+        translation.unapplied.insert("log-format");
     }
+    Ok(())
+}
+
+/// `hide-user-data-from-log yes|no`. Values are never logged, so it concerns only the keys.
+pub(super) fn hide_user_data(
+    translation: &mut Translation,
+    place: &Place,
+    values: &[String],
+) -> Result<(), String> {
+    const KEY: &str = "telemetry.log.keys";
+    translation.settings.retain(|it| it.key != KEY);
+    if Kind::YesNo.check(single(values)?)? == "yes" {
+        translation.set(place, KEY, "off");
+    }
+    Ok(())
+}
+
+/// `shutdown-timeout SECONDS`.
+pub(super) fn shutdown_timeout(
+    translation: &mut Translation,
+    place: &Place,
+    values: &[String],
+) -> Result<(), String> {
+    let seconds = integer(single(values)?, 0, i64::MAX)?;
+    translation.set(place, "network.shutdown_timeout", format!("{seconds}s"));
     Ok(())
 }
 

@@ -1,8 +1,8 @@
 //! Redis parameters for features that HyperCache lacks or does not let you tune.
 //!
 //! Those in `UNSUPPORTED` have one fixed value, and `CONFIG SET` rejects any other. Those in `IGNORED` only tune
-//! Redis's internals: `CONFIG SET` accepts any valid value, and logs that it has no effect. `redis.conf` ignores both
-//! kinds, unless `table` has a rule for the name.
+//! Redis's internals: `CONFIG SET` accepts any valid value, and logs that it has no effect. `redis.conf` accepts both
+//! kinds, so `table` has a rule for each name that affects results, security or durability.
 
 use crate::redis_conf::values::Kind::{Integer, Text, Word, YesNo};
 use crate::redis_conf::values::{Kind, MEMORY};

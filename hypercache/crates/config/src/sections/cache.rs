@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::parameters::Parameters;
-use crate::setting::Conversion::{Capped, List};
+use crate::setting::Conversion::List;
 use crate::setting::bound::{Bound, KB, LONG_MAX, bytes, count, days, millis, minutes, time};
 use crate::setting::declare::settings;
 use crate::setting::form::Print;
@@ -24,7 +24,7 @@ settings! {
         /// Number of numbered databases. A database that no store occupies is created on first use, with the
         /// settings of the default store.
         databases: usize = 16, range(count(1, STORES_MAX as u64)), env("HYPERCACHE_DATABASES"),
-            flag("COUNT", "Number of numbered databases, 1 to 64"), redis(&["databases"]), redis_conf(Capped);
+            flag("COUNT", "Number of numbered databases, 1 to 64"), redis(&["databases"]);
         /// Number of shards per store, each with its own lock. Must be a power of two.
         shards: usize = DEFAULT_SHARDS, range(count(1, 1024));
         /// Interval between sweeps for expired keys.

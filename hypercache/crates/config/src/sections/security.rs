@@ -80,11 +80,15 @@ settings! {
         ca_cert_file: Option<PathBuf>, env("HYPERCACHE_TLS_CA_CERT_FILE"),
             flag("FILE", "CA certificates for verifying clients and other nodes, in PEM"),
             redis(&["tls-ca-cert-file"]), redis_conf(Deferred(Kind::Text)), changeable_by_hook(), per_node();
-        /// Whether TLS clients must present a certificate: `no`, `optional` (verified if presented) or `yes`.
+        /// Whether clients must present a certificate: `no`, `optional` (verified if presented) or `yes`, which
+        /// also rejects plaintext, except on the RESP ports beside `port`.
         auth_clients: AuthClients = AuthClients::No, env("HYPERCACHE_TLS_AUTH_CLIENTS"),
             flag("MODE", "Whether TLS clients must present a certificate: no, optional or yes"),
             redis(&["tls-auth-clients"]), redis_conf(Deferred(Kind::Word(&["yes", "no", "optional"]))),
             changeable_by_hook();
+        /// A port of `network.resp_addr` that accepts only TLS, like Redis's `tls-port`. The other ports for Redis
+        /// clients then accept only plaintext, unless `require` covers them. 0 means none.
+        port: u16 = 0, range(count(0, 65_535));
         /// Ports that accept only TLS connections: `none`, `resp`, `http` or `all`.
         require: RequireTls = RequireTls::None, env("HYPERCACHE_TLS_REQUIRE"),
             flag("PORTS", "Ports that accept only TLS: none, resp, http or all");

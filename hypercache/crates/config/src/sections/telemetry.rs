@@ -38,8 +38,9 @@ settings! {
 settings! {
     /// The JSON log.
     Log, LogSection {
-        /// Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`. Levels can be set per module:
-        /// `info,hypercache::server=debug`.
+        /// Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`. Levels can be set per target, as in
+        /// `warn,hypercache::audit=info`: `hypercache::node`, `hypercache::command`, `hypercache::audit` or
+        /// `hypercache::operation`.
         level: String = "info".to_owned(), env("HYPERCACHE_LOG_LEVEL"),
             flag("LEVEL", "Log level: off, error, warn, info, debug or trace, or comma-separated target=level \
                 pairs"),

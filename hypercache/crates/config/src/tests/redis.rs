@@ -113,7 +113,7 @@ fn bind_and_the_ports_select_the_addresses() {
         ("bind 127.0.0.1 -::1\nport 7".to_owned(), "127.0.0.1:7,-[::1]:7", RequireTls::None),
         ("bind 127.0.0.2\nbind \"-::1 *\"".to_owned(), "0.0.0.0:6379,-[::1]:6379", RequireTls::None),
         ("bind -::*".to_owned(), "[::]:6379", RequireTls::None),
-        (format!("{TLS}port 0"), "127.0.0.1:2", RequireTls::All),
+        (format!("{TLS}port 0"), "127.0.0.1:2", RequireTls::Resp),
         (format!("{TLS}port 0\ntls-auth-clients no"), "127.0.0.1:2", RequireTls::Resp),
         (format!("{TLS}port 1\ntls-auth-clients no"), "127.0.0.1:1,127.0.0.1:2", RequireTls::None),
     ] {
@@ -125,7 +125,12 @@ fn bind_and_the_ports_select_the_addresses() {
     }
     assert_eq!(config(&format!("{TLS}port 0")).security.tls.auth_clients, AuthClients::Yes);
     assert_eq!(config(&format!("{TLS}tls-port 0")).security.tls, Tls::default());
-    assert!(errors(TLS).starts_with("redis.conf:1: tls-port: not supported: while `port` is open"));
+    assert!(errors(TLS).starts_with("redis.conf:1: tls-port: requires client certificates"));
+    assert!(errors(&format!("{TLS}port 2")).contains("is the same as `port`"));
+    let beside = config(&format!("{TLS}port 1")).security.tls;
+    assert_eq!((beside.port, beside.is_required_for_resp(), beside.is_required_for_http()), (2, false, true));
+    let without_port = config(&format!("{}tls-auth-clients yes", TLS.replace("tls-port 2", ""))).security.tls;
+    assert!(without_port.cert_file.is_some() && without_port.is_required_for_resp());
 }
 
 #[test]
@@ -166,10 +171,25 @@ fn unsupported_security_and_durability_directives_are_rejected() {
         "tls-protocols TLSv1.3",
         "tls-ciphers HIGH",
         "aof-load-truncated no",
+        "bind-source-addr 10.0.0.1",
+        "locale-collate de_DE.UTF-8",
+        "search-default-dialect 2",
+        "search-default-scorer TFIDF",
+        "slowlog-entry-max-argc 1",
+        "loadmodule redisbloom.so ERROR_RATE 0.001",
     ] {
         let name = line.split(' ').next().unwrap();
         assert!(errors(line).starts_with(&format!("redis.conf:1: {name}: not supported: ")), "{line}");
     }
+    assert!(
+        errors("loadmodule redisearch.so WORKERS 2 DEFAULT_DIALECT 2")
+            .contains("search-default-dialect: not")
+    );
+    for name in ["replica-read-only", "replica-serve-stale-data", "replica-ignore-maxmemory"] {
+        assert!(errors(&format!("{name} no\nreplicaof a 1")).contains(&format!("{name}: not supported")));
+        assert_eq!(config(&format!("{name} no")).replicaof.address, None);
+    }
+    assert!(errors("user default on >a\nrequirepass b").contains("is not a password of `user default`"));
     let overridden = "replicaof a 1\nreplicaof NO ONE\ncluster-enabled no\nmin-replicas-to-write 0";
     assert!(!config(overridden).cluster.enabled);
 }
@@ -209,14 +229,12 @@ fn renames_keep_their_order_and_print_as_disabled_commands() {
 fn bundled_modules_and_excessive_limits_start_with_warnings() {
     let text = "bind 127.0.0.1\nloadmodule /m/rejson.so\nloadmodule redisbloom.so\nloadmodule /m/redisearch.so A 1\n\
                 loadmodule /m/libvalkey_bloom.so\nloadmodule libsearch.so\nloadmodule redistimeseries.so\n\
-                databases 256\ntcp-backlog 65536\nclient-query-buffer-limit 4gb";
+                tcp-backlog 65536\nclient-query-buffer-limit 4gb";
     let loaded = Directory::with(&[]).load(text).unwrap();
-    assert_eq!(loaded.config.cache.databases, 64);
+    assert!(errors("databases 256").contains("is 256, must be 1 to 64"));
     let found = Vec::from_iter(loaded.warnings.iter().map(|warning| warning.message.as_str()));
     let expected = [
-        "redisearch is built in, and its arguments have no effect",
         "redistimeseries is not loaded, so TS.* are unknown commands",
-        "is 256, but a node's limit is 64, which applies instead",
         "is 65536, but a node's limit is 65535, which applies instead",
         "is 4294967296, but a node's limit is 3221225472, which applies instead",
     ];
@@ -224,24 +242,88 @@ fn bundled_modules_and_excessive_limits_start_with_warnings() {
 }
 
 #[test]
-fn search_directives_apply_or_are_reported() {
+fn search_directives_apply_or_are_tuning() {
     let text = "bind 127.0.0.1\nloadmodule redisearch.so\nsearch-timeout 250\nsearch-workers 4\nsearch-_numeric-compress no";
     let loaded = Directory::with(&[]).load(text).unwrap();
     assert_eq!(loaded.config.search.timeout, Duration::from_millis(250));
-    assert_eq!(
-        warnings(&loaded),
-        "these directives have no effect here: search-_numeric-compress, search-workers\n"
-    );
+    assert_eq!(warnings(&loaded), "");
+    let of_stack = "loadmodule redisearch.so MAXSEARCHRESULTS 10000 MAXAGGREGATERESULTS 10000 TIMEOUT 250";
+    assert_eq!(config(of_stack).search, loaded.config.search);
     refused("search: {timeout: 1us}", "x.yaml:1: search.timeout: is 1us, must be 0 or 1ms to");
 }
 
 #[test]
-fn ignored_directives_are_listed_in_one_warning() {
+fn directives_about_the_process_are_listed_in_one_warning() {
     let text = "bind 127.0.0.1\nPidfile a\ndaemonize yes\ndaemonize no\noom-score-adj-values 0 1 2";
     assert_eq!(
         warnings(&Directory::with(&[]).load(text).unwrap()),
-        "these directives have no effect here: daemonize, oom-score-adj-values, pidfile\n"
+        "these directives have no effect here: pidfile\n"
     );
+}
+
+#[test]
+fn each_parameter_is_accepted_silently_with_the_value_that_config_reports() {
+    use redis_conf::unsupported::{IGNORED, UNSUPPORTED};
+    // `dbfilename` has a value only once the node runs.
+    for parameter in UNSUPPORTED.iter().chain(IGNORED).filter(|it| it.name != "dbfilename") {
+        let text = format!("bind 127.0.0.1\n{} \"{}\"", parameter.name, parameter.value);
+        assert_eq!(Directory::with(&[]).load(&text).map(|it| warnings(&it)), Ok(String::new()), "{text}");
+    }
+}
+
+#[test]
+fn user_data_can_be_hidden_from_the_log() {
+    assert_eq!(config("hide-user-data-from-log yes").telemetry.log.keys, KeyRedaction::Off);
+    let undone = config("hide-user-data-from-log yes\nhide-user-data-from-log no");
+    assert_eq!(undone.telemetry.log.keys, Config::default().telemetry.log.keys);
+}
+
+#[test]
+fn every_variable_has_the_same_effect_beside_a_directive() {
+    let directory = Directory::with(&[]);
+    let value_of = |config: &Config, key: &str| {
+        let leaves = config.printed().leaves("").into_iter();
+        leaves.filter(|(it, ..)| it == key).map(|(.., value)| value.text().to_owned()).collect::<String>()
+    };
+    let mut compared = 0;
+    for (name, key) in environment::declared() {
+        for value in ["127.0.0.1:7", "7", "7s", "7MB", "yes", "no", "off", "aof_only", "lru", "always"] {
+            let variables = [(name, value)];
+            let Ok(alone) = Config::load(&Overrides::default(), environment(&variables)) else { continue };
+            let beside = directory.load_with(b"hz 10", Overrides::default(), &variables);
+            let beside = beside.unwrap_or_else(|errors| panic!("{name}={value}: {errors}"));
+            assert_eq!(value_of(&beside.config, key), value_of(&alone.config, key), "{name}={value}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 100, "{compared}");
+}
+
+#[test]
+fn a_directive_does_not_half_override_a_variable() {
+    let directory = Directory::with(&[]);
+    for (text, name, value) in [
+        ("port 7", "HYPERCACHE_RESP_ADDR", "127.0.0.1:8"),
+        ("bind 0.0.0.0", "HYPERCACHE_RESP_ADDR", "127.0.0.1:8"),
+        ("dir .", "HYPERCACHE_DATA_DIR", "elsewhere"),
+        ("save 60 1", "HYPERCACHE_PERSISTENCE", "aof+snapshot"),
+    ] {
+        let errors =
+            directory.load_with(text.as_bytes(), Overrides::default(), &[(name, value)]).unwrap_err();
+        assert!(errors.starts_with(name) && errors.contains("conflicts with redis.conf:1"), "{errors}");
+    }
+    let logged = directory.load_with(b"", Overrides::default(), &[("HYPERCACHE_LOG_DIR", "logs")]);
+    assert!(logged.unwrap().config.telemetry.log.files);
+}
+
+#[test]
+fn a_variable_replaces_that_of_the_image_also_if_it_is_empty() {
+    let image = ("HYPERCACHE_IMAGE_RESP_ADDR", "127.0.0.1:1");
+    for (own, port) in [(None, 1), (Some("127.0.0.1:2"), 2), (Some(""), 8080)] {
+        let variables = Vec::from_iter(own.map(|it| ("HYPERCACHE_RESP_ADDR", it)).into_iter().chain([image]));
+        let loaded = Config::load(&Overrides::default(), environment(&variables)).unwrap();
+        assert_eq!(loaded.config.network.resp_addr.port(), port);
+    }
 }
 
 #[test]
@@ -251,7 +333,6 @@ fn secrets_are_never_shown() {
     let found = Directory::with(&[]).load(text).unwrap();
     let shown = format!("{found:?}{}", found.config.to_yaml());
     assert!(!shown.contains("hunter2") && shown.contains("\"a nopass resetpass ~*\""), "{shown}");
-    assert!(warnings(&found).contains("requirepass: has no effect"));
     for line in [
         "requirepass \"hunter2",
         "requirepass a hunter2",
@@ -308,15 +389,16 @@ fn the_file_to_import_is_the_one_that_redis_would_load() {
 fn directives_rank_between_flags_and_the_variables_of_the_image() {
     let variables = [
         ("HYPERCACHE_PROTECTED_MODE", "no"),
-        ("HYPERCACHE_RESP_ADDR", "0.0.0.0:8080"),
-        ("HYPERCACHE_HTTP_ADDR", "0.0.0.0:9080"),
-        ("HYPERCACHE_DATA_DIR", "elsewhere"),
+        ("HYPERCACHE_IMAGE_RESP_ADDR", "0.0.0.0:8080"),
+        ("HYPERCACHE_IMAGE_HTTP_ADDR", "0.0.0.0:9080"),
+        ("HYPERCACHE_IMAGE_DATA_DIR", "elsewhere"),
+        ("HYPERCACHE_IMAGE_LOG_DIR", "logs"),
         ("HYPERCACHE_REQUIREPASS", "kept"),
         ("HYPERCACHE_PERSISTENCE", "aof_only"),
     ];
     let directory = Directory::with(&[]);
     let found = directory.load_with(b"requirepass \"\"", Overrides::default(), &variables).unwrap();
-    assert!(warnings(&found).contains("HYPERCACHE_DATA_DIR, HYPERCACHE_HTTP_ADDR, HYPERCACHE_RESP_ADDR"));
+    assert!(!warnings(&found).contains("HYPERCACHE") && !found.config.telemetry.log.files);
     let Config { network, node, security, stores, .. } = found.config;
     assert_eq!((network.resp_addr.port(), network.http_addr.ip().is_loopback()), (6379, true));
     assert_eq!(node.data_dir, directory.path("hypercache-data"));

@@ -28,6 +28,7 @@ fn incomplete_or_invalid_tls_settings_are_rejected() {
     for (given, expected) in [
         ("cert_file: a", "x.yaml:2: security.tls.cert_file: requires a private key"),
         ("key_file: a", "x.yaml:2: security.tls.key_file: requires a certificate"),
+        ("cert_file: a, key_file: b, port: 1", "x.yaml:2: security.tls.port: is 1, must be a port of"),
         ("require: all", "x.yaml:2: security.tls.require: requires TLS"),
         ("cluster: true", "x.yaml:2: security.tls.cluster: requires TLS"),
         (

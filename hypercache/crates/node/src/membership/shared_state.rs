@@ -16,6 +16,7 @@ use hypercache_cluster::Cluster;
 use hypercache_cluster::metadata::shared::{Kind, Table};
 use hypercache_cluster::metadata::{Change, ClusterMetadata, Refused};
 use hypercache_cluster::raft::ProposeError;
+use hypercache_diagnosis::EditError;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::manifest;
 use hypercache_telemetry::Event;
@@ -56,6 +57,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         }
         state.authenticator.catch_up.note_cluster_exists();
         catch_up(&cluster).await;
+        share_lists(&state, &cluster).await;
         let metadata = cluster.metadata();
         state.diagnosis.adopt_rules(&metadata);
         shared::note_caught_up(&state, &metadata);
@@ -66,6 +68,22 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         tokio::spawn(apply_configuration(Arc::clone(&state), Arc::clone(&cluster)));
         Follower::new(&state, &cluster, Kind::Libraries, libraries::Libraries).run().await;
     });
+}
+
+/// Gives the cluster the rules and mutes that the node had while it was standalone. After a failure that another
+/// attempt cannot fix, they stay in their files for the next start.
+async fn share_lists(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
+    loop {
+        let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
+        match tokio::task::spawn_blocking(move || state.diagnosis.share_lists(&cluster)).await {
+            Ok(Err(EditError::Unconfirmed(_))) => tokio::time::sleep(RETRY_INTERVAL).await,
+            Ok(Err(error)) => {
+                return SharedStateFailed { message: &format!("rules and mutes: {error}") }.emit();
+            }
+            // The panic hook has logged a panic.
+            Ok(Ok(())) | Err(_) => return,
+        }
+    }
 }
 
 /// Brings the changes in the configuration to the cluster, once the node has applied the cluster's settings.

@@ -26,6 +26,24 @@ pub struct Catalog {
     /// Among the nodes with a `node.memory_limit`, the node that had the most data when the backup began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fullest_node: Option<NodeMemory>,
+    #[serde(default, skip_serializing_if = "Settings::is_empty")]
+    pub settings: Settings,
+}
+
+/// What an operator has set at run time, apart from the stores and the users.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// The values of `CONFIG SET`.
+    pub parameters: BTreeMap<String, String>,
+    /// The client rules and the mutes, each as JSON.
+    pub lists: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub fn is_empty(&self) -> bool {
+        self.parameters.is_empty() && self.lists.is_empty()
+    }
 }
 
 /// The amount of data that a node has held, and its `node.memory_limit` at that time.

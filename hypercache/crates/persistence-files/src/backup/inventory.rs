@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hypercache_config::index::StoredIndex;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::catalog::{Functions, StoreMemory};
+use crate::backup::catalog::{Functions, Settings, StoreMemory};
 use crate::backup::{Catalog, StoreInfo};
 
 /// What a cluster or a standalone node holds, and how much more it can hold.
@@ -108,4 +108,9 @@ pub struct Preparation {
     /// The search indexes to create, by store index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub indexes: BTreeMap<usize, Vec<StoredIndex>>,
+    /// The new settings of existing stores, with the default store first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub altered_stores: Vec<StoreInfo>,
+    #[serde(default, skip_serializing_if = "Settings::is_empty")]
+    pub settings: Settings,
 }

@@ -80,6 +80,7 @@ impl ArchiveFile {
             stores: catalog.stores,
             libraries,
             fullest_node: catalog.fullest_node,
+            settings: catalog.settings,
             ..Contents::default()
         })
     }

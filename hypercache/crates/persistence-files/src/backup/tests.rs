@@ -18,6 +18,7 @@ fn entry(key: &str, deadline: u64) -> Vec<u8> {
 fn write(path: &Path) {
     let catalog = Catalog {
         fullest_node: None,
+        settings: Default::default(),
         time: 1000,
         version: "test".to_owned(),
         stores: vec![StoreInfo::of(70, 3, &config::Store::named("pages".to_owned()))],

@@ -66,12 +66,4 @@ events! {
         over_limit: u64 as "hypercache.rule.over_limit",
         delay_ns: u64 as "hypercache.rule.delay_ns",
     };
-
-    /// The node starts without its rules.
-    WARN Node ["configuration"] ["error"] failure "rule.load_failed"
-    "The client rules in {path} cannot be loaded" [": {message}"]
-    RulesUnreadable<'a> {
-        path: &'a str as "file.path",
-        message: &'a str as "error.message",
-    };
 }

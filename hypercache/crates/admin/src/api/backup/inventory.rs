@@ -31,7 +31,12 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
     admit(&context, &headers, "backup")?;
     let NoQuery {} = context.query()?;
     let state = &context.state;
-    let mut catalog = backup::catalog(&state.registry, state.cluster.is_some(), Functions::of_libraries([]));
+    let mut catalog = backup::catalog(
+        &state.registry,
+        state.cluster.is_some(),
+        Functions::of_libraries([]),
+        (state.archived_settings)(),
+    );
     let mut keys = BTreeMap::new();
     for info in &catalog.stores {
         let store = state.registry.get(info.index).ok_or_else(|| unavailable("a store was dropped"))?;

@@ -1,10 +1,12 @@
 //! Prepares a restore. Everything is done with ordinary commands, so it is routed, persisted and replicated as usual.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use hypercache_config as config;
-use hypercache_config::units::HumanDuration;
-use hypercache_config::{Eviction, PersistenceMode, STORES_MAX};
+use hypercache_config::{Compression, Eviction, Persistence, PersistenceMode, STORES_MAX};
 use hypercache_persistence_files::backup::inventory::Preparation;
 use hypercache_resp::frame::Frame;
 use hypercache_server_http::body;
@@ -18,26 +20,14 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::persistence::RestoreStarted;
 use hypercache_telemetry::operation::RESTORE_PREPARE;
 
-/// The option of `STORE CREATE` and `STORE ALTER` for each setting except the persistence and the replication factor.
-const OPTIONS: [(&str, &str); 8] = [
-    ("max_memory", "MAXMEMORY"),
-    ("eviction", "EVICTION"),
-    ("no_evict_prefixes", "NOEVICTPREFIXES"),
-    ("default_ttl", "TTL"),
-    ("cuckoo_filter", "FILTER"),
-    ("miss_history", "HISTORY"),
-    ("key_journal", "JOURNAL"),
-    ("value_compression", "VALUECOMPRESSION"),
-];
-
 /// Begins a restore.
 ///
-/// Creates stores, loads function libraries, deletes the keys that are to be replaced, and creates search indexes. If a
-/// step before the deletion fails, the new stores are dropped again.
+/// Creates stores, loads function libraries, applies settings, deletes the keys that are to be replaced, and creates
+/// search indexes. If a step before the deletion fails, the new stores are dropped again.
 #[utoipa::path(
     post,
     path = "/api/admin/restore",
-    request_body(description = "`replace`, `merge`, `stores`, `functions` and `indexes`.", content(("application/json"))),
+    request_body(description = "`replace`, `merge`, `stores`, `functions`, `indexes`, `altered_stores` and `settings`.", content(("application/json"))),
     responses(Conflict, Unavailable)
 )]
 pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result<StatusCode, Problem> {
@@ -96,11 +86,16 @@ async fn set_up(
     preparation: &Preparation,
     created: &mut Vec<String>,
 ) -> Result<(), Problem> {
+    let altered_default = preparation.altered_stores.iter().find(|store| store.index == 0);
+    let default = match altered_default {
+        Some(store) => Arc::new(store.parse().map_err(Problem::bad_request)?),
+        None => context.store(None)?.rules(),
+    };
     let mut stores: Vec<_> = preparation.stores.iter().collect();
     stores.sort_by_key(|store| store.index);
     for store in stores {
         let settings = store.parse().map_err(Problem::bad_request)?;
-        create(context, store.index, &settings, created)
+        create(context, store.index, (&settings, &default), created)
             .await
             .map_err(|problem| problem.about(&format!("cannot create store {}", store.name)))?;
     }
@@ -110,37 +105,52 @@ async fn set_up(
         let restored = run(context, [&b"FUNCTION"[..], b"RESTORE", &payload, policy.as_bytes()]).await;
         restored.map_err(|problem| problem.about("cannot load the function libraries"))?;
     }
-    Ok(())
+    let applied = apply_settings(context, preparation, &default).await;
+    applied.map_err(|problem| problem.about("cannot apply the archive's settings (--merge leaves them out)"))
+}
+
+async fn apply_settings(
+    context: &RequestContext,
+    preparation: &Preparation,
+    default: &config::Store,
+) -> Result<(), Problem> {
+    set_parameters(context, preparation.settings.parameters.clone(), default).await?;
+    for store in preparation.altered_stores.iter().chain(&preparation.stores) {
+        let present = context.store(Some(&store.index.to_string()))?.rules();
+        let wanted = store.parse().map_err(Problem::bad_request)?;
+        alter(context, &config::Store { name: present.name.clone(), ..wanted }, &present).await?;
+    }
+    let (diagnosis, lists) = (Arc::clone(&context.state.diagnosis), preparation.settings.lists.clone());
+    let imported = tokio::task::spawn_blocking(move || diagnosis.import_lists(&lists)).await;
+    imported.map_err(|_| Problem::stopping())?.map_err(|error| crate::mutes::refusal(&error).into())
 }
 
 async fn create(
     context: &RequestContext,
     index: usize,
-    store: &config::Store,
+    (store, default): (&config::Store, &config::Store),
     created: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let registry = &context.state.registry;
     if index >= STORES_MAX || registry.get(index).is_some() {
         return Err(Problem::conflict("INDEX_TAKEN", format!("index {index} is not free")));
     }
-    let default = context.store(None)?.rules();
     let fixed = |store: &config::Store| {
         (store.eviction == Eviction::Session, store.replication_factor, store.sharded)
     };
     let number = index.to_string();
     if config::database::is_numbered(index, &store.name)
         && registry.unused_database(number.as_bytes()).is_some()
-        && fixed(store) == fixed(&default)
+        && fixed(store) == fixed(default)
     {
         run(context, ["SELECT", &number]).await?;
         let current = context.store(Some(&number))?.rules();
         created.push(current.name.clone());
-        if current.rules() != store.rules() {
-            run(context, store_command("ALTER", &current.name, store)).await?;
-        }
-        return Ok(());
+        // `apply_settings` gives it the settings that it shares with the default store.
+        return alter(context, &config::Store { name: current.name.clone(), ..store.clone() }, default).await;
     }
-    let mut command = store_command("CREATE", &store.name, store);
+    let mut command = ["STORE", "CREATE", &store.name].map(str::to_owned).to_vec();
+    command.extend(store.options(&settable(store)));
     command.extend(["REPLICAS".to_owned(), store.replication_factor.to_string()]);
     command.extend(["SHARDED".to_owned(), store.sharded.to_string()]);
     command.extend(["INDEX".to_owned(), number]);
@@ -149,24 +159,68 @@ async fn create(
     Ok(())
 }
 
-fn store_command(subcommand: &str, name: &str, store: &config::Store) -> Vec<String> {
-    let mut command = ["STORE", subcommand, name].map(str::to_owned).to_vec();
-    let mut add = |option: &str, value: String| command.extend([option.to_owned(), value]);
-    for (key, value) in store.all_rules() {
-        if let Some((_, option)) = OPTIONS.iter().find(|(known, _)| *known == key) {
-            add(option, value);
-        }
+/// Gives the numbered databases and the node's parameters their settings with one `CONFIG SET`. A database that gets
+/// a setting from `STORE ALTER` instead would no longer follow the default store.
+async fn set_parameters(
+    context: &RequestContext,
+    mut parameters: BTreeMap<String, String>,
+    default: &config::Store,
+) -> Result<(), Problem> {
+    let of_databases = |store: &config::Store| {
+        let Persistence { mode, fsync, snapshot_interval, compression, .. } = store.persistence;
+        let yes_or_no = |is_on| if is_on { "yes" } else { "no" }.to_owned();
+        [
+            ("maxmemory-policy", store.eviction.redis_name().to_owned()),
+            ("no-evict-prefixes", store.no_evict_prefixes.to_string()),
+            ("value-compression", store.value_compression.word().to_owned()),
+            ("appendonly", yes_or_no(mode.logs())),
+            ("appendfsync", fsync.redis_name().to_owned()),
+            (
+                "save",
+                if mode.snapshots() { format!("{} 1", snapshot_interval.as_secs()) } else { String::new() },
+            ),
+            ("rdbcompression", yes_or_no(compression != Compression::None)),
+        ]
+    };
+    let present = of_databases(&context.store(None)?.rules());
+    let changed = of_databases(default).into_iter().filter(|pair| !present.contains(pair));
+    parameters.extend(changed.map(|(name, value)| (name.to_owned(), value)));
+    if parameters.is_empty() {
+        return Ok(());
     }
-    let persistence = &store.persistence;
-    add("PERSISTENCE", persistence.mode.word().to_owned());
-    if persistence.mode != PersistenceMode::Disabled {
-        add("FSYNC", persistence.fsync.word().to_owned());
-        add("FSYNCINTERVAL", HumanDuration(persistence.fsync_interval).to_string());
-        add("BATCHSIZE", persistence.batch_size.to_string());
-        add("SNAPSHOTINTERVAL", HumanDuration(persistence.snapshot_interval).to_string());
-        add("COMPRESSION", persistence.compression.word().to_owned());
+    let pairs = parameters.iter().flat_map(|(name, value)| [name.as_str(), value]);
+    run(context, Vec::from_iter(["CONFIG", "SET"].into_iter().chain(pairs))).await.map(drop)
+}
+
+/// Sets the settings of `store` that are its own, or that differ from those of `other`.
+async fn alter(
+    context: &RequestContext,
+    store: &config::Store,
+    other: &config::Store,
+) -> Result<(), Problem> {
+    let mut words = settable(store);
+    let different = store.words_unlike(other);
+    words.retain(|key, _| different.contains_key(key) || store.own.contains(key));
+    if words.is_empty() {
+        return Ok(());
     }
-    command
+    // `fsync` alone is refused for a store without a WAL.
+    if words.contains_key("persistence.fsync") && !store.persistence.mode.logs() {
+        words.insert("persistence.mode".to_owned(), store.persistence.mode.word().to_owned());
+    }
+    let command = ["STORE", "ALTER", &store.name].map(str::to_owned);
+    run(context, [command.to_vec(), store.options(&words)].concat()).await.map(drop)
+}
+
+/// The settings other than the placement. A store that is not persistent takes no other persistence settings.
+fn settable(store: &config::Store) -> BTreeMap<String, String> {
+    let mut words = store.words();
+    let is_persistent = store.persistence.mode != PersistenceMode::Disabled;
+    words.retain(|key, _| match key.as_str() {
+        "replication_factor" | "sharded" => false,
+        key => is_persistent || key == "persistence.mode" || !key.starts_with("persistence."),
+    });
+    words
 }
 
 async fn run(context: &RequestContext, args: impl IntoIterator<Item: AsRef<[u8]>>) -> Result<Frame, Problem> {

@@ -60,7 +60,7 @@ impl Dataset for Replayed {
             skipped: self.transfer.left_out.clone(),
             warnings: self.transfer.warnings.clone(),
             truncation: self.torn.as_ref().map(Torn::to_string),
-            fullest_node: None,
+            ..Contents::default()
         })
     }
 }
