@@ -5,7 +5,7 @@ mod statistics;
 use std::collections::BTreeSet;
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, Cluster, Outcome, TestNode, text, wait_until};
+use hypercache_test_support::{Client, Cluster, Outcome, text, wait_until};
 
 use crate::support::databases::{expect, setting};
 use crate::support::settings::{self, value};
@@ -109,20 +109,20 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
 #[test]
 fn every_parameter_follows_the_latest_change() {
     settings::assert_every_parameter_follows_the_latest_change(
-        &mut Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").start(),
+        &mut Cluster::builder().server_defaults().start(),
     );
 }
 
 #[test]
 fn every_store_setting_follows_the_latest_change() {
     settings::assert_every_store_setting_follows_the_latest_change(
-        &mut Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").start(),
+        &mut Cluster::builder().server_defaults().start(),
     );
 }
 
 #[test]
 fn what_commands_have_set_survives_becoming_a_cluster() {
-    let mut cluster = Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").build();
+    let mut cluster = Cluster::builder().server_defaults().build();
     let mut alone = cluster.start_standalone(0);
     let cases = settings::cases(&alone);
     settings::set_all(&alone, &cases);
@@ -144,7 +144,7 @@ fn what_commands_have_set_survives_becoming_a_cluster() {
 #[test]
 fn a_changed_file_replaces_an_override_on_each_node_as_it_restarts() {
     let mut cluster =
-        Cluster::builder().env("HYPERCACHE_PERSISTENCE", "").yaml("cache: {max_memory: 1MB}").start();
+        Cluster::builder().server_defaults().yaml("cache: {max_memory: 1MB}").start();
     assert_eq!(cluster[0].query("CONFIG SET maxmemory 300000000"), "OK");
     cluster.configure(|options| options.yaml("cache: {max_memory: 200000000}"));
     for index in 0..3 {

@@ -6,7 +6,7 @@ use crate::support::databases::{expect, setting};
 use crate::support::settings::{self, value};
 
 fn node() -> ClusterBuilder {
-    Cluster::builder().standalone().env("HYPERCACHE_PERSISTENCE", "")
+    Cluster::builder().standalone().server_defaults()
 }
 
 fn restart(cluster: &mut Cluster) {

@@ -31,7 +31,7 @@ use hypercache_command::spec::{Flags, Group, Positions, Secrets, Spec, StoreAcce
 use hypercache_command::{Flow, ReplyError};
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED};
 use hypercache_data::value::glob;
-use hypercache_redis_link::parity::{RESTART_PREFIX, UNSAVED_USERS, configured_parameters};
+use hypercache_redis_link::parity::UNSAVED_USERS;
 use hypercache_resp::{Args, ReplyWriter};
 use known::Known;
 pub use known::{Scope, scopes};
@@ -146,21 +146,18 @@ fn own(node: &NodeState) -> Vec<(String, String)> {
     root["cluster"]["replication_factor"] =
         cluster.replication_factor.unwrap_or(cluster.default_replication_factor()).into();
     flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
-    found.extend(at_restart(node).map(|(name, value)| (format!("{RESTART_PREFIX}{name}"), value)));
+    found.extend(unsaved_users(node));
     found
 }
 
-/// The settings that a restart would reset, if the node cannot write to its data directory. `hypercache migrate` reads
-/// them.
-fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
+/// The users that a restart would change or remove, unless the node stores each change. `hypercache migrate` reads them.
+fn unsaved_users(node: &NodeState) -> Option<(String, String)> {
     let (users, saved) = (node.authenticator.users.everyone(), node.authenticator.configured());
     let unsaved =
         users.iter().filter(|(name, user)| saved.get(*name).is_none_or(|it| it.account != user.account));
-    let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));
-    let is_volatile = !node.overrides.are_stored();
-    let needs_acl_save = node.cluster.is_none() && node.authenticator.file().is_some();
-    let parameters = configured_parameters(&node.config).into_iter().filter(move |_| is_volatile);
-    parameters.chain((is_volatile || needs_acl_save).then_some(unsaved))
+    let is_volatile = node.authenticator.file().is_some() || !node.overrides.are_stored();
+    (node.cluster.is_none() && is_volatile)
+        .then(|| (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" ")))
 }
 
 fn flatten(path: &str, value: serde_json::Value, found: &mut Vec<(String, String)>) {

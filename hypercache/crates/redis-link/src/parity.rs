@@ -12,7 +12,7 @@ mod users;
 use std::fmt;
 
 use hypercache_config::named_enum;
-pub use settings::{Fields, RESTART_PREFIX, Replies, Settings, UNSAVED_USERS, configured_parameters};
+pub use settings::{Fields, Replies, Settings, UNSAVED_USERS};
 pub use users::is_administrator;
 
 named_enum! {
@@ -96,14 +96,11 @@ impl Comparison {
     }
 }
 
-/// What changes for the applications of `source` if they switch to `target`, immediately or after its next restart.
+/// What changes for the applications of `source` if they switch to `target`.
 pub fn compare(source: &Settings, target: &Settings) -> Comparison {
     let mut comparison = Comparison::default();
     users::compare(source, target, &mut comparison);
     parameters::compare(source, target, &mut comparison);
-    if target.client.is_some() && target.at_restart.is_empty() {
-        comparison.unchecked.push("the settings after a restart");
-    }
     comparison
 }
 

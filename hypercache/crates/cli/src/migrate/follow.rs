@@ -123,10 +123,11 @@ impl Migration<'_> {
                 0 => String::new(),
                 count => format!(", except {count} that change too often to be compared"),
             };
+            // The cut-over also removes the source's credentials from the target.
             let shortcut = if self.link_settings().is_empty() {
                 ", or send REPLICAOF NO ONE to the target"
             } else {
-                ". A standalone target that restarts cannot reach the source until this command runs again"
+                ""
             };
             return Ok(format!(
                 "the target follows the source, and all {keys} keys are equal{except}. Stop the source's writers, then \

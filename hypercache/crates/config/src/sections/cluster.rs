@@ -80,12 +80,12 @@ settings! {
         spool_max_size: u64 as Size = 4 << 30, range(bytes(0, 1024 * TB)),
             env("HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE");
         /// Shared secret that authenticates nodes to each other: at least 16 bytes, the same on all nodes.
-        /// Prefer `secret_file`, the path of a file that contains only the secret.
+        /// Required if there is a password. Prefer `secret_file`, the path of a file that contains only the secret.
         secret: Option<Secret>, secret(), env("HYPERCACHE_CLUSTER_SECRET");
         secret_file as PathBuf, env("HYPERCACHE_CLUSTER_SECRET_FILE"),
             flag("FILE", "File containing the shared secret that authenticates nodes to each other");
         /// The old secret, while you rotate it: the node accepts peers that have either one. Prefer
-        /// `previous_secret_file`. docs/security.md has the steps.
+        /// `previous_secret_file`. `none` accepts peers without a secret. docs/security.md has the steps.
         previous_secret: Option<Secret>, secret(), env("HYPERCACHE_CLUSTER_PREVIOUS_SECRET");
         previous_secret_file as PathBuf, env("HYPERCACHE_CLUSTER_PREVIOUS_SECRET_FILE");
     }

@@ -22,8 +22,8 @@ settings! {
         requirepass_file as PathBuf, env("HYPERCACHE_REQUIREPASS_FILE"),
             flag("FILE", "File containing the default user's password");
         /// ACL file in Redis's format, one user per line: `user name on #hash ~keys* &channels* +@read`. The
-        /// file must exist. `ACL LOAD` rereads it and `ACL SAVE` rewrites it. If empty, a standalone node
-        /// loses the users created with `ACL SETUSER` on restart.
+        /// file must exist. `ACL LOAD` rereads it and `ACL SAVE` rewrites it. If empty, changes to users
+        /// are persisted in the data directory.
         users_file: Option<PathBuf>, env("HYPERCACHE_USERS_FILE"),
             flag("FILE", "ACL file, read by ACL LOAD and written by ACL SAVE");
         /// ACL users, as an alternative to `users_file`: `["app on >password ~app:* +@all"]`.
@@ -41,8 +41,8 @@ settings! {
         allowed_hosts: Vec<String> as Names, env("HYPERCACHE_ALLOWED_HOSTS"),
             flag("HOST,...", "Additional host names by which a browser may reach the HTTP port of a node without \
                 a password");
-        /// Number of distinct wrong passwords allowed per client address per minute. Further attempts from
-        /// that address are rejected temporarily. 0 means no limit.
+        /// Number of distinct wrong passwords allowed per client address, user and minute. Further attempts
+        /// from that address as that user are rejected temporarily. 0 means no limit.
         max_auth_failures: u32 = 30, range(count(0, 1_000_000));
         /// When a password is required, disconnect a client that has not authenticated within this time. 0
         /// disables the timeout.

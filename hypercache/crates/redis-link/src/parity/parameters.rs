@@ -272,27 +272,17 @@ fn describe(
 }
 
 pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Comparison) {
-    let mut restarted = target.parameters.clone();
-    restarted.extend(target.at_restart.clone());
-    let from = Side { settings: source, parameters: &source.parameters };
-    let [now, later] =
-        [&target.parameters, &restarted].map(|parameters| Side { settings: target, parameters });
+    let [from, now] = [source, target].map(|settings| Side { settings, parameters: &settings.parameters });
     for (name, area, group, check) in RULES {
         let Some(effect) = check(name, from, now) else {
             comparison.unchecked.push(name);
             continue;
         };
-        let effect_later =
-            check(name, from, later).filter(|_| target.at_restart.contains_key(name)).unwrap_or(Harmless);
-        let after_restart = format!("{} after a restart", target.name);
-        let described = describe(name, area, effect, (from, now), target.name)
-            .or_else(|| describe(name, area, effect_later, (from, later), &after_restart));
-        let Some(mut difference) = described else { continue };
+        let Some(mut difference) = describe(name, area, effect, (from, now), target.name) else { continue };
         let value = wanted_value(name, from, now);
-        difference.is_loss |= matches!(effect_later, Loss(_));
-        difference.instruction =
-            (effect_later != Harmless).then(|| startup_instruction(name, &value, from, later));
-        if effect != Harmless && target.client.is_some() && !["bind", "databases"].contains(&name) {
+        if target.client.is_none() || ["bind", "databases"].contains(&name) {
+            difference.instruction = Some(startup_instruction(name, &value, from, now));
+        } else {
             difference.command = target.command(["CONFIG", "SET", name, &value]);
             // Do not carry over `maxmemory` if the target has a limit: that limit may be all that its machine allows.
             difference.group = group.filter(|_| name != "maxmemory" || effect == UNLIMITED);
@@ -314,8 +304,6 @@ fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Dif
     let place = format!("the store {name} of {}", target.name);
     let with_fix = |difference: Difference, options: &[&str]| Difference {
         command: target.command(["STORE", "ALTER", name].iter().chain(options).copied()),
-        instruction: (!target.is_clustered())
-            .then(|| "change the store in the configuration file too, if it is there".to_owned()),
         ..difference
     };
     let mut differences = Vec::new();

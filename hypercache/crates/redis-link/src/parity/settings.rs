@@ -8,11 +8,8 @@ use hypercache_config::{Config, Eviction, Fsync, PersistenceMode};
 use crate::parity::shell_line;
 use crate::parity::users::Users;
 
-/// With this prefix, a node reports the value that a parameter has after a restart, unless its cluster stores the value.
-pub const RESTART_PREFIX: &str = "hypercache.restart.";
-/// With `RESTART_PREFIX`, the parameter in which a standalone node lists the users that a restart would change or
-/// remove.
-pub const UNSAVED_USERS: &str = "unsaved-users";
+/// The parameter in which a standalone node lists the users that a restart would change or remove.
+pub const UNSAVED_USERS: &str = "hypercache.restart.unsaved-users";
 
 /// Values by name.
 pub type Fields = BTreeMap<String, String>;
@@ -41,8 +38,6 @@ pub struct Settings {
     pub(crate) name: &'static str,
     /// The parameters by Redis's names, in the form of `CONFIG GET`.
     pub(crate) parameters: Fields,
-    /// The parameters that a restart resets, with their values after the restart.
-    pub(crate) at_restart: Fields,
     pub(crate) users: Users,
     /// The stores of a running node.
     pub(crate) stores: Vec<Fields>,
@@ -71,14 +66,10 @@ impl Settings {
                 parameters.entry(parameter.to_owned()).or_insert(value);
             }
         }
-        let reset = |(name, value): (&String, &String)| {
-            Some((name.strip_prefix(RESTART_PREFIX)?.to_owned(), value.clone()))
-        };
         // A node that is started like `redis-server` names its RDB file.
         let has_rdb_file = parameters.get("dbfilename").is_some_and(|name| !name.is_empty());
         Self {
             name,
-            at_restart: parameters.iter().filter_map(reset).collect(),
             takes_directives: has_rdb_file,
             parameters,
             users,
@@ -95,7 +86,7 @@ impl Settings {
     /// The settings of a server that starts with this configuration.
     pub fn configured(name: &'static str, config: &Config, takes_directives: bool) -> Self {
         let (parameters, users) = (configured_parameters(config), Users::configured(config));
-        Self { name, at_restart: parameters.clone(), parameters, users, takes_directives, ..Self::default() }
+        Self { name, parameters, users, takes_directives, ..Self::default() }
     }
 
     /// The settings of a server of which only these parameters are known.
@@ -113,10 +104,8 @@ impl Settings {
 
     /// Whether the server is known to start without its data.
     pub fn restarts_empty(&self) -> bool {
-        [&self.parameters, &self.at_restart].into_iter().any(|parameters| {
-            parameters.get("appendonly").is_some_and(|it| it == "no")
-                && parameters.get("save").is_some_and(String::is_empty)
-        })
+        self.parameters.get("appendonly").is_some_and(|it| it == "no")
+            && self.parameters.get("save").is_some_and(String::is_empty)
     }
 
     /// Whether the server has an ACL file.
@@ -156,7 +145,7 @@ pub(crate) fn store_parameters(
 }
 
 /// The values with which the compared parameters start.
-pub fn configured_parameters(config: &Config) -> Fields {
+pub(crate) fn configured_parameters(config: &Config) -> Fields {
     let Config { cache, network, security, stores, .. } = config;
     let of_default_store = stores.first().map(|store| {
         let persistence = &store.persistence;

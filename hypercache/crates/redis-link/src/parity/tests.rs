@@ -1,5 +1,6 @@
 use hypercache_config::Config;
 
+use super::settings::configured_parameters;
 use super::*;
 
 const OPEN: &str = "user default on nopass ~* &* +@all";
@@ -11,14 +12,10 @@ fn fields(text: &str) -> Fields {
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// A running standalone node with the default settings, apart from `changes`. A change survives a restart, unless a
-/// `restart.` entry overrides it.
+/// A running standalone node with the default settings, apart from `changes`.
 fn replies(changes: &str, users: &[&str]) -> Replies {
     let mut config = configured_parameters(&Config::without_persistence());
     config.extend(fields(changes));
-    let restart = |(name, value): (String, String)| (format!("{RESTART_PREFIX}{name}"), value);
-    config.extend(config.clone().into_iter().map(restart));
-    config.extend(fields(&changes.replace("restart.", RESTART_PREFIX)));
     let acl = users.iter().map(|line| line.replace("HASH", HASH).into_bytes()).collect();
     Replies { config, acl, client: "redis-cli".to_owned(), ..Replies::default() }
 }
@@ -41,20 +38,13 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
             "",
         ),
         ("appendonly=yes", "save=1 1", Some("durability"), "redis-cli CONFIG SET appendonly yes"),
-        (
-            "appendonly=yes",
-            "appendonly=yes;restart.appendonly=no",
-            Some("durability"),
-            "`--persistence aof+snapshot`",
-        ),
-        ("appendonly=yes", "dbfilename=dump.rdb", Some("durability"), "`--appendonly yes`"),
-        ("appendonly=yes;appendfsync=always", "appendonly=yes", Some("durability"), "`--fsync always`"),
+        ("appendonly=yes;appendfsync=always", "appendonly=yes", Some("durability"), "CONFIG SET appendfsync always"),
         ("appendfsync=always", "", None, ""),
         ("save=3600 1 60 10000", "", Some("durability"), "CONFIG SET save '60 1'"),
         ("save=3600 1 60 10000", "save=600 1", None, "under load"),
         ("save=3600 1 300 100 60 10000", "save=300 1", None, ""),
         ("save=3600 1 60 100", "save=300 1", None, "under load"),
-        ("save=60 1", "save=300 1", Some("durability"), "HYPERCACHE_SNAPSHOT_INTERVAL=60s"),
+        ("save=60 1", "save=300 1", Some("durability"), "CONFIG SET save '60 1'"),
         ("save=60 1", "appendonly=yes", None, ""),
         ("bind=* -::*;protected-mode=no", "bind=0.0.0.0", Some("access"), "CONFIG SET protected-mode no"),
         ("bind=* -::*;protected-mode=no", "", None, "`--resp-addr 0.0.0.0:8080`"),
@@ -83,6 +73,19 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
             (loss, vec![]),
             "{source} {target}"
         );
+    }
+}
+
+#[test]
+fn a_target_that_is_not_running_is_given_flags() {
+    for (source, takes_directives, expected) in [
+        ("appendonly=yes", false, "`--persistence aof+snapshot`"),
+        ("appendonly=yes", true, "`--appendonly yes`"),
+        ("save=60 1", false, "HYPERCACHE_SNAPSHOT_INTERVAL=60s"),
+    ] {
+        let target = Settings::configured("B", &Config::without_persistence(), takes_directives);
+        let differences = compare(&Settings::reported("A", replies(source, &[OPEN])), &target).differences;
+        assert!(differences.iter().any(|it| it.to_string().contains(expected)), "{source}");
     }
 }
 
@@ -123,7 +126,7 @@ fn users_are_compared_by_what_they_can_do() {
         assert_eq!(comparison.losses().is_some(), is_loss, "{source} {target}");
     }
     for (file, fix) in [("", "`--users-file users.acl`"), ("users.acl", "redis-cli ACL SAVE")] {
-        let target = replies(&format!("restart.unsaved-users=app;aclfile={file}"), &[app]);
+        let target = replies(&format!("{UNSAVED_USERS}=app;aclfile={file}"), &[app]);
         let (comparison, text) = report(replies("", &[app]), target);
         assert!(comparison.losses().is_some() && text.contains(fix), "{text}");
     }

@@ -237,7 +237,7 @@ fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Differ
         let is_loss = !target.users.get(name).is_some_and(can_log_in);
         return Some(Difference { instruction: by_hand, ..Difference::new(Area::Access, is_loss, text) });
     };
-    let unsaved = target.at_restart.get(UNSAVED_USERS);
+    let unsaved = target.parameters.get(UNSAVED_USERS);
     let is_volatile = unsaved.is_some() && !target.has_acl_file();
     let needs_file = is_volatile.then(|| {
         let flag = if target.takes_directives { "--aclfile" } else { "--users-file" };

@@ -67,37 +67,13 @@ fn assert_serves(node: &TestNode, commands: &[&str]) {
     }
 }
 
-/// Starts a node as the output of `migrate` says.
-fn obey(command: &mut Command, output: &str) {
-    let mut quoted = Vec::from_iter(output.split('`').skip(1).step_by(2));
-    quoted.sort_unstable();
-    quoted.dedup();
-    let directory = command.get_current_dir().unwrap().to_owned();
-    for text in quoted {
-        if text.starts_with("--") {
-            command.args(text.split(' '));
-        } else if let Some((name, value)) = text.split_once('=') {
-            command.env(name, value);
-        } else {
-            std::fs::write(directory.join("node.yaml"), text).unwrap();
-            command.args(["--config", "node.yaml"]);
-        }
-    }
-}
-
-/// Follows the advice for a standalone node, and restarts the node after the cut-over.
+/// Carries the settings over to a standalone node, and restarts the node after the cut-over.
 fn standalone(kind: RedisKind, commands: &[&str], losses: &str) {
     let ((_source, from), directory) = (source_after(kind, commands), temp_dir());
     let mut node = TestNode::start_in(&directory, |_| {});
-    expect(run(&from, node.resp, "--strict --cut-over --carry-over all"), 1, "Nothing was changed");
-    let (code, advice) = run(&from, node.resp, "--carry-over all");
+    let (code, advice) = run(&from, node.resp, "");
     assert!(code == 0 && advice.contains(&format!("not ready: a switch loses {losses};")), "{advice}");
-
-    std::fs::write(directory.path().join("users.acl"), "").unwrap();
-    node.stop();
-    let mut node = TestNode::start_in(&directory, |command| obey(command, &advice));
-    expect(run(&from, node.resp, "--carry-over users --strict"), 0, "safe to switch");
-    let (code, output) = run(&from, node.resp, "--carry-over users --strict --cut-over");
+    let (code, output) = run(&from, node.resp, "--carry-over all --strict --cut-over");
     assert!(code == 0 && output.contains("safe to switch") && !output.contains("fix: add"), "{output}");
     assert_serves(&node, commands);
     if commands.contains(&SAVE) {
@@ -105,7 +81,7 @@ fn standalone(kind: RedisKind, commands: &[&str], losses: &str) {
     } else {
         node.kill();
     }
-    assert_serves(&TestNode::start_in(&directory, |command| obey(command, &advice)), commands);
+    assert_serves(&TestNode::start_in(&directory, |_| {}), commands);
 }
 
 /// A source with users, an AOF, eviction and notifications.
@@ -114,7 +90,7 @@ pub fn with_everything(kind: RedisKind) {
 }
 
 #[test]
-fn the_advice_for_a_standalone_node_preserves_each_combination() {
+fn a_standalone_node_retains_each_combination() {
     with_everything(REDIS_7);
     standalone(REDIS_7, &[APP], "access");
     standalone(REDIS_7, &[CACHE, SAVE], "durability");
@@ -148,10 +124,7 @@ fn each_difference_is_named_and_its_command_can_be_pasted() {
     }
     let (code, output) = run(&from, node.resp, "--cut-over");
     assert!(code == 0 && output.contains("not ready") && !output.contains("CONFIG SET"), "{output}");
-    assert!(
-        output.contains("appendonly is yes on the source but no on the target after a restart"),
-        "{output}"
-    );
+    assert!(!output.contains("appendonly"), "{output}");
     assert_eq!(info(&mut node.client(), "role"), "master");
 }
 
