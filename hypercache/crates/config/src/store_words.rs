@@ -81,7 +81,7 @@ mod tests {
 
     /// Every setting differs from its default.
     fn unusual() -> Store {
-        let json = r#"{"max_memory": "3MB", "eviction": "lfu", "no_evict_prefixes": "a\"b 12", "default_ttl": "90m",
+        let json = r#"{"max_memory": "3MB", "eviction": "lfu", "no_evict_prefixes": "a\\x22b 12", "default_ttl": "90m",
             "cuckoo_filter": true, "miss_history": "2MB", "key_journal": 9, "value_compression": "no",
             "replication_factor": 3, "sharded": false, "persistence": {"mode": "aof_only", "fsync": "always",
             "fsync_interval": "2s", "batch_size": 4, "snapshot_interval": "7s", "compression": "zstd"}}"#;

@@ -123,15 +123,9 @@ impl Migration<'_> {
                 0 => String::new(),
                 count => format!(", except {count} that change too often to be compared"),
             };
-            // The cut-over also removes the source's credentials from the target.
-            let shortcut = if self.link_settings().is_empty() {
-                ", or send REPLICAOF NO ONE to the target"
-            } else {
-                ""
-            };
             return Ok(format!(
                 "the target follows the source, and all {keys} keys are equal{except}. Stop the source's writers, then \
-                 run this command with --cut-over{shortcut}"
+                 run this command with --cut-over, or send REPLICAOF NO ONE to the target"
             ));
         }
         if !is_idle {
