@@ -31,7 +31,7 @@ use hypercache_command::spec::{Flags, Group, Positions, Secrets, Spec, StoreAcce
 use hypercache_command::{Flow, ReplyError};
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED};
 use hypercache_data::value::glob;
-use hypercache_redis_link::parity::UNSAVED_USERS;
+use hypercache_redis_link::parity::{UNSAVED_USERS, configured_parameters};
 use hypercache_resp::{Args, ReplyWriter};
 use known::Known;
 pub use known::{Scope, scopes};
@@ -146,18 +146,24 @@ fn own(node: &NodeState) -> Vec<(String, String)> {
     root["cluster"]["replication_factor"] =
         cluster.replication_factor.unwrap_or(cluster.default_replication_factor()).into();
     flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
-    found.extend(unsaved_users(node));
+    found.extend(at_restart(node));
     found
 }
 
-/// The users that a restart would change or remove, unless the node stores each change. `hypercache migrate` reads them.
-fn unsaved_users(node: &NodeState) -> Option<(String, String)> {
+/// The values that some parameters have after a restart, and the users that a restart would change or remove.
+fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
     let (users, saved) = (node.authenticator.users.everyone(), node.authenticator.configured());
-    let unsaved =
-        users.iter().filter(|(name, user)| saved.get(*name).is_none_or(|it| it.account != user.account));
-    let is_volatile = node.authenticator.file().is_some() || !node.overrides.are_stored();
-    (node.cluster.is_none() && is_volatile)
-        .then(|| (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" ")))
+    let is_stored = node.overrides.are_stored();
+    let stores_users = node.cluster.is_some() || is_stored && node.authenticator.file().is_none();
+    let unsaved = users.iter().filter(|(name, user)| {
+        !stores_users && saved.get(*name).is_none_or(|it| it.account != user.account)
+    });
+    let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));
+    let parameters = configured_parameters(&node.config).into_iter().map(move |(name, configured)| {
+        let present = Known::declared(name.as_bytes()).filter(|_| is_stored).map(|it| it.value(node));
+        (format!("{OWN_PREFIX}restart.{name}"), present.unwrap_or(configured))
+    });
+    parameters.chain([unsaved])
 }
 
 fn flatten(path: &str, value: serde_json::Value, found: &mut Vec<(String, String)>) {

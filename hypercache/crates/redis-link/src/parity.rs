@@ -12,7 +12,7 @@ mod users;
 use std::fmt;
 
 use hypercache_config::named_enum;
-pub use settings::{Fields, Replies, Settings, UNSAVED_USERS};
+pub use settings::{Fields, Replies, Settings, UNSAVED_USERS, configured_parameters};
 pub use users::is_administrator;
 
 named_enum! {

@@ -145,7 +145,7 @@ pub(crate) fn store_parameters(
 }
 
 /// The values with which the compared parameters start.
-pub(crate) fn configured_parameters(config: &Config) -> Fields {
+pub fn configured_parameters(config: &Config) -> Fields {
     let Config { cache, network, security, stores, .. } = config;
     let of_default_store = stores.first().map(|store| {
         let persistence = &store.persistence;

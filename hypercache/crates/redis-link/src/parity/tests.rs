@@ -1,6 +1,5 @@
 use hypercache_config::Config;
 
-use super::settings::configured_parameters;
 use super::*;
 
 const OPEN: &str = "user default on nopass ~* &* +@all";
@@ -125,11 +124,9 @@ fn users_are_compared_by_what_they_can_do() {
         );
         assert_eq!(comparison.losses().is_some(), is_loss, "{source} {target}");
     }
-    for (file, fix) in [("", "`--users-file users.acl`"), ("users.acl", "redis-cli ACL SAVE")] {
-        let target = replies(&format!("{UNSAVED_USERS}=app;aclfile={file}"), &[app]);
-        let (comparison, text) = report(replies("", &[app]), target);
-        assert!(comparison.losses().is_some() && text.contains(fix), "{text}");
-    }
+    let target = replies(&format!("{UNSAVED_USERS}=app;aclfile=users.acl"), &[app]);
+    let (comparison, text) = report(replies("", &[app]), target);
+    assert!(comparison.losses().is_some() && text.contains("redis-cli ACL SAVE"), "{text}");
 }
 
 #[test]

@@ -238,20 +238,14 @@ fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Differ
         return Some(Difference { instruction: by_hand, ..Difference::new(Area::Access, is_loss, text) });
     };
     let unsaved = target.parameters.get(UNSAVED_USERS);
-    let is_volatile = unsaved.is_some() && !target.has_acl_file();
-    let needs_file = is_volatile.then(|| {
-        let flag = if target.takes_directives { "--aclfile" } else { "--users-file" };
-        format!("create an empty file users.acl, restart {to} with `{flag} users.acl`, and run again with --carry-over users")
-    });
     let Some((is_loss, text, rules)) = mismatch(name, source, target) else {
         let is_unsaved = unsaved?.split(' ').any(|user| user == name);
         let is_initial =
             if name == DEFAULT_USER { source.users.is_open() == Some(true) } else { !can_log_in(wanted) };
         let text = format!("user {shown} is not saved on {to}, so a restart resets it");
         return (is_unsaved && !is_initial).then(|| Difference {
-            group: (!is_volatile).then_some(Group::Users),
-            command: target.command(["ACL", "SAVE"]).filter(|_| !is_volatile),
-            instruction: needs_file,
+            group: target.has_acl_file().then_some(Group::Users),
+            command: target.command(["ACL", "SAVE"]).filter(|_| target.has_acl_file()),
             ..Difference::new(Area::Access, true, text)
         });
     };
@@ -267,10 +261,6 @@ fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Differ
             target.command(["ACL", "SETUSER", name].into_iter().chain(rules.iter().map(String::as_str)));
     }
     difference.group = source.carried_account(name, target).map(|_| Group::Users);
-    difference.instruction = match (difference.group, &difference.command) {
-        (None, None) => by_hand,
-        (None, Some(_)) => None,
-        (Some(_), _) => needs_file,
-    };
+    difference.instruction = by_hand.filter(|_| difference.group.is_none() && difference.command.is_none());
     Some(difference)
 }
