@@ -23,7 +23,7 @@ def fault(api: Api) -> str | None:
     if not health["cluster"]:
         return None
     state = api.ask("/api/cluster")
-    if state is None or state["state"] != "ok":
+    if state is None or state["state"] == "fail":
         return f"reports: {state['reason']}" if state else "did not return the cluster status"
     lacking = sum(not is_in_sync(partition) for partition in state["partitions"])
     return f"reports {lacking} partitions without a leader or with a replica out of sync" if lacking else None

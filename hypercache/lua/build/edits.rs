@@ -139,6 +139,24 @@ static StkId adjust_varargs (",
     edit("ltablib.c", "#include \"lualib.h\"", "#include \"lualib.h\"\n#include \"ldo.h\""),
     // Run the hook after every large allocation. It adjusts the memory limit to what other requests have left free.
     edit("lmem.c", "  g->totalbytes = (g", "  if (nsize >= 262144) L->hookcount = 1;\n  g->totalbytes = (g"),
+    // Before an allocation fails, let the host raise the memory limit.
+    edit(
+        "lmem.c",
+        "void *luaM_toobig (lua_State *L) {",
+        "static _Bool (*onlimit) (size_t);
+
+LUA_API void lua_setonlimit (_Bool (*f) (size_t)) { onlimit = f; }
+
+static void *reallocate (global_State *g, void *block, size_t osize, size_t nsize) {
+  void *moved = (*g->frealloc)(g->ud, block, osize, nsize);
+  if (moved == NULL && nsize > 0 && onlimit != NULL && onlimit(nsize))
+    moved = (*g->frealloc)(g->ud, block, osize, nsize);
+  return moved;
+}
+
+void *luaM_toobig (lua_State *L) {",
+    ),
+    edit("lmem.c", "block = (*g->frealloc)(g->ud, block,", "block = reallocate(g, block,"),
     // Coroutines share one instruction count. With a count each, a tree of short coroutines would never reach the hook.
     edit(
         "lbaselib.c",

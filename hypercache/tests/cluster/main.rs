@@ -44,6 +44,7 @@ mod reachability;
 mod recovery;
 mod recovery_of_stores;
 mod redis_replication;
+mod refusals;
 mod released;
 mod remedies;
 mod renamed_commands;

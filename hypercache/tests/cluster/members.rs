@@ -35,3 +35,13 @@ fn leave_warns_when_fewer_nodes_remain_than_the_factor() {
     let (output, done) = cluster_cli(&cluster[2], &["leave", "node-3", "--wait", "1ms"]);
     assert!(!done, "{output}");
 }
+
+#[test]
+fn leave_is_refused_if_writes_would_fail_afterwards() {
+    let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
+    let (output, done) = cluster_cli(&cluster[2], &["leave", "node-1"]);
+    assert!(done, "{output}");
+    let (output, done) = cluster_cli(&cluster[2], &["leave", "node-2"]);
+    assert!(!done && output.contains("node-2 cannot leave"), "{output}");
+    assert_eq!(hypercache_test_support::member_state(&cluster[2].status(), "node-2"), "up");
+}

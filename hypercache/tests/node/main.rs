@@ -52,6 +52,8 @@ mod queues;
 mod redis_conf;
 mod redis_replication;
 mod redis_rs;
+#[cfg(target_os = "linux")]
+mod refusals;
 mod released;
 mod renamed_commands;
 mod restored_settings;

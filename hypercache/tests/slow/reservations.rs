@@ -131,8 +131,8 @@ fn large_requests_and_transactions_are_refused_and_the_connection_stays_usable()
     assert_eq!(client.text("MULTI"), "OK");
     (0..30).for_each(|_| accept(client, &words("GETRANGE large 0 -1")));
     accept(client, &words("INCR n"));
-    let Frame::Array(replies) = client.run("EXEC") else { panic!("EXEC failed") };
-    assert!(text(&replies[0]).len() == 8 * MB && is_oom(&replies[29]) && replies[30] == Frame::Integer(1));
+    assert!(client.text("EXEC").starts_with("EXECABORT Transaction discarded because of: OOM"));
+    assert_eq!(client.text("EXISTS n"), "0");
     refuse(
         &node,
         client,
@@ -206,5 +206,38 @@ fn replay_repeats_exactly_what_was_accepted() {
         let node = start(&limit.to_string());
         wait_until("the WAL is replayed", || node.client().text("DBSIZE") == "2");
         assert_eq!(state(&mut node.client()), before);
+    }
+}
+
+#[test]
+fn a_full_cache_evicts_for_the_values_that_a_script_builds() {
+    let node = limited();
+    let client = &mut node.client();
+    assert_eq!(client.text("CONFIG SET maxmemory-policy allkeys-lru value-compression no"), "OK");
+    accept(client, &["CONFIG", "SET", "maxmemory", &limit().to_string()]);
+    let value = "v".repeat(8000);
+    let builds = [
+        "return #string.rep('x', 8e6)",
+        "local t = {} for i = 1, 80 do t[i] = string.rep('x', 1e5) .. i end return 8e6",
+        "redis.call('KEYS', 'none') return #string.rep('x', 8e6)",
+        "return 2 * #cjson.encode(string.rep('x', 4e6)) - 4",
+    ];
+    for (round, build) in builds.iter().chain(&builds[..1]).enumerate() {
+        let evicted = |client: &mut Client| {
+            client.text("INFO stats").lines().find(|it| it.starts_with("evicted_keys")).map(str::to_owned)
+        };
+        let (before, mut number) = (evicted(client), 0);
+        while number % 200 != 0 || evicted(client) == before {
+            client.command(&["SET", &format!("{round}:{number}"), &value]);
+            number += 1;
+        }
+        let script = format!("redis.call('INCR', KEYS[1]) {build}");
+        let is_queued = round == builds.len();
+        if is_queued {
+            assert_eq!(client.text("MULTI"), "OK");
+        }
+        let reply = text(&client.command(&["EVAL", &script, "1", "runs"]));
+        assert_eq!(if is_queued { client.query("EXEC") } else { reply }, "8000000", "{build}");
+        assert_within_limit(&node, build);
     }
 }

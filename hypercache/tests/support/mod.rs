@@ -35,6 +35,7 @@ pub mod protected_prefixes;
 pub mod queues;
 pub mod redis_conf;
 pub mod redis_replication;
+pub mod refusals;
 pub mod released;
 pub mod remedies;
 pub mod renamed_commands;

@@ -47,12 +47,14 @@ pub const COMMANDS: &[Spec] = &[
 ];
 
 const CLUSTER: &[Spec] = &[
-    cluster("CAPACITY", 2, &Handler::new(capacity)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
-        "7.2.0",
-        "Returns the replicas of each partition and the memory limits and usage of each node, as JSON.",
-        "",
-        "O(N) where N is the number of partitions",
-    ),
+    cluster("CAPACITY", 2, &Handler::new(capacity))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::NO_MULTI))
+        .doc(
+            "7.2.0",
+            "Returns the replicas of each partition and the memory limits and usage of each node, as JSON.",
+            "",
+            "O(N) where N is the number of partitions",
+        ),
     cluster("COUNT-FAILURE-REPORTS", 3, &Handler::new(count_failure_reports))
         .with(Flags::ADMIN)
         .tips(&[Tip::Nondeterministic])

@@ -75,6 +75,12 @@ impl Administration {
         if session.routing.outbox.is_some() {
             return Ok(Some(Flow::Hold));
         }
+        node.durability.admit_to_any(&node.registry)?;
+        if let Some(router) = &node.router {
+            // The swap itself waits for a missing leader.
+            let admitted = router.admit_split_write(&router.view.map(), call, session.store);
+            admitted.or_else(|error| if error.not_run().is_some() { Ok(()) } else { Err(error) })?;
+        }
         self.admit(call, session)?;
         store::clustered::swap((left.index(), right.index()), call, session, cluster, reply).map(Some)
     }

@@ -129,14 +129,16 @@ impl Migration {
             };
             let (ttl, value) = (if ttl < 0 { 0 } else { ttl.max(1) }.to_string(), oldest_format(&value));
             let restore: [&[u8]; 5] = [b"RESTORE", key, ttl.as_bytes(), &value, b"REPLACE"];
-            self.ask(&restore[..if self.replaces || attempt > 0 { 5 } else { 4 }])?;
+            let restore = &restore[..if self.replaces || attempt > 0 { 5 } else { 4 }];
             if self.copy {
-                return Ok(true);
+                return self.ask(restore).map(|()| true);
             }
+            // Queue the removal first, so that the target gets no key which this client may not remove.
             local(&[b"MULTI"])?;
-            let queued = local(&[b"DEL", key]);
-            let executed = local(&[b"EXEC"]);
-            if queued.and(executed)? != Frame::Null {
+            if let Err(error) = local(&[b"DEL", key]).and_then(|_| self.ask(restore)) {
+                return local(&[b"DISCARD"]).and(Err(error));
+            }
+            if local(&[b"EXEC"])? != Frame::Null {
                 return Ok(true);
             }
         }

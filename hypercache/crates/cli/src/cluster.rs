@@ -193,6 +193,7 @@ fn print_member(response: Result<Reply, String>) -> Result<(), String> {
 }
 
 fn leave(node: &str, wait: Duration, connection: &Connection) -> Result<(), String> {
+    leave::check_remaining(&connection.status()?, node)?;
     print_member(drain(node, connection))?;
     connection.until_moved(Some(node), wait)?;
     println!(
@@ -342,7 +343,7 @@ fn migration(
 
 fn row(node: &Node, status: &ClusterStatus) -> [String; 8] {
     // Without a quorum, the map keeps the last state of a node that has failed.
-    let is_stale = status.state != "ok" && !node.alive && node.standing != "down";
+    let is_stale = status.state == "fail" && !node.alive && node.standing != "down";
     let role = match (node.leads, node.votes) {
         (true, _) => "leader",
         (false, true) => "voter",

@@ -24,6 +24,7 @@ pub mod resharding;
 pub mod routed;
 mod scan;
 pub mod scripts;
+mod split_writes;
 mod store_wide;
 mod subscribers;
 #[cfg(test)]

@@ -50,10 +50,13 @@ impl Silence {
 impl Router {
     /// The leaders in this map that are cut off from this node.
     pub fn unreachable_leaders(&self, map: &ClusterMap) -> BTreeSet<NodeId> {
+        &self.other_leaders(map) & &self.cut_off_nodes()
+    }
+
+    /// The nodes that were leaders and cut off at the last probe.
+    pub(crate) fn cut_off_nodes(&self) -> BTreeSet<NodeId> {
         let silent = self.reachability.0.lock();
-        let mut leaders = self.other_leaders(map);
-        leaders.retain(|node| silent.get(node) == Some(&Silence::CutOff));
-        leaders
+        silent.iter().filter(|(_, silence)| **silence == Silence::CutOff).map(|(node, _)| *node).collect()
     }
 
     fn other_leaders(&self, map: &ClusterMap) -> BTreeSet<NodeId> {

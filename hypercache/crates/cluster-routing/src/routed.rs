@@ -15,9 +15,9 @@ use hypercache_command::spec::{Flags, Merge, ReadKind, Run, SessionCommand};
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_command_engine::{Executor, transaction};
 use hypercache_resp::{OwnedArgs, ReplyWriter};
-use hypercache_session::Session;
 use hypercache_session::session::ReplyMode;
 use hypercache_session::timing::Stopwatch;
+use hypercache_session::{CloseReason, Session};
 use hypercache_store::streams::ForwardReason;
 use hypercache_telemetry::catalogue;
 pub(crate) use parking::park;
@@ -331,6 +331,10 @@ impl<E: Executor> Routed<E> {
         own.expect_copies(memory::COPIES);
         match self.inner.execute(&Call { args, ..*call }, session, &mut own) {
             Ok(execution) => {
+                if execution.flow == Flow::Close {
+                    // A `CLIENT KILL` has matched its caller, which still gets the merged reply.
+                    session.client.disconnect(CloseReason::Killed);
+                }
                 part.reply = Some(own.take().into());
                 return execution.effects;
             }

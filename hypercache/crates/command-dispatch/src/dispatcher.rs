@@ -82,7 +82,7 @@ impl Executor for Dispatch {
             cold_path();
             // Queued commands count as unprocessed input.
             let bytes_max = self.node.settings.max_query_buffer();
-            return queue(call, session, &self.engine, bytes_max, reply);
+            return queue(call, session, (&self.engine, &*self.admin), bytes_max, reply);
         }
         session.called = true;
         let store = session.store;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hypercache_command::context::Place;
-use hypercache_command::spec::{Access, Flags, Group, Keys, SessionCommand, Spec};
+use hypercache_command::spec::{Access, Flags, Group, Keys, NodeCommand, Run, SessionCommand, Spec};
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_command_engine::Engine;
 use hypercache_config::Eviction;
@@ -16,6 +16,7 @@ use hypercache_store::Registry;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::connection::LimitReached;
 
+use crate::Admin;
 use crate::handler::{Context, Handler, Outcome, ok};
 
 pub const COMMANDS: &[Spec] = &[
@@ -70,7 +71,7 @@ const QUEUED_MAX: usize = 1 << 20;
 pub fn queue(
     call: &Call<'_>,
     session: &mut Session,
-    engine: &Engine,
+    (engine, admin): (&Engine, &dyn Admin),
     bytes_max: usize,
     reply: &mut ReplyWriter,
 ) -> Result<Execution, ReplyError> {
@@ -80,7 +81,7 @@ pub fn queue(
         LimitReached { client, client_id, reason: "transaction" }.emit();
         Err(ReplyError::err(text))
     };
-    let admitted = if call.command.spec.flags.has(Flags::NO_MULTI) {
+    let admitted = if runs_only_alone(call, admin) {
         Err(ReplyError::err("Command not allowed inside a transaction"))
     } else if session.link == 0 && queued >= QUEUED_MAX {
         full("too many commands in one transaction")
@@ -110,6 +111,20 @@ pub fn queue(
     note(session);
     reply.simple("QUEUED");
     Ok(Execution { queued: true, effects, ..Execution::default() })
+}
+
+/// Whether `EXEC` could not run a command, which must therefore abort the transaction.
+#[inline]
+fn runs_only_alone(call: &Call<'_>, admin: &dyn Admin) -> bool {
+    let flags = call.command.spec.flags;
+    match call.command.spec.run {
+        Run::Script(command) if command.changes_libraries() => admin.shares_libraries(),
+        // With `GUARD`. A Sentinel sends the plain form in a transaction.
+        Run::Node(NodeCommand::ReplicaOf) => call.args.len() > 3,
+        // A write without a data handler, such as `MIGRATE`, takes its own locks.
+        Run::Node(_) => flags.has_any(Flags::NO_MULTI.and(Flags::WRITE)),
+        _ => flags.has(Flags::NO_MULTI),
+    }
 }
 
 /// Whether a store may evict keys, and another node may run the transaction.

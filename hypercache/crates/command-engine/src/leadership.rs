@@ -82,7 +82,9 @@ impl Engine {
         }
         let writes = call.command.spec.flags.has(Flags::WRITE);
         // This includes a write that names no key, such as `FLUSHDB`.
-        if writes && locks.lacks_replicas() {
+        if writes
+            && (locks.lacks_replicas() || pinned.is_none() && self.flushes_short(streams, (call, store)))
+        {
             return Err(error::NO_REPLICAS);
         }
         if locks.is_empty() && !writes && pinned.is_none() && is_any_stuck(streams) {
@@ -116,6 +118,17 @@ impl Engine {
         };
         locks.lead = lead;
         checked
+    }
+
+    /// Whether a command is a flush of a partition that this node leads with too few in-sync replicas.
+    fn flushes_short(&self, streams: &dyn Streams, (call, selected): (&Call<'_>, &Store)) -> bool {
+        let flags = call.command.spec.flags;
+        let is_flushed = |store: &&Store| flags.has(Flags::EVERY_STORE) || store.index() == selected.index();
+        let is_short = |store: &Store| {
+            (0..store.keyspace().shards())
+                .any(|at| streams.is_short(self.registry.section(store, at).partition))
+        };
+        flags.has(Flags::FLUSHES) && self.registry.all().filter(is_flushed).any(is_short)
     }
 
     /// Whether this node's replica can serve a command whose keys another node leads. The keys' shards must be locked.

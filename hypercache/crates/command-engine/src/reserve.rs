@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Reservation};
-use hypercache_base::memory_policy::SCRIPT_EVICTION;
+use hypercache_base::memory_policy::{SCRIPT_EVICTION, Share};
 use hypercache_command::context::memory::{
     ELEMENT_BYTES, REPLICA_COPIES, Reserved, WRITE_BYTES_MIN, refuse_write, reserve_on_replicas,
 };
@@ -108,18 +108,32 @@ impl Engine {
     ) {
         let own = unchecked.with(call.args).memory(self.registry.record_copies(store));
         let bytes = locks.release_until_commit() + own;
-        if bytes <= BUDGET.free_bytes(Purpose::Script) {
-            return;
+        self.evict_in_script((bytes, SCRIPT_EVICTION, now), used, locks, effects);
+    }
+
+    /// Evicts keys that are not in `used` until a script can reserve `bytes`, and returns whether it can. At most `share`
+    /// of the memory limit is evicted for one script.
+    #[cold]
+    pub fn evict_in_script(
+        &self,
+        (bytes, share, now): (usize, Share, UnixMillis),
+        used: &mut Places,
+        locks: &mut Locks<'_>,
+        effects: &mut Effects,
+    ) -> bool {
+        let fits = || bytes <= BUDGET.free_bytes(Purpose::Script);
+        if fits() {
+            return true;
         }
         used.sort_unstable();
         let is_used = |store, shard, hash| used.binary_search(&Place { store, shard, hash }).is_ok();
-        let allowance =
-            SCRIPT_EVICTION.of(self.registry.pressure.limit().bytes).saturating_sub(effects.evicted_bytes);
+        let allowance = share.of(self.registry.pressure.limit().bytes).saturating_sub(effects.evicted_bytes);
         let (began, mut freed) = (Instant::now(), Freed::default());
         let shards = (&mut locks.shards(), &is_used as _);
         self.evictor.make_room_in_script((bytes as u64, allowance), shards, now, &mut freed);
         freed.took = began.elapsed();
         effects.add(self.note_freed(freed));
+        fits()
     }
 
     /// Reserves memory for a script's command. `unchecked` adds up its small writes between two checks.

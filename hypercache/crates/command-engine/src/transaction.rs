@@ -38,6 +38,15 @@ pub fn places(
     Some((named_places(registry, store, queued, watched), writes))
 }
 
+/// The places of all keys that the queued data commands may write. Returns none if one may write keys that it does not name.
+pub fn written_places(registry: &Registry, store: usize, queued: &[Queued]) -> Option<Places> {
+    let names_its_keys = |Queued { command, args }: &Queued| {
+        !command.spec.flags.has(Flags::WRITE)
+            || command.spec.keys != Keys::None && !command.spec.uses_undeclared_keys(args.view())
+    };
+    queued.iter().all(names_its_keys).then(|| named_places(registry, store, queued, None))
+}
+
 /// A place that represents the partition of an unsharded store, for a command that may name no key. None for a sharded store.
 pub fn unsharded_place(registry: &Registry, store: usize) -> Option<Place> {
     registry.get(store).filter(|store| !store.group().is_sharded()).map(|_| Place {

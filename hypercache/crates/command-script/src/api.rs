@@ -5,7 +5,8 @@ use std::rc::Rc;
 
 use hypercache_base::budget;
 use hypercache_base::budget::{BUDGET, Purpose};
-use hypercache_command::error::NO_MEMORY;
+use hypercache_command::ReplyError;
+use hypercache_command::error::{Cause, NO_MEMORY};
 use hypercache_config::RedisVersion;
 use hypercache_resp::{Args, OwnedArgs, Protocol, ReplyWriter};
 use hypercache_telemetry::Event;
@@ -29,6 +30,17 @@ pub trait Host {
 
     /// Whether the caller may run this command, or `None` if the command is unknown.
     fn may_run(&mut self, args: Args<'_>) -> Option<bool>;
+
+    /// Evicts keys until this many bytes are free. Returns whether they are.
+    fn make_room(&mut self, _bytes: usize) -> bool {
+        false
+    }
+
+    /// Doubles the free memory if `error` is the refusal of a reply, whose size is unknown. Returns whether to retry.
+    fn make_room_after(&mut self, error: &ReplyError) -> bool {
+        error.is(Cause::LargeRequest)
+            && self.make_room(BUDGET.free_bytes(Purpose::Script).max(budget::BYTES_MIN).saturating_mul(2))
+    }
 }
 
 // Lua callbacks outlive the host that a script runs for, so they cannot capture it.
@@ -37,6 +49,11 @@ scoped_thread_local!(static mut HOST: for<'a> &'a mut (dyn Host + 'a));
 /// Runs `work` with `host` serving the calls that its scripts make.
 pub fn serve<R>(host: &mut dyn Host, work: impl FnOnce() -> R) -> R {
     HOST.set(host, work)
+}
+
+/// Asks the host of the running script to free memory. Returns false if there is none.
+pub fn ask_for_memory(ask: impl FnOnce(&mut dyn Host) -> bool) -> bool {
+    HOST.is_set() && HOST.with(|host| ask(host))
 }
 
 /// The reply buffer capacity that is retained between a script's commands.
@@ -107,7 +124,7 @@ fn check_command_size(args: &Arguments<'_, '_>) -> Result<()> {
     if total > COMMAND_BYTES_MAX {
         return Err(fault::reply("ERR the arguments of a command called from a script exceed 1 GiB"));
     }
-    BUDGET.check(Purpose::Script, 2 * total).map_err(|_| fault::reply(NO_MEMORY.to_string()))
+    heap::check(2 * total).map_err(|_| fault::reply(NO_MEMORY.to_string()))
 }
 
 /// Builds the `redis` table that scripts and functions have in common.

@@ -1,16 +1,17 @@
 //! Derives a script's memory limit from the memory budget.
 //!
-//! Lua's allocator takes a fixed limit and cannot ask for more. A call may therefore grow its state by half
-//! of the free memory; the other half covers reallocation and the reply. The limit drops when other requests
-//! take memory.
+//! A call may grow its state by half of the free memory; the other half covers reallocation and the reply. The limit
+//! drops when other requests take memory. It rises if the node evicts keys for the script.
 
 use std::cell::Cell;
 
-use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose};
+use hypercache_base::budget::{BUDGET, BYTES_MIN, Purpose, Refused};
 use hypercache_base::memory_policy::FREE_FOR_SCRIPT;
 use hypercache_command::ReplyError;
 use mlua::{Lua, Result};
+use scoped_tls_hkt::scoped_thread_local;
 
+use crate::api::ask_for_memory;
 use crate::sandbox::MEMORY_BYTES_MAX;
 use crate::stack::out_of_memory;
 
@@ -28,6 +29,8 @@ thread_local! {
     /// The lowest and the highest limit of the current call.
     static BOUNDS: Cell<(usize, usize)> = const { Cell::new((MEMORY_BYTES_MAX, MEMORY_BYTES_MAX)) };
 }
+
+scoped_thread_local!(static RUNNING: Lua);
 
 /// The size of a Lua state when the node last had free memory. Functions can retain values between calls, so
 /// `GROWTH_BYTES_MIN` counts from this size. Otherwise each call could add that much on a full node.
@@ -90,13 +93,45 @@ pub fn adjust(lua: &Lua) -> Result<()> {
     Ok(())
 }
 
+/// Runs a call in `lua`, whose limit `on_limit` may raise meanwhile.
+#[inline]
+pub fn while_growing<R>(lua: &Lua, call: impl FnOnce() -> R) -> R {
+    RUNNING.set(lua, call)
+}
+
+/// Called by Lua's allocator when the limit refuses `bytes`. Returns whether the limit has risen.
+pub extern "C" fn on_limit(bytes: usize) -> bool {
+    RUNNING.is_set()
+        && RUNNING.with(|lua| grow(lua, bytes).is_some_and(|it| lua.set_memory_limit(it).is_ok()))
+}
+
+/// Evicts keys so that the state of the current call can grow by at least `bytes`. Returns the new limit.
+#[cold]
+pub fn grow(lua: &Lua, bytes: usize) -> Option<usize> {
+    let (used, (lowest, highest)) = (lua.used_memory(), BOUNDS.get());
+    let step = bytes.max(used / 4).min(MEMORY_BYTES_MAX.saturating_sub(used));
+    (step >= bytes && ask_for_memory(|host| host.make_room(2 * step))).then(|| {
+        BUDGET.expire();
+        BOUNDS.set((lowest, highest.max(used + step)));
+        used + step
+    })
+}
+
+/// Checks that memory outside the state is free, and evicts keys if it is not.
+pub fn check(bytes: usize) -> std::result::Result<(), Refused> {
+    if bytes >= BYTES_MIN && ask_for_memory(|host| host.make_room(bytes)) {
+        return Ok(());
+    }
+    BUDGET.check(Purpose::Script, bytes)
+}
+
 /// Reserves `more` bytes in a library's output buffer, which is outside the state.
 #[inline]
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) -> Result<()> {
     let more = more + TOKEN_BYTES_MAX;
     if buffer.capacity() - buffer.len() < more {
         // The doubled buffer, and the Lua string that it becomes.
-        BUDGET.check(Purpose::Script, 3 * buffer.len() + 2 * more).map_err(|_| out_of_memory())?;
+        check(3 * buffer.len() + 2 * more).map_err(|_| out_of_memory())?;
         buffer.reserve(more);
     }
     Ok(())

@@ -88,16 +88,17 @@ impl Machine {
         self.exchange.borrow_mut().protocol = Protocol::Resp2;
         let write = |value: Item<'_>| match returned_error(value)? {
             Some(error) => Ok(Err(error)),
-            None => {
+            None => loop {
                 let mark = reply.len();
                 reply.guard(true);
                 let written = reply::from_lua(value, self.exchange.borrow().protocol, reply);
-                match (reply.end_guard(mark), written) {
-                    (Err(cut), _) => Ok(Err(cut.into())),
+                break match (reply.end_guard(mark).map_err(ReplyError::from), written) {
+                    (Err(cut), _) if api::ask_for_memory(|host| host.make_room_after(&cut)) => continue,
+                    (Err(cut), _) => Ok(Err(cut)),
                     (_, Err(_)) if reply.is_full() => Ok(Err(REPLY_TOO_LONG)),
                     (_, written) => written.map(Ok),
-                }
-            }
+                };
+            },
         };
         match api::serve(host, || self.sandbox.call(callee, write)) {
             Ok(Ok(written)) => written,

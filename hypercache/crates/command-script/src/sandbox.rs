@@ -110,6 +110,7 @@ impl Sandbox {
         alive: impl Fn() -> std::result::Result<(), Fault> + 'static,
         extend: impl FnOnce(&Lua, &Table) -> Result<()>,
     ) -> Result<Self> {
+        crate::stack::install_growth();
         let lua = Lua::new_with(
             StdLib::TABLE | StdLib::STRING | StdLib::MATH,
             LuaOptions::new().catch_rust_panics(false),

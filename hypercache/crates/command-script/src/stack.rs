@@ -16,6 +16,20 @@ use mlua::{
     Error, FromLuaMulti, Function, IntoLua, IntoLuaMulti, Lua, MultiValue, Result, Table, Value, ffi,
 };
 
+use crate::heap;
+
+unsafe extern "C" {
+    /// Sets the function that Lua calls before an allocation fails. `hypercache-lua` adds it.
+    fn lua_setonlimit(function: extern "C" fn(usize) -> bool);
+}
+
+/// Lets all states ask for more memory.
+pub fn install_growth() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    // SAFETY: it is set once, before any state exists. The function neither uses a Lua stack nor raises a Lua error.
+    ONCE.call_once(|| unsafe { lua_setonlimit(heap::on_limit) });
+}
+
 /// Extra slots that the bindings may use while they push one value.
 const SPARE_SLOTS: c_int = 3;
 /// The memory limit in bytes if none is set. Below it, no table reaches the 2²⁶ fields at which Lua refuses
@@ -321,8 +335,10 @@ impl<'lua> Stack<'lua> {
         self.budget.set(0);
         let before = self.lua.set_memory_limit(limit)?;
         self.lifted.set(self.lifted.get().or(Some(before)));
-        // SAFETY: the handler, the function and its arguments are on the stack, and the call is protected.
-        let status = unsafe { ffi::lua_pcall(self.state, arguments as c_int, 1, self.floor + 1) };
+        let status = heap::while_growing(self.lua, || {
+            // SAFETY: the handler, the function and its arguments are on the stack, and the call is protected.
+            unsafe { ffi::lua_pcall(self.state, arguments as c_int, 1, self.floor + 1) }
+        });
         self.top.set(self.floor + 2);
         self.lua.set_memory_limit(0)?;
         (status != ffi::LUA_OK).then(|| self.handle_at(self.floor + 2)).transpose()
@@ -350,7 +366,11 @@ impl<'lua> Stack<'lua> {
             0 => BYTES_MAX,
             limit => limit.min(BYTES_MAX),
         };
-        limit.checked_sub(self.lua.used_memory().saturating_add(bytes)).ok_or_else(out_of_memory)
+        let wanted = self.lua.used_memory().saturating_add(bytes);
+        let grown = || {
+            heap::grow(self.lua, bytes).inspect(|limit| self.lifted.set(Some(*limit)))?.checked_sub(wanted)
+        };
+        limit.checked_sub(wanted).or_else(grown).ok_or_else(out_of_memory)
     }
 
     /// Ensures that the stack has this many free slots.

@@ -43,10 +43,22 @@ pub struct Manifest {
     pub last_number: u64,
     /// The persistent stores.
     pub stores: Vec<StoreEntry>,
+    /// The swaps among `stores` whose transaction or script may not be in the WAL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tentative: Option<Tentative>,
     /// By store name, the protected prefixes that the configuration had at the last start of 0.5.0. Read only until the
     /// node has a settings file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configured_prefixes: BTreeMap<String, String>,
+}
+
+/// Swaps that hold only if the WAL has `record`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tentative {
+    pub record: Sequence,
+    /// The `StoreEntry::number`s of each swap, in order.
+    pub swaps: Vec<(u64, u64)>,
 }
 
 /// The persisted state of a store.
@@ -181,7 +193,15 @@ struct Versioned {
 impl Manifest {
     pub fn new(log_id: u64, hash_seed: u64) -> Self {
         let (stores, configured_prefixes) = (Vec::new(), BTreeMap::new());
-        Self { format: FORMAT, log_id, hash_seed, last_number: 0, stores, configured_prefixes }
+        Self {
+            format: FORMAT,
+            log_id,
+            hash_seed,
+            last_number: 0,
+            stores,
+            tentative: None,
+            configured_prefixes,
+        }
     }
 
     /// Reads a directory's manifest, if it has one. The flag is true if the second copy had to be used.
@@ -209,6 +229,19 @@ impl Manifest {
         // The second copy only guards against corruption of the first, so it needs no fsync.
         let (new, _) = begin_new(disk, directory, copy, text.as_bytes())?;
         disk.rename(&new, &directory.join(copy))
+    }
+
+    /// Gives the keys with each of these numbers to the store that has the other's.
+    pub fn exchange(&mut self, numbers: (u64, u64)) {
+        let at = |number| self.stores.iter().position(|store| store.number == number);
+        let (Some(left), Some(right)) = (at(numbers.0), at(numbers.1)) else { return };
+        if let Ok([left, right]) = self.stores.get_disjoint_mut([left, right]) {
+            std::mem::swap(&mut left.name, &mut right.name);
+            std::mem::swap(&mut left.rules, &mut right.rules);
+            std::mem::swap(&mut left.indexes, &mut right.indexes);
+            std::mem::swap(&mut left.index, &mut right.index);
+            std::mem::swap(&mut left.shared_as, &mut right.shared_as);
+        }
     }
 
     /// The store with this `StoreEntry::number`.

@@ -31,6 +31,7 @@ use hypercache_persistence_files::log::AppendOptions;
 use hypercache_persistence_files::record::ReplayInputs;
 use hypercache_persistence_files::{Log, Manifest, manifest, record, snapshot};
 use hypercache_store::captures::Work;
+use hypercache_store::clock::unix_millis;
 use hypercache_store::indexes::StoredIndex;
 use hypercache_store::recorder::{Recorder, Sequence, WalPolicy};
 use hypercache_store::streams::Partition;
@@ -116,7 +117,9 @@ impl Storage {
     pub fn close(&self) -> Result<(), String> {
         self.snapshots.cancel();
         self.checkpoint(&[]);
-        self.close_wal()
+        self.close_wal()?;
+        // This removes `Manifest::tentative`, which earlier releases cannot read.
+        self.change_manifest(|_| {}).map_err(|error| error.to_string())
     }
 
     /// Flushes and closes the WAL. It takes no shard lock.
@@ -151,9 +154,11 @@ impl Storage {
     pub fn change_manifest<R>(&self, change: impl FnOnce(&mut Manifest) -> R) -> io::Result<R> {
         let manifest = self.manifest.upgradable_read();
         let mut changed = manifest.clone();
+        changed.tentative.take_if(|tentative| tentative.record <= self.log.synced());
         let result = change(&mut changed);
         if changed != *manifest {
-            self.definitions.lock().note_stores(&manifest, &changed, self.log.appended())?;
+            let record = self.log.appended().max(changed.tentative.as_ref().map_or(0, |it| it.record));
+            self.definitions.lock().note_stores(&manifest, &changed, record)?;
             changed.write(&*self.disk, &self.directory)?;
             *RwLockUpgradableReadGuard::upgrade(manifest) = changed;
         }
@@ -213,8 +218,11 @@ impl Recorder for Storage {
         }
     }
 
-    fn exchange(&self, left: &Store, right: &Store) -> Result<(), String> {
-        self.exchange_stores(left, right).map_err(|error| error.to_string())
+    fn exchange(&self, left: &Store, right: &Store, record: Option<&mut Vec<u8>>) -> Result<(), String> {
+        // The record must exist even if nothing else is written. Replay skips this request, because no store has ID 0.
+        let with = ReplayInputs { now: unix_millis(), ..ReplayInputs::default() };
+        let marked = record.map(|record| record::push(record, with, [&b"SWAPDB"[..]].into_iter()));
+        self.exchange_stores(left, right, marked.is_some()).map_err(|error| error.to_string())
     }
 
     fn replace(&self, store: &Store, shadow: &Store, rules: &config::Store) -> Result<(), String> {

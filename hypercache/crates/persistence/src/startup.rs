@@ -9,6 +9,7 @@ mod reload;
 mod set_aside;
 mod stores;
 mod target;
+mod tentative;
 mod wal_replay;
 
 use std::io;
@@ -100,7 +101,8 @@ impl OpenParams<'_> {
     ) -> Result<Arc<Storage>, RecoveryError> {
         let running = operation::RECOVERY_RUN.start();
         let _trace = running.attach();
-        let opened = self.recover(manifest, positions);
+        let manifest = manifest.map(|manifest| self.undo_tentative_swaps(manifest)).transpose();
+        let opened = manifest.and_then(|manifest| self.recover(manifest, positions));
         running.finish(&opened, |_| "recovery_failed");
         opened
     }
@@ -381,7 +383,7 @@ impl OpenParams<'_> {
             Some(observer),
         );
         let log = Arc::new(log.map_err(disk_error)?);
-        let before = manifest.clone();
+        let (before, _resolved) = (manifest.clone(), manifest.tentative.take());
         for store in self.registry.all() {
             log.set_policy(store.index() as u16, &store.rules().persistence);
             self.update_entry(&mut manifest, store, next - 1, (needs_snapshots, positions.is_some()));

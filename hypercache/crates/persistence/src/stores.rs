@@ -10,7 +10,7 @@ use hypercache_store::clock::unix_millis;
 use hypercache_store::indexes::StoredIndex;
 use hypercache_store::recorder::{Recorder as _, Sequence, WalPolicy};
 
-use crate::{Reason, Storage, rules_of};
+use crate::{Reason, Storage, manifest, rules_of};
 
 impl Storage {
     /// Records a new store or new settings, before they take effect.
@@ -152,19 +152,32 @@ impl Storage {
         Ok(())
     }
 
-    /// Records that two stores have swapped their keys. Each keeps its name, its settings and its search indexes.
-    pub(super) fn exchange_stores(&self, left: &Store, right: &Store) -> io::Result<()> {
-        let numbers = (left.disk_id(), right.disk_id());
+    /// Checks that the manifest can be written, before work that must not fail halfway.
+    pub fn check_manifest(&self) -> io::Result<()> {
+        self.manifest.upgradable_read().write(&*self.disk, &self.directory)
+    }
+
+    /// Records that two stores have swapped their keys. Each keeps its name, its settings and its search indexes. A swap
+    /// that `is_tentative` holds only if the next WAL record does.
+    pub(super) fn exchange_stores(&self, left: &Store, right: &Store, is_tentative: bool) -> io::Result<()> {
+        if left.wal_policy().is_some() {
+            // Otherwise a power loss could preserve the swap, but not the writes that have prepared it.
+            self.log.sync().map_err(|failure| io::Error::other(failure.to_string()))?;
+        }
+        let (numbers, record) = ((left.disk_id(), right.disk_id()), self.log.appended() + 1);
         self.change_manifest(|manifest| {
-            let at = |number| manifest.stores.iter().position(|persisted| persisted.number == number);
-            let shared_as = (left.assigned_cluster_id(), right.assigned_cluster_id());
-            let (Some(left), Some(right)) = (at(numbers.0), at(numbers.1)) else { return };
-            if let Ok([left, right]) = manifest.stores.get_disjoint_mut([left, right]) {
-                std::mem::swap(&mut left.name, &mut right.name);
-                std::mem::swap(&mut left.rules, &mut right.rules);
-                std::mem::swap(&mut left.indexes, &mut right.indexes);
-                std::mem::swap(&mut left.index, &mut right.index);
-                (right.shared_as, left.shared_as) = shared_as;
+            manifest.exchange(numbers);
+            for (number, store) in [(numbers.1, left), (numbers.0, right)] {
+                if let Some(persisted) = manifest.store_entry_mut(number) {
+                    persisted.shared_as = store.assigned_cluster_id();
+                }
+            }
+            if is_tentative {
+                manifest
+                    .tentative
+                    .get_or_insert(manifest::Tentative { record, swaps: Vec::new() })
+                    .swaps
+                    .push(numbers);
             }
         })?;
         left.set_disk_id(numbers.1);

@@ -7,6 +7,7 @@ pub mod categories;
 pub mod configured;
 pub mod fault;
 pub mod file;
+mod flushing;
 mod indexes;
 pub mod log;
 pub mod password;

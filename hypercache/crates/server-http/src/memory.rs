@@ -2,8 +2,7 @@
 
 use hypercache_base::budget::{BUDGET, BYTES_MIN, Growth, Purpose, Refused, Reservation};
 use hypercache_cluster_routing::forward::memory::JSON_COPIES_MAX;
-use hypercache_command::spec::Flags;
-use hypercache_command::{Command, ReplyError};
+use hypercache_command::ReplyError;
 use hypercache_resp::ReplyWriter;
 
 use crate::problem::Problem;
@@ -69,16 +68,13 @@ pub struct ResponseMemory {
 
 impl ResponseMemory {
     /// A write cannot be refused after it has run, so its reply is reserved for the worst case beforehand.
-    pub fn prepare(&mut self, command: &Command, reply: &mut ReplyWriter) -> Result<(), Refused> {
-        if !command.spec.flags.has(Flags::WRITE) {
-            return Ok(());
-        }
+    pub fn prepare_write(&mut self, reply: &mut ReplyWriter) -> Result<(), Refused> {
         reply.expect_copies(JSON_COPIES_MAX);
         self.growth.cover(Purpose::Reply, 0, self.bytes, 0)
     }
 
     /// Adds a complete reply. Only that of a read can be refused.
-    pub fn add(&mut self, command: &Command, reply: &mut ReplyWriter) -> Result<(), Refused> {
+    pub fn add(&mut self, writes: bool, reply: &mut ReplyWriter) -> Result<(), Refused> {
         let weight = |byte: &u8| match byte {
             b'\n' => LINE_BYTES,
             0..0x20 => ESCAPE_BYTES,
@@ -86,7 +82,7 @@ impl ResponseMemory {
             _ => 0,
         };
         let bytes = self.bytes + REPLY_COPIES * reply.len() + reply.bytes().iter().map(weight).sum::<usize>();
-        if !command.spec.flags.has(Flags::WRITE) {
+        if !writes {
             reply.release();
             self.growth.cover(Purpose::Reply, 0, bytes, 0)?;
         }

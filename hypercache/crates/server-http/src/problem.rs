@@ -113,7 +113,7 @@ impl Problem {
 impl From<ReplyError> for Problem {
     fn from(error: ReplyError) -> Self {
         if error.cause() == Cause::ReplyTooLong {
-            let detail = "the command ran, but its reply exceeds the size limit; request less data";
+            let detail = "the reply exceeds the size limit; request less data";
             return Self::new(StatusCode::UNPROCESSABLE_ENTITY, "REPLY_TOO_LONG", detail);
         }
         let status = match error.prefix {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use hypercache_cluster_routing::Outbox;
-use hypercache_command::spec::Flags;
+use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::table::table;
 use hypercache_command::{Call, Command, Flow, error};
 use hypercache_command_engine::Completion;
@@ -78,7 +78,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Limits the total size of further replies. A reply over the limit is an error, although its command has run.
+    /// Limits the total size of further replies. The reply to a write is delivered even if it exceeds the limit.
     pub fn limit_replies(&mut self, bytes: usize) {
         self.reply_bytes_left = bytes;
     }
@@ -158,8 +158,12 @@ impl<'a> Runner<'a> {
             self.wait(writes).await?;
         }
         let mut reply = ReplyWriter::new(Protocol::Resp3);
-        reply.limit(self.reply_bytes_left);
-        self.memory.prepare(command, &mut reply)?;
+        let writes = self.writes(command);
+        if writes {
+            self.memory.prepare_write(&mut reply)?;
+        } else {
+            reply.limit(self.reply_bytes_left);
+        }
         let mut outcome = self.execute(command, args, &mut reply);
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
             let began = Instant::now();
@@ -181,8 +185,19 @@ impl<'a> Runner<'a> {
         // A failed command may still have written something.
         self.commit().await?;
         outcome?;
-        self.memory.add(command, &mut reply)?;
-        self.read(&reply)
+        self.memory.add(writes, &mut reply)?;
+        self.read(writes, &reply)
+    }
+
+    /// Whether a command may change data when it is sent now.
+    fn writes(&self, command: &Command) -> bool {
+        let is_write = |command: &Command| command.spec.flags.has(Flags::WRITE);
+        match (&self.session.transaction, command.spec.run) {
+            (Some(transaction), Run::Session(SessionCommand::Exec)) => {
+                transaction.queued.iter().any(|queued| is_write(queued.command))
+            }
+            _ => is_write(command),
+        }
     }
 
     /// Runs a restore's data commands as a pipeline, on a new runner, and returns their replies. Fails if a command
@@ -316,10 +331,10 @@ impl<'a> Runner<'a> {
         Ok(flow)
     }
 
-    fn read(&mut self, reply: &ReplyWriter) -> Result<Frame, Problem> {
+    fn read(&mut self, writes: bool, reply: &ReplyWriter) -> Result<Frame, Problem> {
         self.bytes.1 += reply.len();
-        self.reply_bytes_left =
-            self.reply_bytes_left.checked_sub(reply.len()).ok_or(error::REPLY_TOO_LONG)?;
+        let left = self.reply_bytes_left.checked_sub(reply.len());
+        self.reply_bytes_left = left.or(writes.then_some(0)).ok_or(error::REPLY_TOO_LONG)?;
         decode_own(reply.bytes()).ok_or_else(|| Problem::internal("cannot decode a command's reply"))
     }
 }

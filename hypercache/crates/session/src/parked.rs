@@ -84,6 +84,9 @@ pub struct Parked {
     pub remote: OnceLock<Remote>,
     /// Another node may apply the request at any moment, so only that node's answer can end the wait.
     pub is_remote_write: bool,
+    pub is_forwarded: bool,
+    /// See `end_if_blocked`.
+    runs_first: AtomicBool,
     was_recalled: AtomicBool,
     state: Mutex<State>,
     changed: Notify,
@@ -93,7 +96,7 @@ impl Parked {
     /// A forwarded request. `writes` means that it must not run twice, and that its reply must reach the client if it
     /// runs.
     pub fn forwarded(call: &Call<'_>, unserved: Option<Unserved>, writes: bool) -> Self {
-        Self { is_remote_write: writes, ..Self::new(call, unserved) }
+        Self { is_remote_write: writes, is_forwarded: true, ..Self::new(call, unserved) }
     }
 
     #[inline]
@@ -106,6 +109,8 @@ impl Parked {
             unserved,
             remote: OnceLock::new(),
             is_remote_write: false,
+            is_forwarded: false,
+            runs_first: AtomicBool::new(false),
             was_recalled: AtomicBool::new(false),
             state: Mutex::new(State::Waiting),
             changed: Notify::new(),
@@ -188,6 +193,23 @@ impl Parked {
     /// Ends the wait because the connection is closing. Returns true if the request has run or may have run, so that
     /// the connection must await its answer. Returns false if the request can no longer be answered.
     pub fn withdraw(&self) -> bool {
+        self.runs_first.store(false, Relaxed);
+        self.end_wait()
+    }
+
+    /// As `withdraw`, for a remote write whose client has closed its sending side. The request still runs if it does not
+    /// block, as it would have on this node.
+    pub fn end_if_blocked(&self) {
+        self.runs_first.store(!self.is_recalled() || self.runs_first(), Relaxed);
+        self.end_wait();
+    }
+
+    /// Whether a recall applies only once the request has blocked.
+    pub fn runs_first(&self) -> bool {
+        self.runs_first.load(Relaxed)
+    }
+
+    fn end_wait(&self) -> bool {
         let mut state = self.state.lock();
         if matches!(*state, State::Waiting) {
             *state =

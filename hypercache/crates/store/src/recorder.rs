@@ -41,8 +41,8 @@ pub trait Recorder: Debug + Send + Sync {
     fn record_departure(&self, store: &Store, key: &[u8], now: UnixMillis);
 
     /// Records on disk that two stores have swapped keys. All their shards are locked. On error, the caller must not
-    /// swap them.
-    fn exchange(&self, left: &Store, right: &Store) -> Result<(), String>;
+    /// swap them. In a transaction or a script, `record` is the next WAL record, without which recovery undoes the swap.
+    fn exchange(&self, left: &Store, right: &Store, record: Option<&mut Vec<u8>>) -> Result<(), String>;
 
     /// Records on disk, atomically, that `store` has the files of `shadow` and these rules, and that `shadow` no longer exists.
     /// All their shards are locked.

@@ -31,7 +31,7 @@ impl TestNode {
 
     /// The cluster status, if this node has a quorum and every partition has a leader.
     pub fn healthy_status(&self) -> Option<Value> {
-        Some(self.status()).filter(|status| status["state"] == "ok")
+        Some(self.status()).filter(|status| status["state"] == "ok" || status["state"] == "degraded")
     }
 
     /// Waits until `/health/ready` succeeds.
@@ -94,7 +94,7 @@ impl Cluster {
                 let is_live = |member: &&Value| member["standing"] != "down";
                 let live: Vec<_> = list(&status["nodes"]).iter().filter(is_live).collect();
                 let is_listed = |index| live.iter().any(|member| member["name"] == Self::name(index));
-                status["state"] == "ok"
+                status["state"] != "fail"
                     && live.len() == self.running().count()
                     && self.running_indexes().into_iter().all(is_listed)
                     && holds(status)

@@ -12,6 +12,7 @@ use hypercache_cluster::next_step::NextStep;
 use hypercache_cluster::{Cluster, NodeId, Status, next_step, placement};
 use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::slot::SLOTS;
+use hypercache_server_http::HttpState;
 use hypercache_server_http::context::{Context, NoQuery};
 use hypercache_server_http::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -31,9 +32,9 @@ pub struct ClusterStatus {
     pub id: u32,
     /// The cluster's ID.
     pub cluster: Option<String>,
-    /// `ok` or `fail`.
+    /// `ok`, `degraded` if some writes are refused, or `fail` if some keys are unavailable.
     pub state: String,
-    /// Why the state is `fail`.
+    /// Why the state is not `ok`.
     pub reason: Option<String>,
     #[serde(deserialize_with = "next_step::if_understood")]
     pub next_step: Option<NextStep>,
@@ -123,24 +124,57 @@ pub struct Migration {
 pub async fn get(context: Context) -> Result<Json<ClusterReport>, Problem> {
     let NoQuery {} = context.query()?;
     context.permit("INFO")?;
-    let status = context.state.cluster.as_deref().map(describe);
+    let status = context.state.cluster.as_deref().map(|cluster| describe(cluster, &context.state));
     Ok(Json(ClusterReport { enabled: status.is_some(), node: context.state.node.clone(), status }))
 }
 
-/// The value of `cluster_state` in `CLUSTER INFO`.
-pub fn state_word(status: &Status) -> &'static str {
-    if status.fault.is_none() { "ok" } else { "fail" }
+/// `ok`, `degraded` or `fail`, and the reason for the last two.
+pub(super) fn state_of(node: &HttpState, status: &Status) -> (&'static str, Option<&'static str>) {
+    if let Some(fault) = status.fault {
+        return ("fail", Some(fault));
+    }
+    let map = &status.metadata.map;
+    let reports =
+        node.cluster.as_ref().and_then(|cluster| cluster.view().reports.read(map)).unwrap_or_default();
+    let cannot_persist = |(id, partition): (PartitionId, &Partition)| {
+        let report = partition.leader.and_then(|leader| reports.0.get(&leader));
+        report.is_some_and(|report| report.condition.failing.contains(&id))
+    };
+    let reason = match () {
+        () if map.used().any(|(id, partition)| id.is_short(partition.in_sync.len())) => {
+            Some("some partitions have too few in-sync replicas to accept writes")
+        }
+        () if map.used().any(cannot_persist) => {
+            Some("the leader of some partitions cannot write to its disk")
+        }
+        () => own_refusal(node),
+    };
+    (if reason.is_some() { "degraded" } else { "ok" }, reason)
 }
 
-fn describe(cluster: &Cluster) -> ClusterStatus {
+/// Why this node refuses writes, whatever the state of its cluster.
+pub(super) fn own_refusal(node: &HttpState) -> Option<&'static str> {
+    let registry = &node.registry;
+    match () {
+        () if node.durability.disk_error().is_some() => Some("this node cannot write to its disk"),
+        () if registry.named().any(|store| registry.limit_reached(store).is_some()) => {
+            Some("a store on this node is at its memory limit")
+        }
+        () if registry.following.is_active() => Some("this node is a read-only replica of a Redis primary"),
+        () => None,
+    }
+}
+
+fn describe(cluster: &Cluster, http: &HttpState) -> ClusterStatus {
     let status = cluster.status();
+    let (state, reason) = state_of(http, &status);
     let map = &status.metadata.map;
     let reports = cluster.view().reports.read(map).unwrap_or_default();
     ClusterStatus {
         id: status.me.0,
         cluster: status.join_promise.map(|join_promise| join_promise.cluster.to_string()),
-        state: state_word(&status).to_owned(),
-        reason: status.fault.map(str::to_owned),
+        state: state.to_owned(),
+        reason: reason.map(str::to_owned),
         next_step: cluster.next_step(),
         term: status.view.term,
         feature_level: status.metadata.feature_level,

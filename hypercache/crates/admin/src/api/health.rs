@@ -49,9 +49,9 @@ pub struct Checks {
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct ClusterHealth {
-    /// `ok` or `fail`.
-    state: String,
-    /// Why the state is `fail`.
+    /// `ok`, `degraded` if some writes are refused, or `fail` if some keys are unavailable.
+    pub state: String,
+    /// Why the state is not `ok`.
     pub reason: Option<String>,
     #[serde(deserialize_with = "if_understood")]
     next_step: Option<NextStep>,
@@ -108,7 +108,7 @@ pub async fn health(
 pub(super) fn report(state: &HttpState) -> Health {
     let cluster = Availability::of(state);
     let unready_reason = unready_reason(state, cluster.as_ref());
-    let fault = cluster.as_ref().and_then(|cluster| cluster.status.fault);
+    let (condition, reason) = condition(state, cluster.as_ref());
     let full: Vec<_> = state
         .registry
         .named()
@@ -116,8 +116,7 @@ pub(super) fn report(state: &HttpState) -> Health {
         .map(|store| store.name())
         .collect();
     let disk_error = state.durability.disk_error();
-    let is_healthy = full.is_empty() && fault.is_none() && disk_error.is_none();
-    let status = unready_reason.unwrap_or(if is_healthy { "ok" } else { "degraded" });
+    let status = unready_reason.unwrap_or(if reason.is_none() { "ok" } else { "degraded" });
     Health {
         status: status.to_owned(),
         node: state.node.clone(),
@@ -132,8 +131,8 @@ pub(super) fn report(state: &HttpState) -> Health {
             disk_error,
         },
         cluster: cluster.map(|it| ClusterHealth {
-            state: cluster::state_word(&it.status).to_owned(),
-            reason: fault.map(str::to_owned),
+            state: condition.to_owned(),
+            reason: reason.map(str::to_owned),
             next_step: state.cluster.as_ref().and_then(|cluster| cluster.next_step()),
             quorum: it.has_quorum,
             leads_default_store: it.leads_default_store(state),
@@ -190,9 +189,17 @@ pub async fn ready(
     }
     let cluster = Availability::of(&state);
     let unready_reason = unready_reason(&state, cluster.as_ref());
-    let unavailable = cluster.map_or(0, |cluster| cluster.unavailable_partitions());
-    let status = unready_reason.unwrap_or(if unavailable == 0 { "ok" } else { "degraded" });
+    let (_, reason) = condition(&state, cluster.as_ref());
+    let status = unready_reason.unwrap_or(if reason.is_none() { "ok" } else { "degraded" });
     (code(unready_reason.is_none()), None, Json(Probe { status, loading: None }))
+}
+
+/// As `cluster::state_of`, also for a standalone node.
+fn condition(state: &HttpState, cluster: Option<&Availability>) -> (&'static str, Option<&'static str>) {
+    match cluster {
+        Some(it) => cluster::state_of(state, &it.status),
+        None => cluster::own_refusal(state).map_or(("ok", None), |reason| ("degraded", Some(reason))),
+    }
 }
 
 /// Why the node is not ready; none if it is.

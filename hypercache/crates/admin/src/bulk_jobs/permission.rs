@@ -54,10 +54,32 @@ pub(super) fn may_run(account: &Account, request: &Request, store: &Store) -> bo
     let (subcommand, command) = commands(request.action);
     let may_start = |words: &[&str]| selectors(account, words, store).next().is_some();
     let may_change = |command| may_write(account, command, request, store);
-    match request.documents {
-        Some(_) => may_start(&["FT.DROPINDEX"]) && (may_change(command) || may_change("UNLINK")),
-        None => may_start(&subcommand) && may_change(command),
-    }
+    !lacks_flush(account, request, store)
+        && match request.documents {
+            Some(_) => may_start(&["FT.DROPINDEX"]) && (may_change(command) || may_change("UNLINK")),
+            None => may_start(&subcommand) && may_change(command),
+        }
+}
+
+/// Whether a job can empty a store that the user may not flush.
+fn lacks_flush(account: &Account, request: &Request, store: &Store) -> bool {
+    let matches_any_name = match &request.documents {
+        Some(documents) => documents.prefixes.iter().any(Vec::is_empty),
+        None => has_only_wildcards(&request.pattern),
+    };
+    let may_flush = |flush| selectors(account, &[flush], store).next().is_some();
+    matches_any_name && !request.dry_run && !may_flush("FLUSHDB") && !may_flush("FLUSHALL")
+}
+
+/// Whether a glob pattern has `*`, and no literal character outside of brackets.
+fn has_only_wildcards(pattern: &[u8]) -> bool {
+    let mut in_class = false;
+    let is_wildcard = |byte: &u8| {
+        let was_in_class = in_class;
+        in_class = if in_class { *byte != b']' } else { *byte == b'[' };
+        was_in_class || b"*?[".contains(byte)
+    };
+    pattern.contains(&b'*') && pattern.iter().all(is_wildcard)
 }
 
 /// Returns the session's user if it may start the job.
@@ -71,11 +93,16 @@ pub(super) fn check_start(
     if may_run(&user.account, request, store) {
         return Ok(Arc::clone(session.user.as_ref().unwrap_or(&user.identity)));
     }
-    if request.documents.is_some() {
+    let lacks_flush = lacks_flush(&user.account, request, store);
+    if request.documents.is_some() && !lacks_flush {
         return Err(NOT_COVERED);
     }
     // The ordinary check names the missing permission and logs the denial.
-    let args = OwnedArgs::new([commands(request.action).1.as_bytes(), &request.pattern[..]]);
+    let args = if lacks_flush {
+        OwnedArgs::new(["FLUSHDB"])
+    } else {
+        OwnedArgs::new([commands(request.action).1.as_bytes(), &request.pattern[..]])
+    };
     let command = table().resolve(args.view());
     let call = Call { command, args: args.view(), received: Instant::now(), position: 0 };
     let denial = authenticator.check(&call, session, DenialContext::TopLevel).err();

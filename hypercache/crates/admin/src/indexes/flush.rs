@@ -61,6 +61,10 @@ pub fn hold(
             && !node.durability.loading.is_active()
             && node.registry.script_gate.overdue().is_none()
             && node.durability.admit_to_any(&node.registry).is_ok()
+            && node.router.as_ref().is_none_or(|router| {
+                router.check_leader_not_busy(call, session).is_ok()
+                    && router.admit_split_write(&router.view.map(), call, session.store).is_ok()
+            })
     };
     if ids.is_empty() || !will_run_now() {
         return Ok(None);

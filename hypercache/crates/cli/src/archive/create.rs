@@ -120,7 +120,7 @@ impl Create {
     fn clusters(&self, has_files: bool) -> Result<Vec<Option<String>>> {
         let statuses = self.url.iter().map(|url| self.cluster_status(url)).collect::<Result<Vec<_>>>()?;
         for status in statuses.iter().flatten().filter(|_| has_files && !self.single) {
-            ensure!(status.state == "ok", "the cluster is not healthy (see hypercache cluster status)");
+            ensure!(status.state != "fail", "the cluster is not healthy (see hypercache cluster status)");
             let here = statuses.iter().flatten().filter(|other| other.cluster == status.cluster);
             let found = here.map(|other| other.id).collect::<BTreeSet<_>>().len();
             let size = status.nodes.len();

@@ -16,14 +16,29 @@ pub(super) fn needs_vote(ClusterStatus { nodes, .. }: &ClusterStatus, name: &str
     !has_quorum || loses_role && nodes.iter().any(has_role)
 }
 
+fn highest_factor(status: &ClusterStatus) -> Option<usize> {
+    let used = status.partitions.iter().filter(|partition| !partition.stores.is_empty());
+    used.map(|partition| partition.placement.replication_factor).max()
+}
+
+/// Fails if too few nodes would remain to accept writes.
+pub(super) fn check_remaining(status: &ClusterStatus, name: &str) -> Result<(), String> {
+    let factor = highest_factor(status).unwrap_or(1);
+    let remaining = status.nodes.iter().filter(stays).filter(|node| node.name != name).count();
+    if factor > 2 && 2 * remaining <= factor {
+        return Err(format!(
+            "{name} cannot leave: with {remaining} remaining, too few nodes would accept writes at replication factor \
+             {factor}. Add a node first, or lower the factor with STORE ALTER name REPLICAS n"
+        ));
+    }
+    Ok(())
+}
+
 /// The warning for a cluster that is left with fewer nodes than its highest replication factor.
 pub(super) fn shortage_warning(status: &ClusterStatus) -> Option<String> {
-    let used = status.partitions.iter().filter(|partition| !partition.stores.is_empty());
-    let factor = used.map(|partition| partition.placement.replication_factor).max()?;
-    let remaining = status.nodes.iter().filter(stays).count();
+    let (factor, remaining) = (highest_factor(status)?, status.nodes.iter().filter(stays).count());
     let result = match remaining {
         0 => "The node cannot leave until another one is up",
-        _ if factor > 2 && 2 * remaining <= factor => "Once the node stops, writes fail with NOREPLICAS",
         _ => "Once the node stops, partitions have fewer replicas",
     };
     (remaining < factor).then(|| {

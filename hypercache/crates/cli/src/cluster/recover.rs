@@ -47,7 +47,7 @@ fn reason(status: &ClusterStatus) -> String {
 impl Recover {
     pub(super) fn run(&self) -> Result<(), String> {
         let status = self.await_status(|partition| partition.unavailable.is_some())?;
-        if status.state == "ok" {
+        if status.state != "fail" {
             println!("every partition has a leader");
             return Ok(());
         }

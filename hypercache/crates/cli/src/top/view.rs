@@ -195,8 +195,13 @@ fn findings(health: Option<&Health>, pressure: Option<&str>) -> Vec<String> {
         for store in &checks.stores_at_their_limit {
             found.push(format!("Store {store} is at its memory limit and is rejecting writes."));
         }
-        let fault = cluster.as_ref().and_then(|cluster| cluster.reason.as_ref());
-        found.extend(fault.map(|reason| format!("Some keys are unavailable: {reason}.")));
+        match cluster.as_ref().and_then(|cluster| Some((cluster.state.as_str(), cluster.reason.as_ref()?))) {
+            Some(("fail", reason)) => found.push(format!("Some keys are unavailable: {reason}.")),
+            Some((_, reason)) if found.is_empty() => {
+                found.push(format!("Some writes are refused: {reason}."))
+            }
+            _ => {}
+        }
     }
     match pressure {
         Some("elevated") => {

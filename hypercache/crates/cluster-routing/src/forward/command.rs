@@ -24,7 +24,7 @@ use crate::store_wide::is_store_wide;
 use crate::subscribers::is_query;
 use crate::{blocking, merge};
 
-const UNREACHABLE: ReplyError =
+pub const UNREACHABLE: ReplyError =
     ReplyError::new("CLUSTERDOWN", "The node that owns the key is unreachable; the command was not executed")
         .not_run_because(NotRun::Unreachable);
 const STILL_LOADING: ReplyError = ReplyError::new(
@@ -51,6 +51,8 @@ pub struct ForwardedCommand {
     last_error: Option<ReplyError>,
     /// Why the last attempt did not run, if it is known not to have run.
     not_run: Option<NotRun>,
+    /// Whether the command has not been sent yet, or was only withdrawn before it began.
+    pub(super) is_untried: bool,
     /// The keys found so far, if the command is a `SCAN`.
     pages: Option<Box<ClusterScan>>,
     /// The combined effects of the command's parts.
@@ -75,6 +77,7 @@ impl ForwardedCommand {
             join,
             last_error: None,
             not_run: None,
+            is_untried: true,
             pages: None,
             effects: Effects::default(),
             remote: Remote::default(),
@@ -241,6 +244,7 @@ impl ForwardedCommand {
     /// Handles the failure of a part. A part that is left without a reply is sent again.
     pub(crate) fn fail(&mut self, at: usize, failure: Failure) {
         (self.last_error, self.not_run) = (None, None);
+        self.is_untried &= matches!(failure, Failure::NotRun(NotRun::Withdrawn));
         let error = match failure {
             Failure::NotRun(_) | Failure::Unknown(_) if self.may_miss(&self.parts[at]) => {
                 self.parts[at].reply = Some(Bytes::new());

@@ -190,7 +190,7 @@ impl Outbox {
         let (began, mut rounds, mut failing_since) = (Instant::now(), Rounds::default(), None);
         let mut unsettled = self.commands.len();
         loop {
-            if self.parked.as_ref().is_some_and(|parked| parked.is_recalled()) {
+            if self.is_recalled() {
                 self.commands.iter_mut().for_each(ForwardedCommand::give_up);
                 break;
             }
@@ -252,6 +252,13 @@ impl Outbox {
             Box::pin(forwarded.combine(&self.router.registry, self.store, self.head.protocol)).await;
         }
         self.commands.into_iter().map(|forwarded| forwarded.finish(self.head.protocol)).collect()
+    }
+
+    /// Whether a parked request must not be sent again.
+    fn is_recalled(&self) -> bool {
+        self.parked.as_ref().is_some_and(|parked| {
+            parked.is_recalled() && !(parked.runs_first() && self.commands.iter().all(|it| it.is_untried))
+        })
     }
 
     /// Advances the scans. Returns whether one of them can request its next page immediately.

@@ -2,7 +2,7 @@
 
 use hypercache_cluster::ClusterMap;
 use hypercache_command::error::NOT_LED;
-use hypercache_command::spec::Route;
+use hypercache_command::spec::{Flags, Keys, Route};
 use hypercache_command::{Call, ReplyError};
 use hypercache_command_engine::leadership::suits_replicas;
 use hypercache_session::Session;
@@ -37,8 +37,15 @@ impl Router {
             return answered.map(|()| Plan::Here);
         }
         let plan = self.planner(map).plan(call, session.store)?;
-        if call.command.spec.answered_by() == Route::Here {
+        let spec = call.command.spec;
+        if spec.answered_by() == Route::Here {
+            if spec.flags.has(Flags::WRITE) && spec.keys != Keys::None {
+                self.admit_split_write(map, call, session.store)?;
+            }
             return Ok(self.plan_for_clients(map, call, session).unwrap_or(plan));
+        }
+        if matches!(plan, Plan::Ask(_, Join::Merge(_))) && spec.flags.has(Flags::WRITE) {
+            self.admit_split_write(map, call, session.store)?;
         }
         if !matches!(plan, Plan::Here) || self.view.may_serve_at(call.received) {
             return Ok(plan);
@@ -63,7 +70,7 @@ impl Router {
         {
             return answered;
         }
-        self.check_queued_clients(call, session)?;
+        self.check_queued_clients(map, call, session)?;
         let planner = self.planner(map);
         planner.check_inner(call.command, call.args, session.store).or_else(|_| {
             // `EXEC` checks each command again, in the store that it really runs in.

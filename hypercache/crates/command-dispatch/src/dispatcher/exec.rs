@@ -1,19 +1,24 @@
 //! Runs a transaction.
 
 use hypercache_base::budget::Reservation;
-use hypercache_command::context::{Effects, Locks};
-use hypercache_command::spec::{Run, SessionCommand};
+use hypercache_command::context::{Effects, Locks, Places, Swap};
+use hypercache_command::error::Cause;
+use hypercache_command::spec::{Flags, Run, SessionCommand};
 use hypercache_command::{Call, Execution, Flow, ReplyError};
 use hypercache_command_engine::transaction;
+use hypercache_command_script::Interpreters;
 use hypercache_resp::ReplyWriter;
 use hypercache_security::acl::log::DenialContext;
 use hypercache_session::Session;
 use hypercache_session::timing::Stopwatch;
-use hypercache_session::transaction::Transaction;
+use hypercache_session::transaction::{Queued, Transaction};
 use hypercache_session::watch::WatchList;
 use hypercache_store::pause_points::Point;
 
 use crate::Dispatch;
+
+/// The Lua states, and the keys that must not be evicted for a script, if a transaction has scripts.
+type Scripts<'i> = Option<(&'i mut Interpreters, Option<Places>)>;
 
 impl Dispatch {
     /// `EXEC`: takes all locks once, and runs the queued commands under them.
@@ -35,8 +40,14 @@ impl Dispatch {
         }
         let (eviction_effects, _reserved) = self.reserve_memory(&transaction, call, session)?;
         let registry = &self.engine.registry;
+        let mut runs_scripts = false;
+        for queued in &transaction.queued {
+            runs_scripts |= matches!(queued.command.spec.run, Run::Script(_));
+            if queued.command.spec.flags.has(Flags::SWAPS_STORES) {
+                self.admit_swap(queued).map_err(|refusal| refusal.aborting_transaction())?;
+            }
+        }
         // Take the script lock before any shard lock, in the same order as the script thread.
-        let runs_scripts = transaction.queued.iter().any(|it| matches!(it.command.spec.run, Run::Script(_)));
         let mut interpreters = runs_scripts.then(|| self.node.scripting.enter()).transpose()?;
         let mut locks = self.lock_queued(session.store, &transaction, watched.as_ref())?;
         let lock_wait_ns = self.engine.note_lock_wait(&locks);
@@ -52,42 +63,13 @@ impl Dispatch {
             self.node.profiler.costs.aborted(call, session, changed);
             return Ok(Execution::default());
         }
-        reply.array(transaction.queued.len());
-        let (mut effects, mut flow) = (Effects { lock_wait_ns, ..eviction_effects }, Flow::Continue);
+        let used = || transaction::written_places(registry, session.store, &transaction.queued);
+        let scripts = interpreters.as_deref_mut().map(|interpreters| (interpreters, used()));
+        let mut done =
+            Execution { effects: Effects { lock_wait_ns, ..eviction_effects }, ..Execution::default() };
         session.in_transaction = true;
-        for queued in &transaction.queued {
-            let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
-            let (mark, began, store) = (reply.len(), Stopwatch::start(), session.store);
-            let allowed = self.node.authenticator.check(&inner, session, DenialContext::Multi);
-            let outcome = if let Err((denied, user)) = allowed {
-                Err(denied.reply_in_exec(&user, &inner))
-            } else if matches!(inner.command.spec.run, Run::Session(SessionCommand::Monitor)) {
-                Err(NO_MONITOR)
-            } else if matches!(inner.command.spec.run, Run::Data(_)) {
-                self.run_locked(&inner, session, &mut locks, reply)
-            } else if let (Run::Script(command), Some(interpreters)) =
-                (inner.command.spec.run, interpreters.as_deref_mut())
-            {
-                let (back, outcome) =
-                    self.script_locked(command, &inner, (session, None), interpreters, locks, reply);
-                locks = back;
-                outcome
-            } else {
-                self.answer_queued(&inner, session, reply)
-            };
-            self.measure(&inner, session, (began, reply.len().saturating_sub(mark)), &outcome);
-            self.show(&inner, store, || session.origin());
-            match outcome {
-                Ok(done) => {
-                    effects.add(done.effects);
-                    flow = if done.flow == Flow::Close { Flow::Close } else { flow };
-                }
-                Err(error) => {
-                    reply.truncate(mark);
-                    reply.error(error.prefix, &error.text);
-                }
-            }
-        }
+        let outcome =
+            self.run_queued((call, &transaction.queued), session, (&mut locks, scripts), &mut done, reply);
         session.in_transaction = false;
         // Release the locks before dropping the watches, which takes locks itself.
         self.engine.finish(locks, session);
@@ -95,7 +77,110 @@ impl Dispatch {
         drop(interpreters);
         registry.script_gate.do_deferred();
         self.finish_flushes(session);
-        Ok(Execution { flow, effects, ..Execution::default() })
+        outcome.map(|()| done)
+    }
+
+    /// Runs the queued commands, and adds their results to `done`.
+    ///
+    /// Some refusals cannot be foreseen, such as that of a reply for which there is no memory. Redis would have run the
+    /// command, so the writes after it do not run either: they may remove the data that it should have read or moved. If
+    /// the transaction has only read so far, it aborts.
+    #[inline(always)]
+    fn run_queued<'a>(
+        &'a self,
+        (call, queued): (&Call<'_>, &[Queued]),
+        session: &mut Session,
+        (locks, mut scripts): (&mut Locks<'a>, Scripts<'_>),
+        done: &mut Execution,
+        reply: &mut ReplyWriter,
+    ) -> Result<(), ReplyError> {
+        let (start, mut refusal, mut has_acted) = (reply.len(), None::<ReplyError>, false);
+        reply.array(queued.len());
+        for queued in queued {
+            let (inner, spec) =
+                (Call { command: queued.command, args: queued.args.view(), ..*call }, queued.command.spec);
+            let (mark, began, store) = (reply.len(), Stopwatch::start(), session.store);
+            if let Some(refusal) = &refusal
+                && spec.flags.has_any(Flags::WRITE.and(Flags::MAY_REPLICATE))
+            {
+                if !has_acted {
+                    reply.truncate(start);
+                    return Err(refusal.aborting_transaction());
+                }
+                reply.error(refusal.prefix, NOT_EXECUTED);
+                continue;
+            }
+            let allowed = self.node.authenticator.check(&inner, session, DenialContext::Multi);
+            let outcome = match (allowed, spec.run, &mut scripts) {
+                (Err((denied, user)), ..) => Err(denied.reply_in_exec(&user, &inner)),
+                (_, Run::Session(SessionCommand::Monitor), _) => Err(NO_MONITOR),
+                (_, Run::Data(_), _) => {
+                    self.run_queued_data(&inner, session, locks, done.effects.changes > 0, reply)
+                }
+                (_, Run::Script(command), Some((interpreters, used))) => {
+                    let (held, outcome);
+                    let taken = (std::mem::take(locks), used);
+                    (held, outcome) =
+                        self.script_locked(command, &inner, (session, None), interpreters, taken, reply);
+                    *locks = held;
+                    outcome
+                }
+                _ => self.answer_queued(&inner, session, reply),
+            };
+            self.measure(&inner, session, (began, reply.len().saturating_sub(mark)), &outcome);
+            self.show(&inner, store, || session.origin());
+            let is_data = matches!(spec.run, Run::Data(_));
+            match outcome {
+                Ok(ran) => {
+                    done.effects.add(ran.effects);
+                    done.flow = if ran.flow == Flow::Close { Flow::Close } else { done.flow };
+                }
+                Err(error) => {
+                    reply.truncate(mark);
+                    reply.error(error.prefix, &error.text);
+                    refusal = refusal.or(Some(error).filter(|error| is_data && is_refusal(error)));
+                }
+            }
+            has_acted |= !is_data || done.effects.changes > 0;
+        }
+        Ok(())
+    }
+
+    /// Runs a data command of a transaction. A write without `DENYOOM` is admitted only when it runs, so once the
+    /// transaction `has_written`, it gets the headroom of a script.
+    #[inline(always)]
+    fn run_queued_data<'a>(
+        &'a self,
+        call: &Call<'_>,
+        session: &mut Session,
+        locks: &mut Locks<'a>,
+        has_written: bool,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let needs_headroom =
+            has_written && !call.command.spec.flags.has_any(Flags::DENYOOM.and(Flags::READONLY));
+        if needs_headroom {
+            locks.use_headroom_of(self.engine.registry.get(session.store));
+        }
+        let outcome = self.run_locked(call, session, locks, reply);
+        if needs_headroom {
+            locks.use_headroom_of(None);
+        }
+        outcome
+    }
+
+    /// Checks that a queued `SWAPDB` will succeed. As in Redis, an invalid index is reported only when the command runs.
+    #[cold]
+    fn admit_swap(&self, queued: &Queued) -> Result<(), ReplyError> {
+        let (registry, args) = (&self.engine.registry, queued.args.view());
+        if let (Some(left), Some(right)) = (registry.find(&args[1]), registry.find(&args[2]))
+            && left.index() != right.index()
+            && Swap::Local.admit(registry, left, right)?
+            && let Some(storage) = self.node.durability.storage()
+        {
+            storage.check_manifest().map_err(Swap::disk_failed)?;
+        }
+        Ok(())
     }
 
     /// Runs a command about the connection or the node in a transaction. The reply is guarded, because a transaction's
@@ -154,6 +239,12 @@ impl Dispatch {
     }
 }
 
+/// Whether a data command has failed because of the node's state, and not because of its arguments or its keys.
+fn is_refusal(error: &ReplyError) -> bool {
+    error.prefix == "OOM" || matches!(error.cause(), Cause::Server | Cause::ReplyTooLong)
+}
+
+const NOT_EXECUTED: &str = "not executed, because an earlier command of the transaction was refused";
 const NO_MONITOR: ReplyError = ReplyError::err("MONITOR isn't allowed for DENY BLOCKING client");
 const EXEC_ABORTED: ReplyError =
     ReplyError::new("EXECABORT", "Transaction discarded because of previous errors.");

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use hypercache_base::memory_policy::{EVICTING_RESERVATION, SCRIPT_EVICTION};
 use hypercache_cluster_routing::scripts;
 use hypercache_command::context::{Effects, Locks, Place, Places};
 use hypercache_command::error::{Cause, NotRun};
@@ -168,7 +169,7 @@ impl Dispatch {
             call,
             (session, time_slice),
             &mut interpreters,
-            Locks::none(&self.engine.registry),
+            (Locks::none(&self.engine.registry), &mut Some(Places::new())),
             reply,
         );
         if outcome.as_ref().is_err_and(|error| error.not_run().is_some()) {
@@ -183,14 +184,14 @@ impl Dispatch {
     }
 
     /// Runs a scripting command under `locks`, extending them as needed. If a script exceeds `time_slice` before it has
-    /// had any effect, it is abandoned and returns `Flow::Hold`.
+    /// had any effect, it is abandoned and returns `Flow::Hold`. `used` is as in `ScriptHost`.
     pub(super) fn script_locked<'a>(
         &'a self,
         command: ScriptCommand,
         call: &Call<'_>,
         (session, time_slice): (&mut Session, Option<Duration>),
         interpreters: &mut Interpreters,
-        locks: Locks<'a>,
+        (locks, used): (Locks<'a>, &mut Option<Places>),
         reply: &mut ReplyWriter,
     ) -> (Locks<'a>, Result<Execution, ReplyError>) {
         if command.changes_libraries() && self.admin.shares_libraries() {
@@ -213,7 +214,8 @@ impl Dispatch {
             full: None,
             effects: Effects::default(),
             written: Places::new(),
-            used: None,
+            used,
+            may_evict: false,
             unchecked: WriteSize::default(),
             time_slice,
             flow: Flow::Continue,
@@ -284,8 +286,10 @@ struct ScriptHost<'a, 's, 'c> {
     effects: Effects,
     /// The places of the keys that the script may have changed, possibly with duplicates.
     written: Places,
-    /// The places of all keys that the script has named. None unless other keys may be evicted for the script.
-    used: Option<Places>,
+    /// The places of all keys that the script and its transaction have named. None if they may have written other keys.
+    used: &'s mut Option<Places>,
+    /// Whether keys that are not in `used` may be evicted for the script.
+    may_evict: bool,
     /// The script's writes since the last check of the memory budget.
     unchecked: WriteSize,
     time_slice: Option<Duration>,
@@ -309,9 +313,7 @@ impl Stage for ScriptHost<'_, '_, '_> {
         }
         self.rules = rules;
         let registry = &engine.registry;
-        // The keys of a transaction's other commands are unknown here.
-        let may_evict = !rules.read_only && !self.session.in_transaction && registry.all().any(Store::evicts);
-        self.used = may_evict.then(Places::new);
+        self.may_evict = !rules.read_only && registry.all().any(Store::evicts);
         if self.locks.as_ref().is_some_and(Locks::are_whole) {
             return Ok(());
         }
@@ -369,7 +371,7 @@ impl Host for ScriptHost<'_, '_, '_> {
         running.note_command(command.spec.flags)?;
         let (mark, store) = (reply.len(), self.session.store);
         let outcome = self.create_databases(&inner).and_then(|()| match command.spec.run {
-            Run::Data(_) => self.run_data(&inner, reply),
+            Run::Data(_) => self.run_data_with_retries(&inner, reply),
             _ => self.dispatch.answer(&inner, self.session, reply),
         });
         if let Err(refusal) = &outcome
@@ -393,6 +395,17 @@ impl Host for ScriptHost<'_, '_, '_> {
             }
         }
         Ok(())
+    }
+
+    fn make_room(&mut self, bytes: usize) -> bool {
+        let (Some(used), Some(locks), true) = (self.used.as_mut(), &mut self.locks, self.may_evict) else {
+            return false;
+        };
+        // Until its first write, a script can still be refused like any other request.
+        let has_begun = self.effects.changes > 0 || self.session.in_transaction;
+        let wanted =
+            (bytes, if has_begun { SCRIPT_EVICTION } else { EVICTING_RESERVATION }, self.session.now());
+        self.dispatch.engine.evict_in_script(wanted, used, locks, &mut self.effects)
     }
 
     fn may_run(&mut self, args: Args<'_>) -> Option<bool> {
@@ -477,6 +490,26 @@ impl<'a> ScriptHost<'a, '_, '_> {
         Ok(())
     }
 
+    /// Repeats a read whose reply does not fit, for as long as more keys can be evicted.
+    #[inline(always)]
+    fn run_data_with_retries(
+        &mut self,
+        call: &Call<'_>,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let mark = reply.len();
+        loop {
+            match self.run_data(call, reply) {
+                Err(error)
+                    if call.command.spec.flags.has(Flags::READONLY) && self.make_room_after(&error) =>
+                {
+                    reply.truncate(mark);
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
     fn run_data(&mut self, call: &Call<'_>, reply: &mut ReplyWriter) -> Result<Execution, ReplyError> {
         let engine = &self.dispatch.engine;
         let registry = &engine.registry;
@@ -500,8 +533,8 @@ impl<'a> ScriptHost<'a, '_, '_> {
         if self.effects.changes > 0 {
             locks.use_headroom_of(registry.get(self.session.store));
         }
-        if self.used.is_some() && pinned.is_ok() {
-            self.make_room(call, &reach, &mut locks);
+        if self.may_evict && pinned.is_ok() {
+            self.make_room_for(call, &reach, &mut locks);
         }
         let outcome = pinned
             .and_then(|()| match self.full {
@@ -520,10 +553,10 @@ impl<'a> ScriptHost<'a, '_, '_> {
     }
 
     /// Records the keys of a command, and evicts other keys if the command would be refused for lack of memory.
-    fn make_room(&mut self, call: &Call<'_>, reach: &Reach, locks: &mut Locks<'_>) {
-        let (Some(used), Reach::Keys(places)) = (&mut self.used, reach) else {
-            // The command may use any key.
-            self.used = None;
+    fn make_room_for(&mut self, call: &Call<'_>, reach: &Reach, locks: &mut Locks<'_>) {
+        let (Some(used), Reach::Keys(places)) = (self.used.as_mut(), reach) else {
+            // An eviction is replayed before the script, which could change the result of a write that uses any key.
+            self.used.take_if(|_| call.command.spec.flags.has(Flags::WRITE));
             return;
         };
         places.iter().for_each(|place| note_place(used, *place));

@@ -3,8 +3,8 @@
 use hypercache_data::keyspace::departure::Departure;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::keyspace::slot;
-use hypercache_store::Store;
 use hypercache_store::streams::WHOLE_STORE;
+use hypercache_store::{Registry, Store};
 
 use crate::context::lead::led;
 use crate::{Context, ReplyError, error};
@@ -18,9 +18,6 @@ const PERSISTENCE_DIFFERS: ReplyError =
 const REPLICATED: ReplyError =
     ReplyError::err("replicated stores can be swapped only if both are numbered databases");
 
-const PERSISTENT_IN_TRANSACTION: ReplyError =
-    ReplyError::err("persistent stores cannot be swapped in a transaction or a script");
-
 /// Where a swap was decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Swap {
@@ -28,6 +25,32 @@ pub enum Swap {
     Local,
     /// In the cluster metadata. The stores also exchange their cluster-wide numbers.
     Cluster,
+}
+
+impl Swap {
+    /// Checks that two different stores can be swapped. Returns whether the swap changes the manifest. If not, it is
+    /// persisted like any other write, by the next snapshots, which the two stores take together.
+    pub fn admit(self, registry: &Registry, left: &Store, right: &Store) -> Result<bool, ReplyError> {
+        let in_cluster = registry.streams().is_some();
+        let is_replicated =
+            |store: &Store| store.replication_factor() > 1 || in_cluster && !store.group().is_sharded();
+        let interval = |store: &Store| store.rules().persistence.snapshot_interval;
+        match () {
+            () if left.keyspace().by_session() != right.keyspace().by_session() => Err(BY_SESSION),
+            () if self == Self::Local && (is_replicated(left) || is_replicated(right)) => Err(REPLICATED),
+            () if left.persistence_mode() != right.persistence_mode() => Err(PERSISTENCE_DIFFERS),
+            () if left.disk_id() == 0 => Ok(false),
+            () => Ok(self == Self::Cluster
+                || in_cluster
+                || left.wal_policy().is_some()
+                || interval(left) != interval(right)),
+        }
+    }
+
+    /// The refusal of a swap because the manifest cannot be written.
+    pub fn disk_failed(reason: impl std::fmt::Display) -> ReplyError {
+        ReplyError::with_prefix("MISCONF", format!("Errors writing to disk: {reason}"))
+    }
 }
 
 const MORE_PARTITIONS: ReplyError = ReplyError::err(
@@ -124,30 +147,29 @@ impl Context<'_> {
             self.locks.held.clear();
             return Ok(false);
         }
-        let setup_of = |index| {
-            let store = self.registry.get(index).filter(|store| self.locks.cover_store(store));
-            store.map(|store| store.keyspace().setup()).ok_or(error::DB_OUT_OF_RANGE)
-        };
-        let (lower_setup, upper_setup) = (setup_of(lower)?, setup_of(upper)?);
-        if lower_setup.by_session != upper_setup.by_session {
-            return Err(BY_SESSION);
-        }
-        if kind == Swap::Local && (self.is_replicated(lower) || self.is_replicated(upper)) {
-            return Err(REPLICATED);
-        }
         let registry = self.registry;
+        let locked = |index| {
+            registry.get(index).filter(|store| self.locks.cover_store(store)).ok_or(error::DB_OUT_OF_RANGE)
+        };
+        let (left, right) = (locked(lower)?, locked(upper)?);
+        let changes_manifest = kind.admit(registry, left, right)?;
         let renumber = || {
-            if let (Swap::Cluster, Some(lower), Some(upper)) =
-                (kind, registry.get(lower), registry.get(upper))
-            {
-                registry.exchange_numbers(lower, upper);
+            if kind == Swap::Cluster {
+                registry.exchange_numbers(left, right);
             }
         };
         // Renumber first, because the manifest records the new numbers. If the manifest cannot be written, the numbers
         // are exchanged back.
         renumber();
-        self.exchange_on_disk(lower, upper).inspect_err(|_| renumber())?;
-        [lower, upper].into_iter().filter_map(|index| registry.get(index)).for_each(Store::note_swap);
+        if changes_manifest {
+            self.exchange_on_disk(left, right).inspect_err(|_| renumber())?;
+        }
+        // The swap is not replayed: from now on, each store's WAL records have the other's number.
+        self.record_nothing();
+        for store in [left, right] {
+            store.note_swap();
+            self.note_changed_store(store.index());
+        }
         self.changed(1);
         let now = self.stamp.now;
         let boundary = self.locks.held.partition_point(|lock| lock.store() < upper);
@@ -163,31 +185,17 @@ impl Context<'_> {
         Ok(true)
     }
 
-    fn is_replicated(&self, store: usize) -> bool {
-        self.registry.get(store).is_some_and(|store| {
-            store.replication_factor() > 1 || self.registry.streams().is_some() && !store.group().is_sharded()
-        })
-    }
-
-    /// Records the swap in the manifest, if the stores are persistent.
-    fn exchange_on_disk(&mut self, lower: usize, upper: usize) -> Result<(), ReplyError> {
-        let registry = self.registry;
-        let (Some(lower), Some(upper)) = (registry.get(lower), registry.get(upper)) else { return Ok(()) };
-        if lower.persistence_mode() != upper.persistence_mode() {
-            return Err(PERSISTENCE_DIFFERS);
+    /// Records the swap in the manifest. In a transaction or a script, it is tied to their WAL record.
+    fn exchange_on_disk(&mut self, left: &Store, right: &Store) -> Result<(), ReplyError> {
+        let Some(recorder) = self.registry.recorder() else { return Ok(()) };
+        let mut outcome = Ok(());
+        match left.wal_policy().filter(|_| self.locks.whole) {
+            Some(wal_policy) => self.locks.writes.add(recorder, (left.index(), wal_policy), |record| {
+                outcome = recorder.exchange(left, right, Some(record));
+            }),
+            None => outcome = recorder.exchange(left, right, None),
         }
-        if let Some(recorder) = registry.recorder().filter(|_| lower.disk_id() != 0) {
-            if self.locks.whole {
-                return Err(PERSISTENT_IN_TRANSACTION);
-            }
-            recorder.exchange(lower, upper).map_err(|reason| {
-                ReplyError::with_prefix("MISCONF", format!("Errors writing to disk: {reason}"))
-            })?;
-        }
-        // The swap needs no WAL record: from now on, each store's writes are persisted under the other's
-        // number.
-        self.record_nothing();
-        Ok(())
+        outcome.map_err(Swap::disk_failed)
     }
 
     /// Fails if the store that the client selected has been dropped. The result is reliable while a shard is

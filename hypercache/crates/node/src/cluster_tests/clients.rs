@@ -34,11 +34,41 @@ async fn a_client_id_names_the_same_client_through_every_node() {
 async fn a_forwarded_transaction_does_not_act_on_the_clients_of_the_leader() {
     let group = Group::unsharded().await;
     let (mut client, mut bystander) = (group.connect(2).await, group.connect(0).await);
-    for command in ["CLIENT KILL TYPE normal", "CLIENT LIST", "CLIENT ID", "CLIENT GETNAME", "CLIENT INFO"] {
+    for command in ["CLIENT LIST", "CLIENT ID", "CLIENT GETNAME", "CLIENT INFO"] {
         let reply = client.pipeline(format!("MULTI; SET k 1; {command}; EXEC")).await.pop().unwrap();
         assert!(reply.ends_with("in a transaction that is forwarded to another node"), "{command}: {reply}");
     }
+    let reply = client.pipeline("MULTI; SET k 1; CLIENT KILL TYPE normal; EXEC").await.pop().unwrap();
+    assert!(reply.starts_with("-EXECABORT"), "{reply}");
     bystander.check(&[("GET k", "$-1")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_filter_of_a_kill_reaches_every_node() {
+    let group = Group::unsharded().await;
+    for filter in
+        ["USER default", "TYPE normal", "NAME app", "IP 127.0.0.1", "DB 0", "NOT-NAME x", "SKIPME no"]
+    {
+        let (mut operator, mut victims) = (group.connect(1).await, Vec::new());
+        for node in 0..3 {
+            victims.push(group.connect(node).await);
+            victims[node as usize].check(&[("CLIENT SETNAME app", "+OK")]).await;
+        }
+        let killed = operator.call(format!("CLIENT KILL {filter}")).await;
+        assert!(killed[1..].parse::<usize>().is_ok_and(|count| count >= 3), "{filter}: {killed}");
+        victims.extend((filter == "SKIPME no").then_some(operator));
+        for mut victim in victims {
+            assert_eq!(victim.try_read().await, None, "{filter}");
+        }
+    }
+    for form in ["CLIENT KILL", "CLIENT KILL ADDR"] {
+        let (mut operator, mut victim) = (group.connect(1).await, group.connect(2).await);
+        let info = victim.call("CLIENT INFO").await;
+        let address = info.split(' ').find_map(|field| field.strip_prefix("addr=")).unwrap();
+        assert!(["+OK", ":1"].contains(&&*operator.call(format!("{form} {address}")).await));
+        assert_eq!(victim.try_read().await, None);
+        operator.check(&[("CLIENT KILL 127.0.0.1:1", "-ERR No such client")]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -129,6 +129,9 @@ async fn with_too_few_replicas_a_transaction_or_script_changes_nothing() {
         ("MULTI; PUBLISH news 2; SET key 2; EXEC", &aborted),
         ("WATCH key; MULTI; DEL key; EXEC", &aborted),
         ("MULTI; GET key; EXEC", "*1 $1 1"),
+        ("FLUSHDB", &refused),
+        ("FLUSHALL", &refused),
+        ("DEL a b c d e f key", &refused),
         ("EVAL return(redis.pcall('APPEND',KEYS[1],2)) 1 key", &refused),
         ("EVAL return(redis.call('GET',KEYS[1])) 1 key", "$1 1"),
     ];
@@ -242,4 +245,24 @@ async fn waitaof_and_role_follow_the_loss_of_a_replica_and_of_the_lease() {
     group.crash(2);
     group.views[0].end_lease();
     assert!(port.call("CLUSTER INFO").await.contains("cluster_state:fail"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_split_write_is_refused_if_a_leader_is_known_to_be_missing() {
+    let group = Group::sharded(1, |_| {}).await;
+    let [own, other, lost] = [0, 1, 2].map(|node| key_of(node, "key", 0));
+    let mut client = group.connect(0).await;
+    client.check(&[(&format!("MSET {own} 1 {other} 1"), "+OK")]).await;
+    group.isolate(2).await;
+    for write in [
+        format!("MSET {own} 2 {other} 2 {lost} 2"),
+        format!("MSETEX 3 {own} 2 {other} 2 {lost} 2 EX 999"),
+        format!("DEL {own} {other} {lost}"),
+        format!("UNLINK {own} {other} {lost}"),
+        "FLUSHDB".to_owned(),
+    ] {
+        let reply = client.call(&write).await;
+        assert!(reply.starts_with("-CLUSTERDOWN"), "{write}: {reply}");
+        client.check(&[(&format!("MGET {own} {other}"), "*2 $1 1 $1 1")]).await;
+    }
 }

@@ -360,6 +360,31 @@ async fn a_half_closed_connection_runs_the_rest_of_its_pipeline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_half_close_ends_a_blocking_command_only_if_it_blocks() {
+    let group = Group::unsharded().await;
+    let mut producer = group.connect(BYSTANDER).await;
+    for (blocking, push) in COMMANDS.map(|(it, push)| (it.replace('#', "jobs"), push.replace('#', "jobs"))) {
+        for has_job in [true, false] {
+            producer.call("FLUSHDB").await;
+            if blocking.starts_with('X') {
+                producer.call("XGROUP CREATE jobs g 0 MKSTREAM").await;
+            }
+            if has_job {
+                producer.call(&push).await;
+            }
+            let mut client = group.connect(FORWARDER).await;
+            client.write(format!("{blocking}; INCR after")).await;
+            client.close_sending_side().await;
+            if has_job {
+                assert!(client.read().await.contains("job"), "{blocking}");
+                assert_eq!(client.read().await, ":1", "{blocking}");
+            }
+            assert_eq!(client.try_read().await, None, "{blocking}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_that_the_leader_has_paused_is_recalled() {
     let group = Group::unsharded().await;
     let (mut worker, mut leader) =

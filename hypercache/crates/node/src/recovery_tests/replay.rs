@@ -44,7 +44,7 @@ impl Recorder for Memory {
         self.records.lock().push(record);
     }
 
-    fn exchange(&self, left: &Store, right: &Store) -> Result<(), String> {
+    fn exchange(&self, left: &Store, right: &Store, _: Option<&mut Vec<u8>>) -> Result<(), String> {
         let numbers = (left.disk_id(), right.disk_id());
         left.set_disk_id(numbers.1);
         right.set_disk_id(numbers.0);

@@ -286,6 +286,46 @@ fn a_key_that_moves_between_stores_without_a_wal_stays_in_a_snapshot() {
 }
 
 #[test]
+fn a_crash_preserves_all_of_a_transaction_with_a_swap_or_nothing() {
+    let value = |world: &mut World, store| {
+        world.fill(&[&format!("SELECT {store}")]);
+        world.run("GET a")
+    };
+    let values = |world: &mut World| ["orders", "blue"].map(|store| value(world, store));
+    for last in ["FLUSHDB", "PING"] {
+        let mut outcomes = std::collections::BTreeSet::new();
+        for (nth, tear) in (1..30).flat_map(|nth| [(nth, Tear::Nothing), (nth, Tear::All)]) {
+            let disk = FaultyDisk::default();
+            let mut world = World::start(&disk, NodePersistence::default()).unwrap();
+            world.fill(&["STORE CREATE blue PERSISTENCE aof_only", "SELECT orders", "SET a 1"]);
+            world.fill(&["SELECT blue", "SET a 2", "MULTI", "SWAPDB orders blue", last]);
+            world.storage().log.sync().unwrap();
+            disk.fail(nth, Fault::Crash);
+            world.run("EXEC");
+            let is_acknowledged = world.storage().log.sync().is_ok() && !disk.crashed();
+            let mut again = World::start(&world.end(tear), NodePersistence::default()).unwrap();
+            let found = values(&mut again);
+            let is_swapped = found[0] == "$1\r\n2\r\n";
+            let other = match (is_swapped, last) {
+                (true, "FLUSHDB") => "$-1\r\n",
+                (true, _) => "$1\r\n1\r\n",
+                (false, _) => "$1\r\n2\r\n",
+            };
+            assert!(found[1] == other && (is_swapped || !is_acknowledged), "{last}, call {nth}: {found:?}");
+            outcomes.insert(is_swapped);
+            // Another record takes the number of the lost one.
+            again.fill(&["SET b 1"]);
+            again.storage().log.sync().unwrap();
+            assert_eq!(
+                values(&mut World::start(&again.end(tear), NodePersistence::default()).unwrap()),
+                found
+            );
+        }
+        assert_eq!(outcomes.len(), 2, "the calls do not cover the transaction");
+    }
+}
+
+#[test]
 fn a_swap_survives_a_restart() {
     let disk = FaultyDisk::default();
     let mut world = World::start(&disk, NodePersistence::default()).unwrap();

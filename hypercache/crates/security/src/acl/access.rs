@@ -7,6 +7,7 @@ use hypercache_data::value::glob;
 use hypercache_resp::Args;
 use hypercache_search::Definition;
 
+use crate::acl::flushing::empties_store;
 use crate::acl::{Account, Scope, Selector};
 
 /// Why a command is denied. The order is Redis's: if several selectors deny it, the greatest reason is
@@ -117,6 +118,12 @@ impl Selector {
     fn check(&self, command: &Command, args: Args<'_>, scope: Scope<'_>) -> Result<(), Denial> {
         let first = usize::from(command.container.is_some()) + 1;
         if !command.spec.flags.has(Flags::NO_AUTH) && !self.allows(command.id, args.get(first)) {
+            return Err(Denial::Command);
+        }
+        if command.spec.flags.has(Flags::ADMIN)
+            && empties_store(command, args, scope.registry)
+            && !self.may_flush()
+        {
             return Err(Denial::Command);
         }
         self.stores.check(command, args, scope).map_err(Denial::Store)?;

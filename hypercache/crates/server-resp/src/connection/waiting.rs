@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hypercache_cluster_routing::forward::outbox::FAILOVER_WAIT;
 use hypercache_cluster_routing::routed;
 use hypercache_command::Flow;
 use hypercache_command::error::NotRun;
@@ -72,7 +73,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 read = self.stream.read_buf(&mut self.pending), if can_buffer => {
                     has_input = read? > 0;
                     let parked = &waiting.parked;
-                    if !has_input && (parked.unserved.is_some() || blocks_on_request(&parked.call())) {
+                    if !has_input
+                        && (parked.unserved.is_some() || blocks_on_request(&parked.call()))
+                        && is_blocked(parked).await
+                    {
                         return Ok(Progress::End(EndReason::Client));
                     }
                 }
@@ -176,4 +180,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.note(call.command.id, 0, (0, 0), reply.len());
         flow
     }
+}
+
+/// Whether a blocking command, whose client has closed its sending side, waits for data. A forwarded command may only be
+/// on its way. Cancel safe.
+async fn is_blocked(parked: &Parked) -> bool {
+    if !parked.is_forwarded {
+        return true;
+    }
+    if !parked.is_remote_write {
+        // It consumes nothing, so it may stay blocked for a while.
+        return tokio::time::timeout(FAILOVER_WAIT, parked.answered()).await.is_err();
+    }
+    parked.end_if_blocked();
+    parked.was_recalled().await
 }

@@ -87,7 +87,7 @@ pub fn is_ready(run: &Run<'_>, node: usize) -> Result<(), String> {
 
 fn is_in_sync(run: &Run<'_>, status: &Value) -> Result<(), String> {
     let (members, nodes) = (run.members(), list(&status["nodes"]));
-    ensure(status["state"] == "ok", || format!("the cluster has failed: {}", status["reason"]))?;
+    ensure(status["state"] != "fail", || format!("the cluster has failed: {}", status["reason"]))?;
     let is_up = |node: &Value| node["standing"] == "up";
     ensure(nodes.len() == members.len() && nodes.iter().all(is_up), || {
         let states = nodes.iter().map(|node| format!("{} {}", node["name"], node["standing"]));
@@ -179,7 +179,7 @@ fn is_healthy(run: &Run<'_>, node: usize) -> Result<bool, String> {
     let (code, health) = run.get(node, "/health")?;
     let is_only_full = !list(&health["checks"]["stores_at_their_limit"]).is_empty()
         && health["checks"]["disk_error"].is_null()
-        && health["cluster"]["reason"].is_null();
+        && health["cluster"]["state"] != "fail";
     Ok(code == 200 && (health["status"] == "ok" || is_only_full))
 }
 

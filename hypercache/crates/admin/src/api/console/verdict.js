@@ -56,6 +56,7 @@ function ofHealth(health) {
   const found = health.checks.stores_at_their_limit.map((store) => grave(`Store ${store} is at its memory limit and rejects writes.`));
   // Only nodes of a cluster tell of one.
   if (health.cluster?.state === 'fail') found.push(grave(`The cluster cannot serve all keys: ${health.cluster.reason}.`));
+  if (health.cluster?.state === 'degraded' && found.length === 0) found.push(grave(`Some writes are refused: ${health.cluster.reason}.`));
   return found;
 }
 

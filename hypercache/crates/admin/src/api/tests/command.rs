@@ -90,6 +90,8 @@ async fn an_oversized_reply_becomes_an_error() {
     assert_eq!(answer["results"][2]["error"]["code"], json!("REPLY_TOO_LONG"));
     let (status, problem) = sent(&fixture, json!(["MGET", "k", "k", "k", "k"])).await;
     assert_eq!((status, &problem["code"]), (StatusCode::UNPROCESSABLE_ENTITY, &json!("REPLY_TOO_LONG")));
+    let (_, answer) = sent(&fixture, json!([["GET", "k"], ["GETDEL", "k"]])).await;
+    assert!(answer["results"][1]["result"].is_string(), "the reply to a write is delivered");
 }
 
 #[tokio::test]
