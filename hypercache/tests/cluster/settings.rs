@@ -143,8 +143,7 @@ fn what_commands_have_set_survives_becoming_a_cluster() {
 
 #[test]
 fn a_changed_file_replaces_an_override_on_each_node_as_it_restarts() {
-    let mut cluster =
-        Cluster::builder().server_defaults().yaml("cache: {max_memory: 1MB}").start();
+    let mut cluster = Cluster::builder().server_defaults().yaml("cache: {max_memory: 1MB}").start();
     assert_eq!(cluster[0].query("CONFIG SET maxmemory 300000000"), "OK");
     cluster.configure(|options| options.yaml("cache: {max_memory: 200000000}"));
     for index in 0..3 {

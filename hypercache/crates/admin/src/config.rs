@@ -155,9 +155,9 @@ fn at_restart(node: &NodeState) -> impl Iterator<Item = (String, String)> {
     let (users, saved) = (node.authenticator.users.everyone(), node.authenticator.configured());
     let is_stored = node.overrides.are_stored();
     let stores_users = node.cluster.is_some() || is_stored && node.authenticator.file().is_none();
-    let unsaved = users.iter().filter(|(name, user)| {
-        !stores_users && saved.get(*name).is_none_or(|it| it.account != user.account)
-    });
+    let unsaved = users
+        .iter()
+        .filter(|(name, user)| !stores_users && saved.get(*name).is_none_or(|it| it.account != user.account));
     let unsaved = (UNSAVED_USERS.to_owned(), Vec::from_iter(unsaved.map(|(name, _)| &**name)).join(" "));
     let parameters = configured_parameters(&node.config).into_iter().map(move |(name, configured)| {
         let present = Known::declared(name.as_bytes()).filter(|_| is_stored).map(|it| it.value(node));

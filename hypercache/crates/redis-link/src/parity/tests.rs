@@ -37,7 +37,12 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
             "",
         ),
         ("appendonly=yes", "save=1 1", Some("durability"), "redis-cli CONFIG SET appendonly yes"),
-        ("appendonly=yes;appendfsync=always", "appendonly=yes", Some("durability"), "CONFIG SET appendfsync always"),
+        (
+            "appendonly=yes;appendfsync=always",
+            "appendonly=yes",
+            Some("durability"),
+            "CONFIG SET appendfsync always",
+        ),
         ("appendfsync=always", "", None, ""),
         ("save=3600 1 60 10000", "", Some("durability"), "CONFIG SET save '60 1'"),
         ("save=3600 1 60 10000", "save=600 1", None, "under load"),
