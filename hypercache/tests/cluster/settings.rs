@@ -74,7 +74,7 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
     assert!(client.text("EXEC").contains("\"7\""));
     assert_eq!(values(&cluster, "slowlog-max-len"), ["7"; 3]);
 
-    cluster.kill(2);
+    cluster.fail_over(2);
     let missed = "CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lfu hash-max-ziplist-entries 9";
     expect(&mut client, &[(missed, "OK")]);
     cluster.wipe(2);

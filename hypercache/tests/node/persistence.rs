@@ -67,7 +67,7 @@ fn functions_stores_and_ttls_are_recovered() {
     assert_eq!(client.text("FCALL f 0"), "2");
     let ttl: u32 = client.text("TTL t").parse().unwrap();
     assert!((900..=1000).contains(&ttl), "{ttl}");
-    assert!(client.text("SELECT brief").starts_with("ERR"));
+    assert_eq!(client.query("SELECT brief; DBSIZE"), "0");
     // The store keeps its index.
     assert_eq!(client.text("SELECT 2"), "OK");
     assert_eq!(client.text("GET m"), "1");

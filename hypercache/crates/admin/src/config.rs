@@ -140,12 +140,14 @@ fn is_glob(pattern: &[u8]) -> bool {
 fn own(node: &NodeState) -> Vec<(String, String)> {
     let document = serde_saphyr::from_str::<serde_json::Value>(&node.config.to_yaml());
     let mut found = Vec::new();
-    let mut root = document.expect("the serialized configuration is valid YAML");
-    // The document omits this key if it is derived from `cluster.expect`.
-    let cluster = &node.config.cluster;
-    root["cluster"]["replication_factor"] =
-        cluster.replication_factor.unwrap_or(cluster.default_replication_factor()).into();
+    let root = document.expect("the serialized configuration is valid YAML");
     flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
+    let cluster = &node.config.cluster;
+    if cluster.replication_factor.is_none() {
+        // The document omits this key, because it is derived from `cluster.expect`.
+        let factor = cluster.default_replication_factor().to_string();
+        found.push((format!("{OWN_PREFIX}cluster.replication_factor"), factor));
+    }
     found.extend(at_restart(node));
     found
 }

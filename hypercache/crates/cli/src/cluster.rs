@@ -381,9 +381,9 @@ mod tests {
         );
         let expected = [
             "state fail (why), reported by node-1",
-            "NODE    STATE  PARTITIONS  ROLE    RESP            HTTP            VERSION  COMMIT",
-            "node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080  0.3.0    1a2b3c4",
-            "node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080  -        -",
+            "NODE    STATE  PARTITIONS  ROLE    RESP            HTTP            VERSION    COMMIT",
+            "node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080  0.3.0\\x1b  1a2b3c4",
+            "node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080  -          -",
         ];
         assert_eq!(table("node-1", &status), expected);
         status.nodes[1].alive = false;

@@ -54,7 +54,7 @@ fn data_without_a_recorded_cut_over_is_not_replaced() {
 }
 
 #[test]
-fn a_restarted_replica_reports_that_it_has_forgotten_the_password() {
+fn a_restarted_replica_still_has_the_password() {
     let (primary, directory) = (TestNode::start(), temp_dir());
     assert_eq!(primary.query("CONFIG SET requirepass hunter2"), "OK");
     let start = || {
@@ -69,7 +69,5 @@ fn a_restarted_replica_reports_that_it_has_forgotten_the_password() {
     node.stop();
     let node = start();
     let mut client = node.client();
-    wait_until("the reason is reported", || client.text("INFO replication").contains("forgets masterauth"));
-    assert_eq!(client.text("CONFIG SET masterauth hunter2"), "OK");
     wait_until("the link is up again", || info(&mut client, "master_link_status") == "up");
 }

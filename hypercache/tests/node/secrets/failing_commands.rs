@@ -1,9 +1,5 @@
 //! Every command and route fails with marked keys, values and passwords, and no mark reaches the telemetry.
 
-#[expect(dead_code, reason = "the allocator's tests use the rest")]
-#[path = "../../allocator/uses.rs"]
-mod uses;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -15,6 +11,7 @@ use hypercache_test_support::{TestNode, wire};
 use serde_json::json;
 
 use crate::support::key_privacy::{DISRUPTIVE, is_among};
+use crate::support::refusals::uses;
 use crate::support::telemetry::Collector;
 
 /// A mark is this text and the number of its request. Keys, values and passwords have the number 0.

@@ -3,13 +3,13 @@ use hypercache_resp::Protocol;
 use crate::fixture::Fixture;
 
 fn with_events() -> Fixture {
-    let fixture = Fixture::new();
+    let mut fixture = Fixture::new();
     fixture.node.profiler.latency.set_threshold_ms(1);
     for (event, ms) in [("command", 30), ("fast-command", 7), ("command", 50), ("expire-cycle", 25)] {
         fixture.node.profiler.latency.sample(event, ms * 1_000_000);
     }
     // On a busy machine the test's own commands can be slow, and must not add events.
-    fixture.node.profiler.latency.set_threshold_ms(3_600_000);
+    fixture.raw("CONFIG SET latency-monitor-threshold 3600000");
     fixture
 }
 

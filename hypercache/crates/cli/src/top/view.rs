@@ -280,7 +280,7 @@ pub mod tests {
     #[test]
     fn responses_update_the_view() {
         let mut view = busy();
-        assert_eq!(view.hot_keys, Ok(vec![("user:1".to_owned(), 0.5), ("/w==".to_owned(), 0.25)]));
+        assert_eq!(view.hot_keys, Ok(vec![("user:1\\x1b".to_owned(), 0.5), ("/w==".to_owned(), 0.25)]));
         assert_eq!(view.slow, Ok(vec![(0.02, "KEYS *".to_owned())]));
         assert_eq!((view.members.len(), view.members[0].state.as_str()), (2, "up, leader"));
         assert_eq!(

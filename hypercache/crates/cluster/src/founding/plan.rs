@@ -255,7 +255,7 @@ mod tests {
             let mut offers = [offer(1, 1, &[], false), offer(2, 1, &[], false)];
             offers[0].1.stores.insert(3, store("pages", 2));
             offers[1].1.stores.insert(index, other);
-            merge_stores(&offers).map(|stores| stores.len())
+            merge_stores(&offers.each_ref()).map(|stores| stores.len())
         };
         assert_eq!(merge(3, store("pages", 2)), Ok(1));
         assert_eq!(merge(5, store("db5", 1)), Ok(2));

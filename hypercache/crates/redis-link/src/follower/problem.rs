@@ -61,8 +61,7 @@ impl Problem {
     }
 }
 
-const NO_PASSWORD: &str = " (this node has no password for the primary, and a standalone node forgets masterauth when it \
-                           restarts: run hypercache migrate or CONFIG SET masterauth again, or start the node with \
+const NO_PASSWORD: &str = " (this node has no password for the primary: run CONFIG SET masterauth, or start the node with \
                            --replicaof-password-file)";
 
 fn one_line(text: &str) -> String {
