@@ -274,7 +274,8 @@ class Settings(unittest.TestCase):
 
     def test_the_nodes_share_a_random_secret_unless_one_is_set(self) -> None:
         mock = self.directory / "hypercache"
-        mock.write_text('#!/bin/sh\nprintenv HYPERCACHE_CLUSTER_SECRET | grep . || cat "$HYPERCACHE_CLUSTER_SECRET_FILE"')
+        script = 'printenv HYPERCACHE_CLUSTER_SECRET | grep . || cat "$HYPERCACHE_CLUSTER_SECRET_FILE"'
+        mock.write_text(f"#!/bin/sh\n{script}")
         mock.chmod(0o755)
 
         def secrets(volume: str, settings: str) -> set[str]:

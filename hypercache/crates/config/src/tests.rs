@@ -354,13 +354,6 @@ fn value_and_cross_key_constraints_are_enforced() {
             "x.yaml:4: network.output_limits.pubsub.soft_time: is 2ms, must be 0 or 1s to",
         ),
         ("scripts:\n  busy_after: 1us", "x.yaml:2: scripts.busy_after: is 1us, must be 0 or 1ms to"),
-        (
-            "telemetry: {log: {level: 'hypercache::server=debug'}}",
-            "x.yaml:1: telemetry.log.level: \"hypercache::server\" is not a log",
-        ),
-        ("telemetry: {otlp: {logs: true}}", "x.yaml:1: telemetry.otlp.logs: has no effect"),
-        ("telemetry: {otlp: {logs_endpoint: 'http://h:1'}}", "x.yaml:1: telemetry.otlp.logs_endpoint: needs"),
-        ("backup: {destination: a}", "x.yaml:1: backup.destination: needs"),
         ("telemetry:\n  log:\n    level: loud", "x.yaml:3: telemetry.log.level: \"loud\" is not valid"),
         (
             "telemetry:\n  tracing:\n    batch: 9000",
@@ -403,6 +396,21 @@ fn value_and_cross_key_constraints_are_enforced() {
         &format!("security:\n  requirepass: {}", "p".repeat(513)),
         "x.yaml:2: security.requirepass: has 513 bytes",
     );
+}
+
+#[test]
+fn a_setting_that_could_have_no_effect_is_refused() {
+    for (text, expected) in [
+        (
+            "telemetry: {log: {level: 'hypercache::server=debug'}}",
+            "x.yaml:1: telemetry.log.level: \"hypercache::server\" is not a log",
+        ),
+        ("telemetry: {otlp: {logs: true}}", "x.yaml:1: telemetry.otlp.logs: has no effect"),
+        ("telemetry: {otlp: {logs_endpoint: 'http://h:1'}}", "x.yaml:1: telemetry.otlp.logs_endpoint: needs"),
+        ("backup: {destination: a}", "x.yaml:1: backup.destination: needs"),
+    ] {
+        refused(text, expected);
+    }
 }
 
 #[test]
