@@ -1,7 +1,5 @@
 //! No key, value or password reaches the telemetry, a file that others can read, or a stranger.
 
-mod failing_commands;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

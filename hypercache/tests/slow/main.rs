@@ -17,6 +17,7 @@ mod crashes;
 #[cfg(target_os = "linux")]
 mod culprits;
 mod diagnosis;
+mod failing_commands;
 mod history;
 mod hostile;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]

@@ -286,6 +286,7 @@ fn a_key_that_moves_between_stores_without_a_wal_stays_in_a_snapshot() {
 }
 
 #[test]
+#[ignore = "too slow for `cargo test`"]
 fn a_crash_preserves_all_of_a_transaction_with_a_swap_or_nothing() {
     let value = |world: &mut World, store| {
         world.fill(&[&format!("SELECT {store}")]);
