@@ -248,7 +248,7 @@ fn an_import_and_an_export_preserve_the_data() {
     let workdir = temp_dir();
     let dump = redis.directory().join("dump.rdb");
     let dump = dump.to_str().unwrap();
-    let refused = transfer(workdir.path(), &["import", dump]);
+    let refused = transfer(workdir.path(), &["import", dump, "--persistence=disabled"]);
     assert!(refused.contains("--persistence"), "{refused}");
     let summary = transfer(workdir.path(), &["import", dump, "--persistence=aof+snapshot"]);
     assert!(

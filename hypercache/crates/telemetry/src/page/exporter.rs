@@ -130,7 +130,8 @@ mod tests {
             let mut page = Page::of_exporter("", &[]);
             page.metric(info, [([&*value, "x"], 2e-6)]);
             let text = page.text(Format::Text);
-            let labels = vec![("a", value), ("b", "x".to_owned())];
+            // A control character is shown as its escape sequence.
+            let labels = vec![("a", value.replace('\n', "\\n")), ("b", "x".to_owned())];
             let read = Vec::from_iter(text.lines().filter_map(Sample::parse));
             assert_eq!(read, [Sample { name: "m", labels, value: 2e-6 }]);
         }
