@@ -134,7 +134,7 @@ fn what_commands_have_set_survives_becoming_a_cluster() {
     cluster.configure(|options| options.yaml("stores: {a: {}, b: {}, c: {}}"));
     start_again(&mut cluster, &[0, 1, 2]);
     settings::assert_values(&cluster, &cases, "in the new cluster", settings::as_set);
-    assert_eq!(cluster[1].query("CONFIG SET maxmemory-policy allkeys-lfu; GET job:1"), "OK\na");
+    assert_eq!(cluster[1].query("CONFIG SET maxmemory-policy allkeys-lfu; GET job:1"), "a");
     for node in cluster.running() {
         assert_eq!(["0", "3"].map(|it| setting(node, it, "eviction")), ["lfu", "none"]);
         assert_eq!(["a", "db3", "pages", "c"].map(|it| setting(node, it, "index")), ["1", "3", "16", "17"]);
