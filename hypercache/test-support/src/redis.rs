@@ -35,8 +35,8 @@ pub const VALKEY: RedisKind =
     RedisKind { mark: 'v', variable: "VALKEY_SERVER", program: "valkey-server", version: "9.1" };
 
 impl RedisKind {
-    /// Any other version fails the test, because replies differ between versions.
-    pub(crate) fn command(self) -> Command {
+    /// The program without arguments. Any other version fails the test, because replies differ between versions.
+    pub fn command(self) -> Command {
         let program = std::env::var(self.variable).unwrap_or_else(|_| self.program.to_owned());
         let output = Command::new(&program).arg("--version").output();
         let found = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());

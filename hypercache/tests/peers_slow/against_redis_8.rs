@@ -1,5 +1,7 @@
 //! The differential tests against Redis 8.8, the reference.
 
+mod procedures;
+
 use hypercache_test_support::{Cluster, FORCE_COMPRESSION, REDIS_8};
 
 use crate::support::against_redis::{CONVERSATION, compare_conversations, compare_families, standalone};
