@@ -1,5 +1,9 @@
 //! The `hypercache` binary: parses the command line, and runs a node or a subcommand.
 
+// Unlike the standard macros, these do not panic when a reader such as `head` has closed the pipe.
+#[macro_use(eprintln, println)]
+extern crate anstream;
+
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::path::Path;
 use std::pin::pin;

@@ -6,6 +6,10 @@
 
 #![forbid(unsafe_code)]
 
+// Unlike the standard macros, these do not panic when a reader such as `head` has closed the pipe.
+#[macro_use(eprint, eprintln, print, println)]
+extern crate anstream;
+
 mod args;
 mod chart;
 mod client;

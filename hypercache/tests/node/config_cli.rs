@@ -240,3 +240,17 @@ fn errors_show_combining_marks_and_escape_invisible_characters() {
         assert!(code != 0 && err.contains(shown), "{shown}: {err}");
     }
 }
+
+#[test]
+fn a_closed_pipe_does_not_change_the_exit_status() {
+    for (line, code) in [
+        ("check-config configs/node1-config.yaml --print", 0),
+        ("check-config missing.yaml", 1),
+        ("completions bash", 0),
+    ] {
+        let (_, pipe) = std::io::pipe().unwrap();
+        let mut command = cli(&Vec::from_iter(line.split(' ')));
+        command.current_dir(repository()).stdout(pipe.try_clone().unwrap()).stderr(pipe);
+        assert_eq!(command.status().unwrap().code(), Some(code), "{line}");
+    }
+}

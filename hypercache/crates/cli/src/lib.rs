@@ -1,5 +1,9 @@
 //! Parses the command line: the node's flags and the subcommands.
 
+// Unlike the standard macros, these do not panic when a reader such as `head` has closed the pipe.
+#[macro_use(eprintln, print, println)]
+extern crate anstream;
+
 pub mod archive;
 pub mod backup_restore;
 mod check_config;
@@ -217,7 +221,9 @@ const COMPLETION_EXAMPLES: &str = "Examples:
   hypercache completions fish > ~/.config/fish/completions/hypercache.fish";
 
 pub fn completions(shell: Shell) {
-    clap_complete::generate(shell, &mut CommandLine::command(), "hypercache", &mut std::io::stdout());
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut CommandLine::command(), "hypercache", &mut script);
+    print!("{}", String::from_utf8_lossy(&script));
 }
 
 const CHECK_EXAMPLES: &str = "Examples:
