@@ -254,3 +254,10 @@ fn a_closed_pipe_does_not_change_the_exit_status() {
         assert_eq!(command.status().unwrap().code(), Some(code), "{line}");
     }
 }
+
+#[test]
+fn config_get_reports_that_the_log_hides_keys() {
+    let (node, name) = (TestNode::configured("telemetry: {log: {keys: 'off'}}"), "hide-user-data-from-log");
+    assert_eq!(node.query(&format!("CONFIG SET {name} yes;CONFIG GET {name}")), format!("{name}\nyes"));
+    assert!(node.query(&format!("CONFIG SET {name} no")).contains("restart the server"));
+}

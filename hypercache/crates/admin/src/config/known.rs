@@ -1,5 +1,6 @@
 //! Resolves the name of a `CONFIG` parameter, and validates a value for it.
 
+use hypercache_config::KeyRedaction;
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED, Unsupported};
 
 use crate::NodeState;
@@ -7,8 +8,16 @@ use crate::config::parameter::{Change, Parameter};
 use crate::config::values::{self, Apply, DatabaseChange, TlsChange, number_of, yes_or_no};
 use crate::config::{live, may_match_own, own, parameters, unsupported};
 
-/// The parameter that has a value only if the node is started like `redis-server`.
-const RDB_NAME: &str = "dbfilename";
+/// The value of a parameter of `UNSUPPORTED` that depends on how the node was started.
+fn configured(name: &str, node: &NodeState) -> Option<String> {
+    match name {
+        "dbfilename" => node.rdb_file.get().map(|file| file.name()),
+        "hide-user-data-from-log" => {
+            (node.config.telemetry.log.keys == KeyRedaction::Off).then(|| "yes".to_owned())
+        }
+        _ => None,
+    }
+}
 
 /// What a change of a parameter applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,10 +120,9 @@ impl Known {
     pub fn value(&self, node: &NodeState) -> String {
         match self {
             Self::Real(parameter) => parameter.value(node),
-            Self::Unsupported(unsupported) if unsupported.name == RDB_NAME => {
-                node.rdb_file.get().map(|file| file.name()).unwrap_or_default()
+            Self::Unsupported(unsupported) => {
+                configured(unsupported.name, node).unwrap_or_else(|| unsupported.value.to_owned())
             }
-            Self::Unsupported(unsupported) => unsupported.value.to_owned(),
             Self::Ignored(parameter) => node.ignored_parameters.get(parameter),
             Self::Own(_, value) => value.clone(),
         }
@@ -143,10 +151,8 @@ impl Known {
                 Change::AlwaysYes(reason) => values::only(yes_or_no(text)?, "yes", reason).map(Step::Apply),
                 Change::Fixed | Change::Password => Ok(Step::nothing()),
             },
-            Self::Unsupported(unsupported)
-                if unsupported.name == RDB_NAME && node.rdb_file.get().is_some() =>
-            {
-                values::only(text, &self.value(node), "restart the server to change it").map(Step::Apply)
+            Self::Unsupported(unsupported) if let Some(value) = configured(unsupported.name, node) => {
+                values::only(text, &value, "restart the server to change it").map(Step::Apply)
             }
             Self::Unsupported(unsupported) => unsupported::check(unsupported, text).map(Step::Apply),
             Self::Ignored(parameter) => node.ignored_parameters.set(parameter, text).map(Step::Apply),
