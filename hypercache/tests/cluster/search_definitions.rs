@@ -5,7 +5,7 @@ use std::sync::Barrier;
 use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, temp_dir, wait_until};
 
 use crate::support::databases::setting;
-use crate::support::search_definitions::{EXISTS, check_flushes, create, create_all, listed};
+use crate::support::search_definitions::{EXISTS, check_flushes, check_temporary, create, create_all, listed};
 
 #[track_caller]
 fn assert_everywhere(cluster: &Cluster, stores: &str, expected: &str) {
@@ -124,4 +124,10 @@ fn definitions_outlast_founding_resharding_failures_and_a_restore() {
     assert_everywhere(&cluster, stores, "");
     cluster[2].cli(&["restore", &file]).success();
     assert_everywhere(&cluster, stores, expected);
+}
+
+#[test]
+fn a_temporary_index_is_dropped_when_it_is_unused() {
+    let cluster = Cluster::builder().factor(3).sharded(false).cluster(STABLE_LEADERS).start();
+    check_temporary(&cluster[(cluster.leader_of("default", 0) + 1) % 3]);
 }

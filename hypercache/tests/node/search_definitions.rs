@@ -7,7 +7,7 @@ use hypercache_test_support::{Cluster, TestNode, temp_dir, text, wait_until};
 
 use crate::support::databases::expect;
 use crate::support::search_definitions::{
-    EXISTS, check_flushes, create, create_all, expect_pipelined, listed,
+    EXISTS, check_flushes, check_temporary, create, create_all, expect_pipelined, listed,
 };
 
 fn persistent() -> Cluster {
@@ -174,4 +174,9 @@ fn the_number_of_documents_includes_those_that_wait_to_be_indexed() {
     fill(client, 3000..6000);
     assert_eq!(client.query("DEL doc:1 doc:5999"), "2");
     assert_eq!(info(client, "num_docs"), "5998");
+}
+
+#[test]
+fn a_temporary_index_is_dropped_when_it_is_unused() {
+    check_temporary(&TestNode::start());
 }

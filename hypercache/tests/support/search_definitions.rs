@@ -1,7 +1,7 @@
 //! The definitions of search indexes on a standalone node: their commands, persistence, flushes and backups.
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, TestNode, text, wire};
+use hypercache_test_support::{Client, TestNode, text, wait_until, wire};
 
 pub const EXISTS: &str = "Index already exists";
 pub const FLUSH_SCRIPT: &str = "EVAL return(redis.call('FLUSHDB')) 0";
@@ -60,4 +60,18 @@ pub fn check_flushes(node: &TestNode, has_one_leader: bool) {
     let results = node.request("POST", "/api/command").json(commands).send().json().to_string();
     assert_eq!(results.matches(r#"["a"]"#).count(), 1, "{results}");
     assert!(!results.contains("error"), "{results}");
+}
+
+/// A temporary index goes when it is unused, and its keys stay. The commands are those of a Next.js cache handler.
+pub fn check_temporary(node: &TestNode) {
+    let create = |name, seconds| format!("FT.CREATE {name} ON JSON TEMPORARY {seconds} SCHEMA $.tags AS tag TEXT");
+    let rows = [
+        (r#"JSON.SET page . {"tags":["_N_T__layout","posts"]}"#, "OK"),
+        (&create("year", "31536000"), "OK"),
+        (&create("bad", "soon"), "ERR Bad arguments for TEMPORARY: expected an integer of at least 0"),
+        (&create("second", "1"), "OK"),
+    ];
+    expect_pipelined(&mut node.client(), &rows);
+    wait_until("the unused index is dropped", || node.query("FT._LIST") == "year");
+    assert_eq!(node.query("FT.SEARCH year @tag:(_N_T__layout) LIMIT 0 100 TIMEOUT 5000 NOCONTENT"), "1\npage");
 }

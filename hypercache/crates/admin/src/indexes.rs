@@ -4,9 +4,11 @@
 mod definitions;
 pub mod flush;
 
+use std::time::Instant;
+
 use hypercache_command::families::search::no_such_index;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Spec, StoreAccess};
-use hypercache_command::{Flow, ReplyError};
+use hypercache_command::{Flow, ReplyError, search};
 use hypercache_config::index::{Rejected, is_too_large};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_search::Definition;
@@ -15,7 +17,7 @@ use hypercache_store::indexes::StoredIndex;
 use crate::bulk_jobs::Task;
 use crate::indexes::definitions::Definitions;
 use crate::shared_state::Editor;
-use crate::{Context, Handler, Outcome, background, delete_documents};
+use crate::{Context, Handler, NodeState, Outcome, background, delete_documents};
 
 const fn entry(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
     Spec::node(name, arity, handler)
@@ -109,6 +111,22 @@ fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outc
         }
         Err(no_such_index(args))
     })
+}
+
+/// Drops the `TEMPORARY` indexes that are no longer used. Blocks the thread.
+pub fn drop_idle(node: &NodeState) {
+    for store in node.registry.all().filter(|store| store.has_indexes()) {
+        // Every search reaches every leader of the store, so one of them decides.
+        let decides = node.router.as_ref().is_none_or(|router| {
+            let (view, has_lease) = (&router.view, router.view.may_serve_at(Instant::now()));
+            has_lease && view.map().leader(store.group(), 0).map(|leader| leader.id) == view.me()
+        });
+        let idle = search::take_idle(store, decides);
+        if !idle.is_empty() {
+            // After a failure the index stays for another period.
+            Definitions::of(node, store).remove(&idle, "timeout", &Editor::of_configuration()).ok();
+        }
+    }
 }
 
 fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

@@ -12,7 +12,7 @@ mod page;
 mod query;
 mod shards;
 
-pub use catalog::are_built;
+pub use catalog::{are_built, take_idle};
 use hypercache_base::budget::Refused;
 use hypercache_resp::Args;
 use hypercache_resp::reply::Cut;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypercache_admin::NodeState;
+use hypercache_admin::{NodeState, indexes};
 use hypercache_command::search;
 use hypercache_command::search::Indexer;
 
@@ -20,6 +20,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
             if state.durability.loading.is_active() {
                 WHILE_LOADING
             } else {
+                indexes::drop_idle(&state);
                 indexer.run_round(&state.registry, &state.telemetry)
             }
         };

@@ -2,6 +2,8 @@
 
 pub mod field;
 
+use std::time::Duration;
+
 use hypercache_base::named_enum;
 use hypercache_resp::{Args, Cursor};
 
@@ -15,7 +17,7 @@ const NAME_BYTES_MAX: usize = 1024;
 pub const FIELDS_MAX: usize = 1024;
 const PREFIXES_MAX: usize = 1024;
 const STOP_WORDS_MAX: usize = 1024;
-const UNSUPPORTED: &str = "FILTER LANGUAGE_FIELD SCORE_FIELD PAYLOAD_FIELD MAXTEXTFIELDS TEMPORARY NOOFFSETS \
+const UNSUPPORTED: &str = "FILTER LANGUAGE_FIELD SCORE_FIELD PAYLOAD_FIELD MAXTEXTFIELDS NOOFFSETS \
                            NOHL NOFIELDS NOFREQS SKIPINITIALSCAN INDEXALL ASYNC";
 
 named_enum! {
@@ -33,6 +35,8 @@ pub struct Definition {
     pub key_type: KeyType,
     /// Never empty: an index without `PREFIX` has the empty prefix.
     pub prefixes: Vec<Box<[u8]>>,
+    /// How long a `TEMPORARY` index may be unused before it is dropped.
+    pub idle_max: Option<Duration>,
     pub(crate) language: Language,
     /// The factor of every document's score.
     pub(crate) score: f64,
@@ -52,6 +56,7 @@ impl Definition {
             name: name.into(),
             key_type: KeyType::Hash,
             prefixes: Vec::new(),
+            idle_max: None,
             language: Language::ENGLISH,
             score: 1.0,
             stop_words: StopWords::Default,
@@ -90,6 +95,9 @@ impl Definition {
             "PREFIX" => {
                 self.prefixes.extend(args.list("PREFIX", PREFIXES_MAX)?.iter().map(Box::from));
                 Error::check_limit("PREFIX", self.prefixes.len(), PREFIXES_MAX)?;
+            }
+            "TEMPORARY" => {
+                self.idle_max = Some(Duration::from_secs(args.count_of("TEMPORARY", 0, usize::MAX)? as u64));
             }
             "LANGUAGE" => self.language = Language::parse(args.value("LANGUAGE")?)?,
             "SCORE" => self.score = arguments::amount("SCORE", args.value("SCORE")?, 1.0)?,

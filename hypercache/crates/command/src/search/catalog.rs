@@ -1,6 +1,7 @@
 //! The live indexes of a store, which follow its stored definitions.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use hypercache_store::Store;
 use hypercache_store::indexes::StoredIndex;
@@ -51,10 +52,29 @@ fn with_catalog<R>(store: &Store, work: impl FnOnce(&mut Catalog) -> R) -> R {
     work(&mut catalog)
 }
 
+/// Finds the index of a command, which counts as a use.
 pub(super) fn find(store: &Store, name: &[u8]) -> Result<Arc<LiveIndex>, Failure> {
     with_catalog(store, |catalog| {
         let entry = catalog.entries.iter().find(|(stored, _)| stored.name() == name);
         entry.map_or(Err(Failure::NoIndex), |(_, index)| index.clone())
+    })
+    .inspect(|index| *index.last_used.lock() = Instant::now())
+}
+
+/// Returns the temporary indexes whose idle time is over, and restarts that time. Unless this node `sees_every_use`,
+/// it restarts the time of all indexes, and returns none.
+pub fn take_idle(store: &Store, sees_every_use: bool) -> Vec<StoredIndex> {
+    let is_over = |index: &Arc<LiveIndex>| {
+        let mut last_used = index.last_used.lock();
+        let is_over = index.definition.idle_max.is_some_and(|max| last_used.elapsed() >= max);
+        if is_over || !sees_every_use {
+            *last_used = Instant::now();
+        }
+        is_over && sees_every_use
+    };
+    with_catalog(store, |catalog| {
+        let idle = catalog.entries.iter().filter(|(_, index)| index.as_ref().is_ok_and(is_over));
+        idle.map(|(stored, _)| stored.clone()).collect()
     })
 }
 

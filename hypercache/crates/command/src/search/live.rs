@@ -109,6 +109,7 @@ pub(super) struct LiveIndex {
     pub definition: Arc<Definition>,
     pub measurements: Mutex<Measurements>,
     pub cursors: Cursors,
+    pub last_used: Mutex<Instant>,
     tracker: TrackerId,
     keys: Arc<Indexed>,
     state: RwLock<State>,
@@ -135,6 +136,7 @@ impl LiveIndex {
         Ok(Arc::new(Self {
             measurements: Mutex::default(),
             cursors: Cursors::default(),
+            last_used: Mutex::new(Instant::now()),
             tracker: TrackerId::unique(),
             keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
             state: RwLock::new(State { index, builds, damaged: BTreeMap::new(), indexing: Duration::ZERO }),

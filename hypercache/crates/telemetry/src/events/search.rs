@@ -19,13 +19,13 @@ events! {
         .in_store(it.store, "")
         .by(it.client, None, it.user);
 
-    /// A client ran FT.DROPINDEX, or flushed the store.
+    /// A client ran FT.DROPINDEX or flushed the store, or a temporary index was unused.
     INFO Audit ["configuration"] ["deletion"] success "search.index_dropped"
     "Index {index} of store {store} was dropped by a {reason} of user {user}"
     IndexDropped<'a> {
         index: &'a str as "hypercache.search.index",
         store: &'a str as "hypercache.store",
-        /// One of: command, flush.
+        /// One of: command, flush, timeout.
         reason: &'static str as "event.reason",
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
