@@ -83,6 +83,7 @@ x-node-environment: &node-environment
   # If it is empty, the nodes share a random secret in the volume cluster-secret.
   HYPERCACHE_CLUSTER_SECRET: ${HYPERCACHE_CLUSTER_SECRET:-}
   HYPERCACHE_CLUSTER_ADDR: 0.0.0.0:8180
+  HYPERCACHE_SENTINEL_ADDR: 0.0.0.0:8280
   HYPERCACHE_GOSSIP_ADDR: 0.0.0.0:7946
   HYPERCACHE_RPC_ADDR: 0.0.0.0:7966
   # Clients run on the Docker host.
@@ -107,6 +108,7 @@ services:
       HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE1_RESP_PORT:-8080}
       HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE1_HTTP_PORT:-9080}
       HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE1_CLUSTER_PORT:-8180}
+      HYPERCACHE_ANNOUNCE_SENTINEL_PORT: ${NODE1_SENTINEL_PORT:-8280}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-1
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-1
     volumes:
@@ -117,6 +119,7 @@ services:
     ports:
       - "127.0.0.1:${NODE1_RESP_PORT:-8080}:8080"
       - "127.0.0.1:${NODE1_CLUSTER_PORT:-8180}:8180"
+      - "127.0.0.1:${NODE1_SENTINEL_PORT:-8280}:8280"
       - "127.0.0.1:${NODE1_HTTP_PORT:-9080}:9080"
 
   node-2:
@@ -130,6 +133,7 @@ services:
       HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE2_RESP_PORT:-8081}
       HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE2_HTTP_PORT:-9081}
       HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE2_CLUSTER_PORT:-8181}
+      HYPERCACHE_ANNOUNCE_SENTINEL_PORT: ${NODE2_SENTINEL_PORT:-8281}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-2
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-2
     volumes:
@@ -140,6 +144,7 @@ services:
     ports:
       - "127.0.0.1:${NODE2_RESP_PORT:-8081}:8080"
       - "127.0.0.1:${NODE2_CLUSTER_PORT:-8181}:8180"
+      - "127.0.0.1:${NODE2_SENTINEL_PORT:-8281}:8280"
       - "127.0.0.1:${NODE2_HTTP_PORT:-9081}:9080"
 
   node-3:
@@ -153,6 +158,7 @@ services:
       HYPERCACHE_ANNOUNCE_RESP_PORT: ${NODE3_RESP_PORT:-8082}
       HYPERCACHE_ANNOUNCE_HTTP_PORT: ${NODE3_HTTP_PORT:-9082}
       HYPERCACHE_ANNOUNCE_CLUSTER_PORT: ${NODE3_CLUSTER_PORT:-8182}
+      HYPERCACHE_ANNOUNCE_SENTINEL_PORT: ${NODE3_SENTINEL_PORT:-8282}
       HYPERCACHE_DATA_DIR: /var/lib/hypercache/node-3
       HYPERCACHE_LOG_DIR: /var/log/hypercache/node-3
     volumes:
@@ -163,6 +169,7 @@ services:
     ports:
       - "127.0.0.1:${NODE3_RESP_PORT:-8082}:8080"
       - "127.0.0.1:${NODE3_CLUSTER_PORT:-8182}:8180"
+      - "127.0.0.1:${NODE3_SENTINEL_PORT:-8282}:8280"
       - "127.0.0.1:${NODE3_HTTP_PORT:-9082}:9080"
 
   prometheus:

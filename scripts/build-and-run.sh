@@ -20,7 +20,7 @@ Nodes that are already running are not restarted. Data survives a restart; set
 HYPERCACHE_PERSISTENCE=disabled to hold it in memory only. HYPERCACHE_CLUSTER_SHARDED=true and
 HYPERCACHE_REPLICATION_FACTOR give the cluster another layout.
 
-  Ports   RESP 8080, 8081, 8082; HTTP 9080, 9081, 9082
+  Ports   RESP 8080, 8081, 8082; HTTP 9080, 9081, 9082; in a cluster also Sentinel 8280, 8281, 8282
   Data    data/<node>/; process IDs in data/run/
   Logs    logs/<node>.log (console output) and logs/<node>/ (the files that Filebeat ships)
 HELP
@@ -143,6 +143,7 @@ run_cluster() {
   fi
   for node in node-1 node-2 node-3; do
     launch "$node" clustered HYPERCACHE_CLUSTER_ENABLED=true \
+      HYPERCACHE_SENTINEL_ADDR=127.0.0.1:$((8279 + $(number "$node"))) \
       HYPERCACHE_CLUSTER_SEEDS=127.0.0.1:7946,127.0.0.1:7947,127.0.0.1:7948
   done
   for node in node-1 node-2 node-3; do await_ready "$node"; done

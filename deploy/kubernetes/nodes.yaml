@@ -69,12 +69,14 @@ spec:
             # The key exists only while the cluster secret is rotated.
             - name: HYPERCACHE_CLUSTER_PREVIOUS_SECRET
               valueFrom: { secretKeyRef: { name: "hypercache", key: previous-cluster-secret, optional: true } }
+            - { name: HYPERCACHE_SENTINEL_ADDR, value: "0.0.0.0:26379" }
           ports:
             - { name: resp, containerPort: 8080 }
             - { name: http, containerPort: 9080 }
             - { name: cluster, containerPort: 8180 }
             - { name: gossip, containerPort: 7946, protocol: UDP }
             - { name: rpc, containerPort: 7966 }
+            - { name: sentinel, containerPort: 26379 }
           # A node that loads its data, or waits for a quorum or for the operator, is live but not ready.
           livenessProbe:
             httpGet: { path: /health/live, port: http }

@@ -13,6 +13,7 @@ spec:
     - { name: resp, port: 8080, targetPort: resp }
     - { name: http, port: 9080, targetPort: http }
     - { name: cluster, port: 8180, targetPort: cluster }
+    - { name: sentinel, port: 26379, targetPort: sentinel }
 ---
 # Gives each node a DNS name. Nodes must discover each other before they are ready, and the operator
 # must reach them when none is.
@@ -32,3 +33,4 @@ spec:
     - { name: cluster, port: 8180, targetPort: cluster }
     - { name: gossip, port: 7946, targetPort: gossip, protocol: UDP }
     - { name: rpc, port: 7966, targetPort: rpc }
+    - { name: sentinel, port: 26379, targetPort: sentinel }

@@ -256,7 +256,7 @@ class Settings(unittest.TestCase):
         self.assertCountEqual([one["published"] for one in ports.values()], moved.values())
         self.assertEqual({one["host_ip"] for one in ports.values()}, {"127.0.0.1"})
         for number in (1, 2, 3):
-            for kind, target in [("RESP", 8080), ("CLUSTER", 8180), ("HTTP", 9080)]:
+            for kind, target in [("RESP", 8080), ("CLUSTER", 8180), ("SENTINEL", 8280), ("HTTP", 9080)]:
                 node, port = f"node-{number}", moved[f"NODE{number}_{kind}_PORT"]
                 self.assertEqual(ports[node, target]["published"], port)
                 self.assertEqual(services[node]["environment"][f"HYPERCACHE_ANNOUNCE_{kind}_PORT"], port)

@@ -78,7 +78,7 @@ class StartSystem(unittest.TestCase):
     def test_the_printed_addresses_follow_the_ports(self):
         output = self.starts("--all")
         for name, port in self.ports.items():
-            if "CLUSTER" not in name and name != "ALERTMANAGER_PORT":
+            if "CLUSTER" not in name and "SENTINEL" not in name and name != "ALERTMANAGER_PORT":
                 self.assertIn(str(port), output, name)
 
     def test_each_taken_port_is_named_with_its_variable(self):

@@ -51,6 +51,7 @@ port_variable() { # service, container port
   case $1:$2 in
     node-?:8080) echo "NODE${1#node-}_RESP_PORT" ;;
     node-?:8180) echo "NODE${1#node-}_CLUSTER_PORT" ;;
+    node-?:8280) echo "NODE${1#node-}_SENTINEL_PORT" ;;
     node-?:9080) echo "NODE${1#node-}_HTTP_PORT" ;;
     *) echo "${1}_PORT" | tr '[:lower:]' '[:upper:]' ;;
   esac

@@ -95,8 +95,8 @@ service:
     sentinel: 26379
 
 sentinel:
-  # A port for clients that insist on a real Sentinel. Others can use the RESP port.
-  enabled: false
+  # The port for Sentinel clients. Some of them can also use the RESP port.
+  enabled: true
 
 # For a cluster: one pod at a time may be evicted.
 podDisruptionBudget:

@@ -2,10 +2,11 @@
 
 use std::sync::Barrier;
 
-use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, temp_dir, wait_until};
+use hypercache_test_support::{Cluster, STABLE_LEADERS, temp_dir, wait_until};
 
 use crate::support::databases::setting;
 use crate::support::search_definitions::{EXISTS, check_flushes, check_temporary, create, create_all, listed};
+use crate::views::cluster_client;
 
 #[track_caller]
 fn assert_everywhere(cluster: &Cluster, stores: &str, expected: &str) {
@@ -38,12 +39,6 @@ fn race(cluster: &Cluster, command: impl Fn(usize) -> String) -> Vec<String> {
     replies
 }
 
-fn on_cluster_port(node: &TestNode) -> Client {
-    let nodes = node.client().text("CLUSTER NODES");
-    let own = nodes.lines().find(|line| line.contains("myself")).unwrap();
-    Client::connect(own.split([' ', '@']).nth(1).unwrap().parse().unwrap())
-}
-
 #[test]
 fn every_node_has_a_change_when_it_is_confirmed() {
     let mut cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
@@ -66,7 +61,7 @@ fn every_node_has_a_change_when_it_is_confirmed() {
     for (line, expected) in
         [(create("a"), "OK"), (create("a"), EXISTS), (drop.clone(), "OK"), (drop, missing)]
     {
-        cluster.running().for_each(|node| assert_eq!(on_cluster_port(node).text(&line), expected, "{line}"));
+        cluster.running().for_each(|node| assert_eq!(cluster_client(node).text(&line), expected, "{line}"));
     }
 
     create_all(&cluster[0], "0/a");
@@ -128,6 +123,6 @@ fn definitions_outlast_founding_resharding_failures_and_a_restore() {
 
 #[test]
 fn a_temporary_index_is_dropped_when_it_is_unused() {
-    let cluster = Cluster::builder().factor(3).sharded(false).cluster(STABLE_LEADERS).start();
+    let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
     check_temporary(&cluster[(cluster.leader_of("default", 0) + 1) % 3]);
 }

@@ -5,7 +5,7 @@ mod port;
 use std::collections::BTreeSet;
 
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, Cluster, TestNode, text, wait_until};
+use hypercache_test_support::{Client, Cluster, Port, TestNode, text, wait_until};
 use rustix::process::Signal;
 
 use crate::support::cluster::sentinel::{
@@ -17,6 +17,13 @@ fn master_names(client: &mut Client) -> Vec<String> {
     entries(client, "SENTINEL MASTERS", MASTER).iter().map(|master| master["name"].clone()).collect()
 }
 
+/// A node, and a client of its Sentinel port.
+fn with_port(yaml: &str) -> (TestNode, Client) {
+    let port = Port::reserve();
+    let node = TestNode::configured(&format!("network: {{sentinel_addr: '{}'}}\n{yaml}", port.address()));
+    (node, Client::connect(port.address()))
+}
+
 fn subscribe(node: &TestNode, channel: &str) -> Client {
     let mut client = node.client();
     client.run(&format!("SUBSCRIBE {channel}"));
@@ -25,8 +32,7 @@ fn subscribe(node: &TestNode, channel: &str) -> Client {
 
 #[test]
 fn a_standalone_node_is_its_own_master_and_sentinel() {
-    let node = TestNode::configured("stores: [{name: default}, {name: pages}, {name: mymaster}]");
-    let mut client = node.client();
+    let (node, mut client) = with_port("stores: [{name: default}, {name: pages}, {name: mymaster}]");
     assert_eq!(master_names(&mut client), ["mymaster", "default", "pages"]);
     for name in ["mymaster", "default", "pages"] {
         assert_eq!(master_address(&mut client, name), Some(address(&node)));
@@ -62,10 +68,10 @@ fn a_standalone_node_is_its_own_master_and_sentinel() {
         let reply = client.text(&format!("SENTINEL {line}"));
         assert!(reply.starts_with(start), "{line}: {reply}");
     }
-    assert_eq!(client.text("CONFIG SET slowlog-log-slower-than 0"), "OK");
+    assert_eq!(node.query("CONFIG SET slowlog-log-slower-than 0"), "OK");
     client.run("SENTINEL SET mymaster auth-pass hunter2");
     client.run("SENTINEL CONFIG SET sentinel-pass hunter2");
-    let slow_log = client.text("SLOWLOG GET");
+    let slow_log = node.query("SLOWLOG GET");
     assert!(slow_log.contains("SENTINEL") && !slow_log.contains("hunter2"), "{slow_log}");
 
     client.run("HELLO 3");
@@ -75,14 +81,12 @@ fn a_standalone_node_is_its_own_master_and_sentinel() {
 
 #[test]
 fn an_application_user_finds_the_masters_of_its_stores() {
-    let node = TestNode::configured(
+    let (node, mut client) = with_port(
         "stores: [{name: default}, {name: pages}, {name: other}]\n\
+         security: {requirepass: other}\n\
          cluster: {announce: {client_host: cache.example, resp_port: 6379}}",
     );
-    let mut admin = node.client();
-    assert_eq!(admin.text("ACL SETUSER app on >secret +@all -@dangerous db=pages"), "OK");
-    assert_eq!(admin.text("ACL SETUSER default resetpass >other"), "OK");
-    let mut client = node.client();
+    assert_eq!(node.query("AUTH other;ACL SETUSER app on >secret +@all -@dangerous db=pages"), "OK");
     assert!(client.text("SENTINEL MASTERS").starts_with("NOAUTH"));
     assert_eq!(client.text("AUTH app secret"), "OK");
     assert_eq!(master_names(&mut client), ["mymaster", "pages"]);

@@ -6,6 +6,7 @@ use hypercache_test_support::{Client, Cluster, text, wait_for, wait_until};
 use crate::support::cluster::users::{
     assert_refused, auth, form, formed, formed_for_crashes, library, load, login, prepare, write,
 };
+use crate::views::cluster_client;
 
 /// Enough keys that every node leads some.
 const KEYS: usize = 24;
@@ -100,9 +101,7 @@ fn libraries_hold_on_nodes_that_were_down_or_join_and_after_a_full_restart() {
 #[test]
 fn a_cluster_client_may_send_a_library_change_to_every_node() {
     let cluster = formed();
-    let listed = cluster[0].client().text("CLUSTER NODES");
-    let ports = listed.lines().map(|line| line.split([' ', '@']).nth(1).unwrap().parse().unwrap());
-    let mut clients: Vec<Client> = ports.map(Client::connect).collect();
+    let mut clients: Vec<Client> = cluster.running().map(cluster_client).collect();
     let mut on_all = |command: &[&[u8]], expected: &str| {
         let replies: Vec<String> = clients.iter_mut().map(|client| text(&client.command(command))).collect();
         assert_eq!(replies, [expected; 3]);

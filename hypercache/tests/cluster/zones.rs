@@ -2,6 +2,8 @@
 
 use hypercache_test_support::{Cluster, wait_until};
 
+use crate::views::cluster_client;
+
 #[test]
 fn slots_and_shards_show_the_zone_of_each_member_that_has_one() {
     let mut cluster = Cluster::builder().build();
@@ -9,7 +11,7 @@ fn slots_and_shards_show_the_zone_of_each_member_that_has_one() {
     cluster.start_nodes(&[1, 2]);
     cluster.wait_until_healthy();
     let zones = |line: &str| {
-        let reply = cluster[2].query(line);
+        let reply = cluster_client(&cluster[2]).query(line);
         let mut zones =
             Vec::from_iter(reply.split("availability-zone\n").skip(1).filter_map(|it| it.lines().next()));
         zones.sort_unstable();

@@ -9,6 +9,7 @@ mod against_redis;
 mod against_redis_8;
 mod against_valkey;
 mod compression;
+mod handshakes;
 mod import;
 mod redis_conf;
 mod renamed_commands;

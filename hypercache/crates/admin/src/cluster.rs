@@ -203,6 +203,12 @@ impl<'a> Topology<'a> {
         Ok(Self { router, map, me: router.view.me().ok_or(NOT_JOINED)? })
     }
 
+    /// For the commands with which tools detect a Redis Cluster. On the ordinary port, a node is a single server.
+    fn for_discovery(cx: &Context<'a>) -> Result<Self, ReplyError> {
+        let is_ordinary = cx.session.may_wait() && !cx.session.redirected();
+        if is_ordinary { Err(DISABLED) } else { Self::of(cx.node) }
+    }
+
     /// The slot ranges of the default store. Commands on other stores are forwarded instead of redirected.
     fn ranges(&self) -> Vec<SlotRange<'_>> {
         slot_ranges(self.router.planner(&self.map).partitions(0).unwrap_or_default(), &self.map)
@@ -271,7 +277,7 @@ fn keys_in_slot(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
 }
 
 fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::of(cx.node)?;
+    let topology = Topology::for_discovery(cx)?;
     // Without a quorum the map is stale, and the node serves no slot. A Raft election does not count as a lost quorum,
     // because commands wait for it to end.
     let has_quorum = topology.router.view.had_lease_within(FAILOVER_WAIT);
@@ -297,7 +303,7 @@ fn my_id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
 }
 
 fn nodes(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::of(cx.node)?;
+    let topology = Topology::for_discovery(cx)?;
     reply.verbatim("txt", &format_nodes(&topology.map, topology.me, &topology.ranges()));
     Ok(Flow::Continue)
 }
@@ -316,13 +322,13 @@ fn reset(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
 }
 
 fn shards(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::of(cx.node)?;
+    let topology = Topology::for_discovery(cx)?;
     write_shards(&topology.map, &topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
 }
 
 fn slots(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::of(cx.node)?;
+    let topology = Topology::for_discovery(cx)?;
     write_slots(&topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
 }

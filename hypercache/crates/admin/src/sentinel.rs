@@ -61,7 +61,7 @@ const SENTINEL: &[Spec] = &[
     ),
     query("MASTERS", 2, &Handler::new(masters)).doc(
         "2.8.4",
-        "Returns the state of every store's leader.",
+        "Returns the state of every store's leader, only on the Sentinel port.",
         "",
         PER_STORE,
     ),
@@ -126,6 +126,9 @@ const fn unsupported(name: &'static str, since: &'static str) -> Spec {
 }
 
 const NO_MASTER: ReplyError = ReplyError::err("No such master with that name");
+const OTHER_PORT: ReplyError = ReplyError::err(
+    "unknown command 'SENTINEL MASTERS' on this port; connect to the Sentinel port (network.sentinel_addr)",
+);
 const NO_QUORUM: ReplyError = ReplyError::new("NOQUORUM", "This node cannot reach a quorum of the cluster");
 const NO_REPLICA: ReplyError = ReplyError::new("NOGOODSLAVE", "No suitable replica to promote");
 const NO_FAILOVER: ReplyError = ReplyError::err(
@@ -150,7 +153,11 @@ fn master(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(Flow::Continue)
 }
 
+/// Tools take a server that answers this query for a Sentinel, which has no data.
 fn masters(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if !cx.session.on_sentinel_port() {
+        return Err(OTHER_PORT);
+    }
     let Some(topology) = topology_or_hold(cx) else { return Ok(Flow::Hold) };
     let masters = topology.masters(cx.node, cx.node.visible_stores(cx.session));
     reply.array(masters.len());

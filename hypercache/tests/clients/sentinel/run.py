@@ -77,7 +77,7 @@ def kill_and_follow(cluster, victim, writers):
 def run(cluster, start_writers):
     first = cluster.wait_until_placed()
     # The leader is also the first Sentinel in the list, so the clients lose both together.
-    writers = start_writers([first.resp, *(node.resp for node in cluster.nodes if node is not first)])
+    writers = start_writers([first, *(node for node in cluster.nodes if node is not first)])
     wait_for_writes(writers, first.name.__eq__, f"at the leader {first.name}")
     second = kill_and_follow(cluster, first, writers)
 
@@ -107,15 +107,19 @@ def main():
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-sentinel.")))
 
-        def start_writers(addresses):
+        def start_writers(nodes):
             writers = []
             for name, command in commands(arguments.libraries).items():
+                addresses = [node.at["sentinel" if name == "redis-py" else "resp"] for node in nodes]
                 writers.append(Writer(name, command, addresses, directory, environment))
                 stack.callback(writers[-1].stop)
             return writers
 
         persistence, settings = {"mode": "aof+snapshot"}, {"sharded": False, "replication_factor": 3}
         cluster = Cluster(arguments.binary, directory, Loopback(3), persistence, cluster=settings)
+        for node in cluster.nodes:
+            node.at["sentinel"] = f"{node.resp.partition(':')[0]}:{cluster.network.port(26379)}"
+            node.command += ["--sentinel-addr", node.at["sentinel"]]
         run(stack.enter_context(cluster), start_writers)
 
 

@@ -7,6 +7,8 @@ mod tracking;
 use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, Cluster, STABLE_LEADERS, TestNode, text, wait_until, wire};
 
+use crate::views::cluster_client;
+
 const CROSS_GROUP: &str = "ERR these stores are in different placement groups, so one command, transaction or script cannot use both";
 
 /// A reply on one line, with lists in brackets.
@@ -189,7 +191,7 @@ fn messages(node: &TestNode, cluster: &Cluster) {
 fn cluster_port(cluster: &Cluster) {
     let leader = cluster.leader_of("default", 0);
     let address = |index: usize| {
-        let nodes = cluster[index].client().text("CLUSTER NODES");
+        let nodes = cluster_client(&cluster[index]).text("CLUSTER NODES");
         let own = nodes.lines().find(|line| line.contains("myself")).unwrap();
         own.split([' ', '@']).nth(1).unwrap().parse::<std::net::SocketAddr>().unwrap()
     };

@@ -32,7 +32,7 @@ settings! {
             flag("HOST:PORT,...", "Addresses for HTTP, separated by commas"),
             print(|config| Printed::string(&config.network.listeners()[1].1));
         /// Address at which the node acts only as a Redis Sentinel, such as 0.0.0.0:26379, a list of
-        /// addresses, or `off`. StackExchange.Redis needs it; see docs/reference/sentinel.md.
+        /// addresses, or `off`. Some Sentinel clients need it; see docs/reference/sentinel.md.
         sentinel_addr as Listen, env("HYPERCACHE_SENTINEL_ADDR"),
             flag("HOST:PORT,...", "Addresses at which the node acts only as a Redis Sentinel, such as \
                 0.0.0.0:26379"),

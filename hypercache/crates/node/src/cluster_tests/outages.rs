@@ -241,7 +241,7 @@ async fn waitaof_and_role_follow_the_loss_of_a_replica_and_of_the_lease() {
     let role = client.call("ROLE").await;
     assert_eq!(role.matches("127.0.0.1").count(), 1, "{role}");
     client.check(&[("WAITAOF 1 1 0", "*2 :1 :1"), ("WAITAOF 1 2 100", "*2 :1 :1")]).await;
-    assert!(client.call("CLUSTER INFO").await.contains("cluster_state:ok"));
+    assert!(port.call("CLUSTER INFO").await.contains("cluster_state:ok"));
     group.crash(2);
     group.views[0].end_lease();
     assert!(port.call("CLUSTER INFO").await.contains("cluster_state:fail"));

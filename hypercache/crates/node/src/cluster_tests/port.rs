@@ -38,46 +38,45 @@ async fn the_cluster_port_redirects_with_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_commands_describe_the_map_on_both_ports() {
+async fn cluster_commands_describe_the_map() {
     let cluster = Cluster::start().await;
     let tag = key_of(0, "c", 0);
-    for mut client in [cluster.connect_to_cluster_port(0).await, cluster.connect(0).await] {
-        let slots = client.call("CLUSTER SLOTS").await;
-        assert!(slots.starts_with("*16 *3 :0 :1023 *4 $9 127.0.0.1 :"), "{slots}");
-        assert!(slots.contains("*3 :15360 :16383 *4"), "{slots}");
-        let id = client.call("CLUSTER MYID").await.split(' ').nth(1).unwrap().to_owned();
-        assert!(id.len() == 40 && slots.contains(&id));
-        let nodes = client.call("CLUSTER NODES").await;
-        assert!(
-            nodes.contains(&format!("{id} 127.0.0.1:"))
-                && nodes.contains(" myself,master - 0 0 1 connected 0-1023 ")
-        );
-        assert_eq!(nodes.matches("master").count(), 3);
-        let info = client.call("CLUSTER INFO").await;
-        assert!(
-            info.contains("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_ok:16384"),
-            "{info}"
-        );
-        let shards = client.call("CLUSTER SHARDS").await;
-        assert!(shards.starts_with("*3 *4 $5 slots *12 :0 :1023"), "{shards}");
-        client
-            .check(&[
-                ("CLUSTER KEYSLOT 123456789", ":12739"),
-                (&format!("CLUSTER REPLICAS {id}"), "*0"),
-                ("CLUSTER REPLICAS x", "-ERR Unknown node x"),
-                (&format!("CLUSTER COUNT-FAILURE-REPORTS {id}"), ":0"),
-                ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot"),
-            ])
-            .await;
-        let slot = slot_of(tag.as_bytes());
-        client
-            .check(&[
-                (&format!("SET {{{tag}}}1 v"), "+OK"),
-                (&format!("SET {{{tag}}}2 v"), "+OK"),
-                (&format!("CLUSTER COUNTKEYSINSLOT {slot}"), ":2"),
-            ])
-            .await;
-        assert!(client.call(format!("CLUSTER GETKEYSINSLOT {slot} 1")).await.starts_with("*1 "));
-        assert!(client.call(format!("CLUSTER GETKEYSINSLOT {slot} 9")).await.starts_with("*2 "));
-    }
+    let mut client = cluster.connect_to_cluster_port(0).await;
+    let slots = client.call("CLUSTER SLOTS").await;
+    assert!(slots.starts_with("*16 *3 :0 :1023 *4 $9 127.0.0.1 :"), "{slots}");
+    assert!(slots.contains("*3 :15360 :16383 *4"), "{slots}");
+    let id = client.call("CLUSTER MYID").await.split(' ').nth(1).unwrap().to_owned();
+    assert!(id.len() == 40 && slots.contains(&id));
+    let nodes = client.call("CLUSTER NODES").await;
+    assert!(
+        nodes.contains(&format!("{id} 127.0.0.1:"))
+            && nodes.contains(" myself,master - 0 0 1 connected 0-1023 ")
+    );
+    assert_eq!(nodes.matches("master").count(), 3);
+    let info = client.call("CLUSTER INFO").await;
+    assert!(
+        info.contains("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_ok:16384"),
+        "{info}"
+    );
+    let shards = client.call("CLUSTER SHARDS").await;
+    assert!(shards.starts_with("*3 *4 $5 slots *12 :0 :1023"), "{shards}");
+    client
+        .check(&[
+            ("CLUSTER KEYSLOT 123456789", ":12739"),
+            (&format!("CLUSTER REPLICAS {id}"), "*0"),
+            ("CLUSTER REPLICAS x", "-ERR Unknown node x"),
+            (&format!("CLUSTER COUNT-FAILURE-REPORTS {id}"), ":0"),
+            ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot"),
+        ])
+        .await;
+    let slot = slot_of(tag.as_bytes());
+    client
+        .check(&[
+            (&format!("SET {{{tag}}}1 v"), "+OK"),
+            (&format!("SET {{{tag}}}2 v"), "+OK"),
+            (&format!("CLUSTER COUNTKEYSINSLOT {slot}"), ":2"),
+        ])
+        .await;
+    assert!(client.call(format!("CLUSTER GETKEYSINSLOT {slot} 1")).await.starts_with("*1 "));
+    assert!(client.call(format!("CLUSTER GETKEYSINSLOT {slot} 9")).await.starts_with("*2 "));
 }
