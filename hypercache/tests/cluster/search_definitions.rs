@@ -5,7 +5,9 @@ use std::sync::Barrier;
 use hypercache_test_support::{Cluster, STABLE_LEADERS, temp_dir, wait_until};
 
 use crate::support::databases::setting;
-use crate::support::search_definitions::{EXISTS, check_flushes, check_temporary, create, create_all, listed};
+use crate::support::search_definitions::{
+    EXISTS, check_flushes, check_temporary, create, create_all, listed,
+};
 use crate::views::cluster_client;
 
 #[track_caller]

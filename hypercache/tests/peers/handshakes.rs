@@ -40,7 +40,9 @@ const NO_CLUSTER: &str = "-ERR This instance has cluster support disabled";
 fn show(frame: &Frame) -> String {
     match frame {
         Frame::Array(items) => Vec::from_iter(items.iter().map(show)).join(" "),
-        Frame::Map(pairs) => Vec::from_iter(pairs.iter().flat_map(|(key, value)| [show(key), show(value)])).join(" "),
+        Frame::Map(pairs) => {
+            Vec::from_iter(pairs.iter().flat_map(|(key, value)| [show(key), show(value)])).join(" ")
+        }
         Frame::Error(_) => format!("-{}", text(frame)),
         other => text(other),
     }

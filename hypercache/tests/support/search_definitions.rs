@@ -64,7 +64,8 @@ pub fn check_flushes(node: &TestNode, has_one_leader: bool) {
 
 /// A temporary index goes when it is unused, and its keys stay. The commands are those of a Next.js cache handler.
 pub fn check_temporary(node: &TestNode) {
-    let create = |name, seconds| format!("FT.CREATE {name} ON JSON TEMPORARY {seconds} SCHEMA $.tags AS tag TEXT");
+    let create =
+        |name, seconds| format!("FT.CREATE {name} ON JSON TEMPORARY {seconds} SCHEMA $.tags AS tag TEXT");
     let rows = [
         (r#"JSON.SET page . {"tags":["_N_T__layout","posts"]}"#, "OK"),
         (&create("year", "31536000"), "OK"),
@@ -73,5 +74,8 @@ pub fn check_temporary(node: &TestNode) {
     ];
     expect_pipelined(&mut node.client(), &rows);
     wait_until("the unused index is dropped", || node.query("FT._LIST") == "year");
-    assert_eq!(node.query("FT.SEARCH year @tag:(_N_T__layout) LIMIT 0 100 TIMEOUT 5000 NOCONTENT"), "1\npage");
+    assert_eq!(
+        node.query("FT.SEARCH year @tag:(_N_T__layout) LIMIT 0 100 TIMEOUT 5000 NOCONTENT"),
+        "1\npage"
+    );
 }

@@ -177,5 +177,7 @@ async fn a_partition_without_a_leader_returns_clusterdown() {
             ("DBSIZE", "-CLUSTERDOWN The cluster is down"),
         ])
         .await;
-    assert!(cluster.connect_to_cluster_port(0).await.call("CLUSTER INFO").await.contains("cluster_state:fail"));
+    assert!(
+        cluster.connect_to_cluster_port(0).await.call("CLUSTER INFO").await.contains("cluster_state:fail")
+    );
 }

@@ -54,10 +54,7 @@ async fn cluster_commands_describe_the_map() {
     );
     assert_eq!(nodes.matches("master").count(), 3);
     let info = client.call("CLUSTER INFO").await;
-    assert!(
-        info.contains("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_ok:16384"),
-        "{info}"
-    );
+    assert!(info.contains("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_ok:16384"), "{info}");
     let shards = client.call("CLUSTER SHARDS").await;
     assert!(shards.starts_with("*3 *4 $5 slots *12 :0 :1023"), "{shards}");
     client
