@@ -159,6 +159,33 @@ fn a_changed_file_replaces_an_override_on_each_node_as_it_restarts() {
 }
 
 #[test]
+fn the_retry_of_a_refused_change_undoes_no_later_command() {
+    let mut cluster = Cluster::builder().yaml("stores: [{name: pages}]").start();
+    let changed = "cluster: {replication_factor: 5}
+cache: {eviction_policy: lru}
+stores: [{name: pages, replication_factor: 3, max_memory: 2000000}]";
+    cluster.configure(|options| options.yaml(changed).founders(5));
+    let retries = |cluster: &Cluster| {
+        let lines = cluster[0].lines("node");
+        lines.iter().filter(|line| line.to_string().contains("the node retries it")).count()
+    };
+    let restart = |cluster: &mut Cluster| {
+        cluster.stop(0);
+        start_again(cluster, &[0]);
+        let before = retries(cluster);
+        wait_until("the change is refused again", || retries(cluster) > before);
+    };
+    let settings = |cluster: &Cluster| {
+        [("0", "eviction"), ("pages", "max-memory")].map(|(store, name)| setting(&cluster[1], store, name))
+    };
+    restart(&mut cluster);
+    assert_eq!(settings(&cluster), ["lru", "2000000"]);
+    cluster[1].query("CONFIG SET maxmemory-policy allkeys-lfu; STORE ALTER pages MAXMEMORY 3000000");
+    restart(&mut cluster);
+    assert_eq!(settings(&cluster), ["lfu", "3000000"]);
+}
+
+#[test]
 fn persistence_that_is_turned_on_in_the_file_survives_a_full_restart() {
     let mut cluster = Cluster::builder().factor(3).yaml("persistence: {mode: disabled}").start();
     fill(&mut cluster[0].client(), "0");

@@ -33,7 +33,11 @@ impl Store {
 
     /// The options of `STORE` that set these keys to their values in this store, each followed by its value.
     pub fn options(&self, keys: &Words) -> Vec<String> {
-        let given = self.worded().filter(|(key, ..)| keys.contains_key(key));
+        // Without a mode, `FSYNC always` is refused for a store that has no WAL.
+        let needs_mode = keys.contains_key("persistence.fsync") && !self.persistence.mode.logs();
+        let given = self
+            .worded()
+            .filter(|(key, ..)| keys.contains_key(key) || needs_mode && key == "persistence.mode");
         given.flat_map(|(_, option, word)| [option.to_owned(), word]).collect()
     }
 

@@ -1,5 +1,7 @@
 //! Brings the changes in a member's configuration to its cluster, once after each start.
 
+use std::collections::BTreeMap;
+
 use hypercache_cluster::metadata::shared::settings::{Edit, Values};
 use hypercache_cluster::metadata::{Change, ClusterMetadata};
 use hypercache_cluster::{Cluster, features};
@@ -10,6 +12,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
 
 use crate::NodeState;
+use crate::config::configured::words_of;
 use crate::config::known::Known;
 use crate::config::shared::{self, COMMIT_TIMEOUT, Failure, Source};
 use crate::config::{databases, overrides};
@@ -87,11 +90,20 @@ pub fn run(node: &NodeState, cluster: &Cluster) -> Result<bool, String> {
     if Source::of(&node.config.node.id, &metadata.shared.settings).is_none() {
         warn_of_first_differences(node, &metadata)?;
     }
-    let applied = differences(node, &metadata)?.iter().try_for_each(|difference| {
-        apply(node, cluster, difference)
-            .map_err(|reason| format!("store {}: {reason}", difference.configured.name))
-    });
-    commit_source(node, cluster, applied.is_ok())?;
+    let (mut stores, mut applied) = (node.overrides.configured().stores.clone(), Ok(()));
+    for mut difference in differences(node, &metadata)? {
+        let Err(reason) = apply(node, cluster, &mut difference) else { continue };
+        let Difference { configured, current, changes } = difference;
+        // The source lacks only what is refused. A retry that repeated the rest could undo a later command.
+        stores.remove(&configured.name);
+        if let Some(current) = current {
+            let mut kept = current.words();
+            kept.retain(|key, _| changes.contains_key(key));
+            stores.insert(configured.name.clone(), words_of(&configured.with_words(&kept)?));
+        }
+        applied = applied.and(Err(format!("store {}: {reason}", configured.name)));
+    }
+    commit_source(node, cluster, stores)?;
     if node.overrides.stored.get().is_some_and(|stored| stored.lock().is_some()) {
         // The cluster now has what the node had stored while it was standalone.
         let _changing = node.overrides.begin_change().map_err(|refusal| refusal.to_string())?;
@@ -101,19 +113,22 @@ pub fn run(node: &NodeState, cluster: &Cluster) -> Result<bool, String> {
     applied.map(|()| metadata.feature_level >= features::SAFE_DEFAULTS)
 }
 
-fn apply(node: &NodeState, cluster: &Cluster, difference: &Difference<'_>) -> Result<(), String> {
+/// After a failure, `difference` has the changes that remain.
+fn apply(node: &NodeState, cluster: &Cluster, difference: &mut Difference<'_>) -> Result<(), String> {
     let Difference { configured, current, changes } = difference;
-    let mut changes = changes.clone();
     if let Some(current) = current.as_ref().filter(|it| it.name == node.config.stores[0].name) {
         // Unlike `STORE ALTER default`, the file is about all numbered databases.
-        let placement = changes.extract_if(.., |key, _| PLACEMENT_KEYS.contains(&key.as_str())).collect();
-        let after = current.with_words(&std::mem::replace(&mut changes, placement))?;
-        shared::commit(node, &Values::new(), &|store| store.inherit(current, &after)).map_err(|failure| {
-            match failure {
+        let mut settings = changes.clone();
+        let placement = settings.extract_if(.., |key, _| PLACEMENT_KEYS.contains(&key.as_str())).collect();
+        if !settings.is_empty() {
+            let after = current.with_words(&settings)?;
+            let committed = shared::commit(node, &Values::new(), &|store| store.inherit(current, &after));
+            committed.map_err(|failure| match failure {
                 Failure::Invalid(reason) => reason,
                 Failure::Uncommitted(reply) => reply.text.into_owned(),
-            }
-        })?;
+            })?;
+        }
+        *changes = placement;
     } else if !changes.contains_key("persistence.mode")
         && configured.persistence.mode == config::PersistenceMode::Disabled
     {
@@ -123,14 +138,7 @@ fn apply(node: &NodeState, cluster: &Cluster, difference: &Difference<'_>) -> Re
     if changes.is_empty() {
         return Ok(());
     }
-    let mut options = configured.options(&changes);
-    if let Some(current) = current
-        .as_ref()
-        .filter(|_| changes.contains_key("persistence.fsync") && !changes.contains_key("persistence.mode"))
-    {
-        // Without a mode, `FSYNC always` is refused for a store that has no WAL.
-        options.extend(["PERSISTENCE".to_owned(), current.persistence.mode.word().to_owned()]);
-    }
+    let mut options = current.as_ref().unwrap_or(configured).with_words(changes)?.options(changes);
     let position = node.config.stores.iter().position(|it| it.name == configured.name);
     if let Some(index) =
         position.filter(|at| current.is_none() && !cluster.metadata().stores.contains_key(at))
@@ -160,15 +168,13 @@ fn warn_of_first_differences(node: &NodeState, metadata: &ClusterMetadata) -> Re
     Ok(())
 }
 
-/// Records the node's configuration, with its stores only if the cluster `has_stores`. Also ends the overrides that no
+/// Records the node's configuration, with the `stores` that the cluster has taken from it. Also ends the overrides that no
 /// member takes any more, and encrypts passwords with the present cluster secret.
-fn commit_source(node: &NodeState, cluster: &Cluster, has_stores: bool) -> Result<(), String> {
+fn commit_source(node: &NodeState, cluster: &Cluster, stores: BTreeMap<String, Words>) -> Result<(), String> {
     let (metadata, id) = (cluster.metadata(), &node.config.node.id);
     let (settings, start_revision) = (&metadata.shared.settings, node.overrides.shared.lock().start_revision);
     let (earlier, mut source) = (Source::of(id, settings), Source::present(node, settings, start_revision));
-    if let Some(earlier) = earlier.as_ref().filter(|_| !has_stores) {
-        source.configured.stores.clone_from(&earlier.configured.stores);
-    }
+    source.configured.stores = stores;
     let others = metadata.map.members.values().filter(|member| member.name != *id);
     let sources = Vec::from_iter(others.map(|it| Source::of(&it.name, settings).unwrap_or_default()));
     let mut values = Values::new();

@@ -204,10 +204,6 @@ async fn alter(
     if words.is_empty() {
         return Ok(());
     }
-    // `fsync` alone is refused for a store without a WAL.
-    if words.contains_key("persistence.fsync") && !store.persistence.mode.logs() {
-        words.insert("persistence.mode".to_owned(), store.persistence.mode.word().to_owned());
-    }
     let command = ["STORE", "ALTER", &store.name].map(str::to_owned);
     run(context, [command.to_vec(), store.options(&words)].concat()).await.map(drop)
 }
