@@ -51,6 +51,8 @@ example) name programs to use instead.
   telemetry     the overhead of spans, logs and sampling on SET and GET, relative to a node with
                 telemetry off. 10 min
   scrape        the duration of a scrape with a million keys, relative to a thousand. 1 min
+  save-point    the CPU time and disk use of one save point with 300 MB of JSON values, relative to
+                Redis. 3 min; requires Redis 8.8 (--redis)
   replicated    an unsharded store at its leader and at a replica, against a Valkey primary with
                 as many replicas, and the CPU use of three idle nodes. 6 min; requires
                 valkey-server and valkey-benchmark 9
@@ -105,6 +107,10 @@ case $what in
     program=memory_bench.py
     tools=(python3)
     smoke=(--rest 0 plain)
+    ;;
+  save-point)
+    program=save_point_bench.py
+    smoke=(--rounds 1 --keys 5000 --rest 0)
     ;;
   instructions)
     program=instruction_counts.py

@@ -82,8 +82,8 @@ class Side:
 Samples = dict[tuple[str, str], dict[str, list[float]]]
 
 
-def write_values(file: pathlib.Path, count: int) -> None:
-    """Writes orders of a web shop, in the format of loadgen's --value-file."""
+def orders(count: int) -> Iterator[bytes]:
+    """Orders of a web shop, as JSON."""
     generator = random.Random(1)
     words = ["".join(generator.choices("etaoinshrdlucmfw", k=generator.randint(3, 9))) for _ in range(5000)]
 
@@ -100,19 +100,22 @@ def write_values(file: pathlib.Path, count: int) -> None:
         }
 
     items = [item() for _ in range(20_000)]
-    with file.open("wb") as output:
-        for number in range(count):
-            order = {
-                "id": number,
-                "token": generator.randbytes(16).hex(),
-                "created_at": 1_790_000_000 + generator.randrange(10_000_000),
-                "status": generator.choice(("open", "paid", "shipped", "delivered")),
-                "customer": {"name": text(2), "email": f"{text(1)}@example.com", "address": text(6)},
-                "items": generator.choices(items, k=generator.randint(6, 9)),
-                "note": text(8),
-            }
-            value = json.dumps(order, separators=(",", ":")).encode()
-            output.write(len(value).to_bytes(4, "little") + value)
+    for number in range(count):
+        order = {
+            "id": number,
+            "token": generator.randbytes(16).hex(),
+            "created_at": 1_790_000_000 + generator.randrange(10_000_000),
+            "status": generator.choice(("open", "paid", "shipped", "delivered")),
+            "customer": {"name": text(2), "email": f"{text(1)}@example.com", "address": text(6)},
+            "items": generator.choices(items, k=generator.randint(6, 9)),
+            "note": text(8),
+        }
+        yield json.dumps(order, separators=(",", ":")).encode()
+
+
+def write_values(file: pathlib.Path, count: int) -> None:
+    """Writes orders in the format of loadgen's --value-file."""
+    file.write_bytes(b"".join(len(value).to_bytes(4, "little") + value for value in orders(count)))
 
 
 @contextlib.contextmanager
