@@ -20,7 +20,7 @@ const WRITES: &str = "SET string# #|SET expiring# # PXAT 3300000000000#|INCR cou
 const OPERATIONS: [&str; 20] = [
     "SAVE",
     "BGSAVE",
-    "BGREWRITEAOF",
+    "CONFIG SET appendonly yes & CONFIG REWRITE; BGREWRITEAOF",
     "INCR changes; save-point; back-up",
     "back-up",
     "<FLUSHALL|FLUSHALL ASYNC|MULTI & FLUSHALL & EXEC|EVAL \"redis.call('FLUSHALL')\" 0>; <back-up|kill; start|PING>",
