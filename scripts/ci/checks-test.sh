@@ -48,7 +48,7 @@ expect "ruff rejects an unused import" 1 '*F401*failed: ruff' lint_with new_test
 expect "mypy rejects a wrong type" 1 '*assignment*failed: mypy*' lint_with new.py 'number: int = "one"'
 expect "mypy rejects missing annotations" 1 '*no-untyped-def*failed: mypy*' lint_with new.py "$untyped"
 expect "tests need no annotations" 0 '*1 Python*' lint_with new_test.py "$untyped"
-expect "an exempt file is not checked" 0 '*0 Python*' lint_with scripts/lib/resp_client.py 'import os'
+expect "an exempt file is not checked" 0 '*0 Python*' lint_with scripts/lib/rolling_restart.py 'import os'
 expect "eslint rejects an undefined name" 1 '*no-undef*failed: eslint' lint_with new.js 'missing();'
 expect "eslint rejects Node.js names in the console" 1 "*'process' is not defined*" \
   lint_with hypercache/crates/admin/src/api/console/new.js 'document.title = process.title;'

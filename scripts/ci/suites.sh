@@ -35,7 +35,7 @@ each_suite() {
   paths=(
     hypercache/{src,lua} "$crates" ":!$crates/cluster" "${rust_tests[@]}"
     "$tests"/{'allocator*',catalogue,fuzz,peers_slow,privileged,s3,slow,tools} deploy/docker
-    scripts/{'*-persistence.sh',copy_from_redis.py,rolling-restart.sh}
+    scripts/{'*-persistence.sh',rolling-restart.sh}
   )
   commands=(
     'FUZZ_FACTOR=5 cargo test --locked --no-fail-fast --test allocator --test fuzz -- --include-ignored'
@@ -82,7 +82,7 @@ each_suite() {
   needs="release $runtimes sidekiq chromium nginx nchan ip redis-7.0 redis-cli curl openssl"
   paths=(
     "$crates"/{'admin/src/api*',cluster-routing,command-dispatch,resp,search,security,'server-*',session,tls} "$tests/clients" deploy/hooks examples
-    "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/copy_from_redis.py scripts/test/{compat,examples}.sh
+    "${python_tests[@]}" scripts/ci/client-libraries.sh scripts/test/{compat,examples}.sh
   )
   commands=(
     'scripts/test.sh compat'

@@ -30,7 +30,6 @@ Suites (default: all):
   console        the web console in Chromium
   console-drill  a past leak is repaired, and an expensive client limited, in the console; runs only if named
   search         RedisVL, LangChain, LangGraph and redis-om on a node and on clusters; runs only if named
-  migration      live migration from Redis
   hooks          the tracing hooks in deploy/hooks with the OpenTelemetry instrumentations, also against Redis
 
 Each suite runs once. A suite whose runtime is missing is reported as skipped. In CI (CI=true) it
@@ -49,13 +48,13 @@ HELP
 wanted=()
 for argument in "$@"; do
   case $argument in
-    redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
+    redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console) wanted+=("$argument") ;;
     redisson | sidekiq | unsharded | failover | protected | sentinel | hooks | console-drill | search | roles) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "test.sh compat: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover protected sentinel django cli cluster console migration hooks)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover protected sentinel django cli cluster console hooks)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -229,8 +228,6 @@ run_console_drill() {
   COMPAT_CHROMIUM=$(command -v chromium) COMPAT_BINARY=$node COMPAT_DIRECTORY=$folder \
     COMPAT_PICTURES=${COMPAT_PICTURES:-$target/console-drill} run_node "$home/console" "$clients/console/drill.test.js"
 }
-prepare_migration() { :; }
-run_migration() { scripts/lib/python.sh "$clients/migration.py"; }
 
 # The hooks are installed as a user would install them, and again whenever one of their files changes.
 prepare_hooks() {
@@ -292,7 +289,6 @@ needs() { # suite
     unsharded) echo "$python $node sidekiq" ;;
     applications | failover | protected) echo "$python $node" ;;
     sentinel) echo "$python $node go $java" ;;
-    migration) echo "$python redis-server" ;;
     hooks) echo "$python $node redis-server" ;;
     cli) echo redis-cli redis-benchmark curl ;;
     cluster) echo "$python $node redis-cli curl" ;;
