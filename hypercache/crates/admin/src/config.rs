@@ -31,7 +31,7 @@ use hypercache_command::spec::{Flags, Group, Positions, Secrets, Spec, StoreAcce
 use hypercache_command::{Flow, ReplyError};
 use hypercache_config::redis_conf::unsupported::{IGNORED, UNSUPPORTED};
 use hypercache_data::value::glob;
-use hypercache_redis_link::parity::{UNSAVED_USERS, configured_parameters};
+use hypercache_redis_link::parity::{CLIENTS_CEILING, UNSAVED_USERS, configured_parameters};
 use hypercache_resp::{Args, ReplyWriter};
 use known::Known;
 pub use known::{Scope, scopes};
@@ -149,6 +149,7 @@ fn own(node: &NodeState) -> Vec<(String, String)> {
         found.push((format!("{OWN_PREFIX}cluster.replication_factor"), factor));
     }
     found.extend(at_restart(node));
+    found.push((CLIENTS_CEILING.to_owned(), node.settings.connections_ceiling().to_string()));
     found
 }
 

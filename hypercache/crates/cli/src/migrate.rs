@@ -7,7 +7,6 @@ mod copy;
 mod error;
 mod follow;
 mod impact;
-mod indexes;
 mod libraries;
 mod peer;
 mod preflight;
@@ -29,7 +28,7 @@ use clap::{Args, ValueEnum};
 use hypercache_base::backoff::Backoff;
 use hypercache_config::ServerAddress;
 use hypercache_redis_link::follower::is_loss;
-use hypercache_redis_link::parity::{Comparison, Group};
+use hypercache_redis_link::parity::{Area, Comparison, Group};
 use hypercache_redis_link::resp_client::Server;
 
 use crate::migrate::error::{Error, Result, refuse};
@@ -56,7 +55,7 @@ const HEALTHY_ATTEMPT: Duration = Duration::from_secs(30);
 pub(super) const HELP: &str = "Examples:
   hypercache migrate --from redis://redis:6379                 follow the source, and compare all keys
   hypercache migrate --from redis://redis:6379 --cut-over      after its writers have stopped: accept writes
-  hypercache migrate --from redis://redis:6379 --carry-over users,persistence --strict
+  hypercache migrate --from redis://redis:6379 --carry-over users,persistence
   hypercache migrate --from rediss://app@redis:6380 --from-password-file password.txt --to redis://node-1:8080
   hypercache migrate --from redis+sentinel://sentinel-1,sentinel-2,sentinel-3/mymaster
 
@@ -64,8 +63,8 @@ The target follows the source as a replica, and keeps doing so after this comman
 Cluster, or a server that forbids PSYNC, is copied with SCAN and DUMP instead, in passes that end
 when the source's writers have stopped.
 
-Exits with 0 only if the data is equal. The last line then starts with \"safe to switch\", or with
-\"not ready\" if the target's settings lose access or durability. docs/migration.md describes the steps.";
+Exits with 0 only if the data is equal, and a switch loses nothing but what --accept-loss names. The
+last line then starts with \"safe to switch\". docs/migration.md describes the steps.";
 
 /// The arguments.
 #[derive(Debug, Clone, Args)]
@@ -105,8 +104,11 @@ pub struct MigrateArgs {
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
     #[arg(value_parser = ["users", "eviction", "notifications", "persistence", "all"])]
     carry_over: Vec<String>,
-    /// Fail, before any cut-over, if the target's settings lose access or durability
-    #[arg(long)]
+    /// Go ahead although the switch loses these, separated by commas
+    #[arg(long, value_name = "LOSSES", value_delimiter = ',', value_parser = Area::LOSSES.map(Area::word))]
+    accept_loss: Vec<String>,
+    /// Accept no loss, which is the default
+    #[arg(long, hide = true, conflicts_with = "accept_loss")]
     strict: bool,
     /// How long to retry while the source or the target is unavailable, for example during a failover
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = positive_duration)]
@@ -142,8 +144,6 @@ struct Progress {
     settings: Comparison,
     /// The messages about settings that have been printed.
     reported: Vec<String>,
-    /// The cut-over may lose access or durability.
-    is_loss_accepted: bool,
 }
 
 /// One attempt, with its connections to both sides. A failover ends it, and the next one continues at the same stage.
@@ -174,14 +174,13 @@ fn run(args: &MigrateArgs, stage: SharedStage) -> Result<String> {
         last_source: None,
         settings: Comparison::default(),
         reported: Vec::new(),
-        is_loss_accepted: false,
     };
     let (mut backoff, mut failing_since, mut reported) = (RETRY_BACKOFF, None, String::new());
     loop {
         let (attempt, mut has_connected) = (Instant::now(), false);
         let result = Migration::connect(args, &mut progress, (&from, &to)).and_then(|mut migration| {
             has_connected = true;
-            let verdict = migration.run().map(|verdict| migration.with_missing_indexes(&verdict))?;
+            let verdict = migration.run()?;
             Ok(settings::conclusion(&verdict, &migration.progress.settings))
         });
         let Err(error) = result else { return result };

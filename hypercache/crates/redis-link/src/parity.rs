@@ -3,6 +3,7 @@
 //! `hypercache migrate`, the first import and going back each describe a source and a target as [`Settings`], and report
 //! what [`compare`] finds. No text contains a password or its hash.
 
+mod commands;
 mod parameters;
 mod settings;
 #[cfg(test)]
@@ -11,18 +12,36 @@ mod users;
 
 use std::fmt;
 
+pub use commands::standard_commands;
 use hypercache_config::named_enum;
-pub use settings::{Fields, Replies, Settings, UNSAVED_USERS, configured_parameters};
+pub use settings::{CLIENTS_CEILING, Fields, Replies, Settings, UNSAVED_USERS, configured_parameters};
 pub use users::is_administrator;
 
 named_enum! {
-    /// What a difference affects.
+    /// What a difference affects, with its name in `hypercache migrate --accept-loss`.
     pub enum Area as word {
         Access = "access",
+        /// The access of clients without a password.
+        AnonymousAccess = "anonymous-access",
+        Encryption = "encryption",
         Durability = "durability",
+        Commands = "commands",
+        Indexes = "indexes",
         Memory = "memory",
         Behaviour = "behaviour",
     }
+}
+
+impl Area {
+    /// The areas in which a difference can be a loss.
+    pub const LOSSES: [Self; 6] = [
+        Self::Access,
+        Self::AnonymousAccess,
+        Self::Encryption,
+        Self::Durability,
+        Self::Commands,
+        Self::Indexes,
+    ];
 }
 
 named_enum! {
@@ -39,7 +58,7 @@ named_enum! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     pub area: Area,
-    /// Whether access or durability is lost, so that the switch cannot be reported as safe.
+    /// Whether the switch cannot be reported as safe.
     pub is_loss: bool,
     /// What differs, and the consequence.
     pub text: String,
@@ -49,7 +68,7 @@ pub struct Difference {
     pub parameter: Option<(&'static str, String)>,
     /// The shell command that corrects the running target.
     pub command: Option<String>,
-    /// What else the operator must do, usually to the target's configuration.
+    /// What the operator must do if there is no such command, usually to the target's configuration.
     pub instruction: Option<String>,
 }
 
@@ -58,24 +77,24 @@ impl Difference {
         Self { area, is_loss, text, group: None, parameter: None, command: None, instruction: None }
     }
 
-    /// The steps that remove the difference.
-    pub fn fixes(&self) -> Vec<String> {
-        let carry_over = self.group.map(|group| format!("add --carry-over {}", group.word()));
-        let now = match (carry_over, &self.command) {
-            (Some(carry_over), Some(command)) => Some(format!("{carry_over}, or run: {command}")),
-            (carry_over, command) => carry_over.or(command.as_ref().map(|it| format!("run: {it}"))),
-        };
-        let prefix = if now.is_some() { "so that it survives a restart, " } else { "" };
-        now.into_iter().chain(self.instruction.iter().map(|it| format!("{prefix}{it}"))).collect()
+    fn with_instruction(self, instruction: String) -> Self {
+        Self { instruction: Some(instruction), ..self }
     }
 }
 
-/// One line with the difference, and one for each fix.
+/// One line with the difference, and one with the alternative fixes.
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if self.is_loss { "loss of" } else { "warning:" };
-        write!(f, "{kind} {}: {}", self.area.word(), self.text)?;
-        self.fixes().iter().try_for_each(|fix| write!(f, "\n  fix: {fix}"))
+        let carry_over = self.group.map(|group| format!("add --carry-over {}", group.word()));
+        let command = self.command.as_ref().map(|command| format!("run: {command}"));
+        let fixes = Vec::from_iter([carry_over, self.instruction.clone(), command].into_iter().flatten());
+        let fix = if fixes.is_empty() {
+            "no fix exists".to_owned()
+        } else {
+            format!("fix: {}", fixes.join(", or "))
+        };
+        write!(f, "{kind} {}: {}\n  {fix}", self.area.word(), self.text)
     }
 }
 
@@ -88,11 +107,15 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// What would be lost: `access`, `durability` or `access and durability`. None if nothing would be.
-    pub fn losses(&self) -> Option<String> {
+    /// The names of what would be lost.
+    pub fn lost(&self) -> Vec<&'static str> {
         let is_lost = |area: &Area| self.differences.iter().any(|it| it.is_loss && it.area == *area);
-        let lost = [Area::Access, Area::Durability].into_iter().filter(is_lost).map(Area::word);
-        Some(Vec::from_iter(lost).join(" and ")).filter(|lost| !lost.is_empty())
+        Area::LOSSES.into_iter().filter(is_lost).map(Area::word).collect()
+    }
+
+    /// What would be lost, such as `access and durability`. None if nothing would be.
+    pub fn losses(&self) -> Option<String> {
+        Some(self.lost().join(" and ")).filter(|lost| !lost.is_empty())
     }
 }
 
@@ -101,6 +124,8 @@ pub fn compare(source: &Settings, target: &Settings) -> Comparison {
     let mut comparison = Comparison::default();
     users::compare(source, target, &mut comparison);
     parameters::compare(source, target, &mut comparison);
+    commands::compare(source, target, &mut comparison);
+    comparison.unchecked.dedup();
     comparison
 }
 

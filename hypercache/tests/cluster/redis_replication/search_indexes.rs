@@ -8,7 +8,7 @@ use crate::support::redis_replication::search_indexes::named;
 
 /// The source is another node, because it has `FT._LIST`.
 #[test]
-fn migrate_names_the_indexes_that_the_target_lacks() {
+fn migrate_gives_no_all_clear_while_the_target_lacks_an_index() {
     let source = TestNode::start();
     let lines = ["HSET doc:1 t a", "FT.CREATE one SCHEMA t TEXT", "FT.CREATE two SCHEMA t TEXT"];
     run_all(&mut source.client(), &lines);
@@ -16,10 +16,12 @@ fn migrate_names_the_indexes_that_the_target_lacks() {
         let target = TestNode::start();
         run_all(&mut target.client(), &[lines[1]]);
         let (code, output) = migrate(source.resp, target.resp, &["--method", method]);
-        let verdict = output.lines().find(|line| line.starts_with("safe to switch")).unwrap_or_default();
-        assert_eq!((code, named(&output).0, named(verdict).0), (0, vec!["two"; 2], vec!["two"]), "{output}");
+        assert_eq!((code, named(&output).0), (1, vec!["two"]), "{output}");
+        run_all(&mut target.client(), &[lines[2]]);
+        assert_eq!(migrate(source.resp, target.resp, &["--method", method]).0, 0);
+        assert!(target.query("FT.SEARCH two a").contains("doc:1"));
     }
     run_all(&mut source.client(), &["ACL SETUSER default -ft._list"]);
     let (code, output) = migrate(source.resp, TestNode::start().resp, &[]);
-    assert!(code == 0 && output.contains("search indexes cannot be listed"), "{output}");
+    assert!(code == 0 && output.contains("Not checked: search indexes"), "{output}");
 }

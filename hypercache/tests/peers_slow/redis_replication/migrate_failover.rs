@@ -216,7 +216,13 @@ mod against_redis_8 {
         let directory = hypercache_test_support::temp_dir();
         let file = directory.path().join("password");
         std::fs::write(&file, "watch\n").unwrap();
-        let flags = ["--sentinel-user", "ops", "--sentinel-password-file", file.to_str().unwrap()];
+        let flags = [
+            "--accept-loss=access",
+            "--sentinel-user",
+            "ops",
+            "--sentinel-password-file",
+            file.to_str().unwrap(),
+        ];
         let url = |service| format!("redis+sentinel://:data@{}/{service}", sentinel.address);
         expect(migrate(url(Sentinel::NAME), node.resp, &[]), 1, "--sentinel-password-file");
         expect(migrate(url("other"), node.resp, &flags), 1, "does not monitor other");

@@ -24,9 +24,7 @@ pub fn spawn(from: impl Display, to: SocketAddr, flags: &[&str]) -> Process {
 /// The exit status and all output.
 pub fn finish(process: &Process) -> (i32, String) {
     let (code, text) = (process.wait_for_exit().code(), process.stdout() + &process.stderr());
-    let starts = |start| text.lines().any(|line| line.starts_with(start));
-    assert_eq!(code == Some(0), starts("safe to switch") || starts("not ready"), "{text}");
-    assert!(!(starts("not ready") && text.contains("safe to switch")), "{text}");
+    assert_eq!(code == Some(0), text.lines().any(|line| line.starts_with("safe to switch")), "{text}");
     (code.expect(&text), text)
 }
 

@@ -39,7 +39,7 @@ impl Migration<'_> {
             let is_idle = self.source.is_idle_since(&before)?;
             self.source.check_current()?;
             if is_idle && copied == 0 {
-                self.review_settings(false)?;
+                self.review_settings()?;
                 return Ok(format!("all {keys} keys are equal, and the source receives no writes"));
             }
             let advice =

@@ -110,9 +110,8 @@ impl Migration<'_> {
         if self.args.cut_over {
             std::thread::sleep(QUIET_TIME.saturating_sub(began.elapsed()));
         }
-        // Review the settings first, so that the checks below also cover writes made while the operator answers a
-        // prompt.
-        self.review_settings(self.args.cut_over)?;
+        // The checks below come last, so that they notice a target that has restarted or stopped following meanwhile.
+        self.review_settings()?;
         let link = self.catch_up()?;
         link.text("master_link_warnings").into_iter().for_each(|text| eprintln!("warning: {text}"));
         let is_idle = self.source.is_idle_since(&before)?;

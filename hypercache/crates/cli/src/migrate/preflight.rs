@@ -38,7 +38,6 @@ impl Migration<'_> {
         println!("target: HyperCache {version}");
         let link = self.target.info("replication")?;
         let is_following = self.check_roles(&link)?;
-        self.index_warnings()?.iter().for_each(|warning| eprintln!("warning: {warning}"));
         let loss = self.check_settings()?;
         if is_following && link.text("master_link_status") == Some("up") {
             return loss.map_or(Ok(true), refuse);

@@ -1,9 +1,8 @@
 //! Compares the settings of both sides, carries some over on request, and decides whether it is safe to switch.
 
-use std::io::{IsTerminal as _, stderr, stdin};
-
 use hypercache_redis_link::parity::{
     Area, Comparison, Difference, Fields, Group, Replies, Settings, compare, is_administrator, shell_line,
+    standard_commands,
 };
 use hypercache_redis_link::resp_client::Server;
 use hypercache_resp::OwnedArgs;
@@ -12,6 +11,7 @@ use hypercache_security::acl::Account;
 use hypercache_security::authenticator::DEFAULT_USER;
 
 use crate::migrate::error::{Result, refuse};
+use crate::migrate::libraries::Libraries;
 use crate::migrate::peer::Peer;
 use crate::migrate::{MigrateArgs, Migration, peer};
 
@@ -26,6 +26,18 @@ impl MigrateArgs {
 
     fn corrects(&self, difference: &Difference) -> bool {
         difference.group.is_some_and(|group| self.carries(group))
+    }
+
+    /// Why the switch must not go ahead, if it loses something that is not accepted.
+    fn objection(&self, comparison: &Comparison) -> Option<String> {
+        let (lost, losses) = (comparison.lost(), comparison.losses()?);
+        let is_accepted = lost.iter().all(|name| self.accept_loss.iter().any(|word| word == name));
+        (!is_accepted).then(|| {
+            format!(
+                "the switch would lose {losses}; apply the fixes above, or add `--accept-loss {}`",
+                lost.join(",")
+            )
+        })
     }
 }
 
@@ -50,9 +62,29 @@ fn client_line(server: &Server, args: &MigrateArgs) -> String {
     shell_line(words)
 }
 
+/// Those of `names` that the server does not know. None if it does not say.
+fn hidden_commands(server: &mut Peer, names: Vec<&'static str>) -> Result<Option<Vec<&'static str>>> {
+    let reply = server.try_call(["COMMAND", "INFO"].iter().chain(&names))?;
+    let entries = reply.and_then(|reply| peer::items(reply).ok()).filter(|it| it.len() == names.len());
+    let unknown = |(name, entry): (&'static str, Frame)| (entry == Frame::Null).then_some(name);
+    Ok(entries.map(|entries| names.into_iter().zip(entries).filter_map(unknown).collect()))
+}
+
+/// The indexes of database 0, the only one in which Redis has them. None if the server does not say.
+fn indexes(server: &mut Peer) -> Result<Option<Vec<Vec<u8>>>> {
+    server.select(0)?;
+    Ok(match server.try_pipeline(&[OwnedArgs::new(["FT._LIST"])])?.pop() {
+        Some(Frame::Error(text)) => text.starts_with(b"ERR unknown command").then(Vec::new),
+        reply => {
+            reply.and_then(|it| peer::strings(it).ok()).map(|it| it.into_iter().map(Vec::from).collect())
+        }
+    })
+}
+
 fn read(name: &'static str, server: &mut Peer, args: &MigrateArgs) -> Result<Settings> {
-    let info: Fields =
-        server.info("default")?.fields().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let sections = [server.info("default")?, server.info("commandstats")?];
+    let fields = sections.iter().flat_map(|section| section.fields());
+    let info: Fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     // A managed service may answer with something other than an error.
     let config = server.try_call(["CONFIG", "GET", "*"])?.and_then(|reply| peer::fields(reply).ok());
     let acl = server.try_call(["ACL", "LIST"])?.and_then(|reply| peer::strings(reply).ok());
@@ -60,6 +92,8 @@ fn read(name: &'static str, server: &mut Peer, args: &MigrateArgs) -> Result<Set
         if info.contains_key("hypercache_version") { server.try_call(["STORE", "LIST"])? } else { None };
     let stores = stores.map(peer::items).transpose()?.into_iter().flatten();
     let replies = Replies {
+        hidden_commands: hidden_commands(server, standard_commands(&info))?,
+        indexes: indexes(server)?,
         info,
         config: config.unwrap_or_default(),
         acl: acl.into_iter().flatten().map(Vec::from).collect(),
@@ -88,16 +122,13 @@ impl Migration<'_> {
         }
     }
 
-    /// Reports the differences that no carry-over corrects. Returns a problem if `--strict` would fail later.
+    /// Reports the differences that no carry-over corrects. Returns a problem if one of them forbids the switch.
     pub(super) fn check_settings(&mut self) -> Result<Option<String>> {
         let (source, target) = self.read_settings()?;
         let (args, mut comparison) = (self.args, compare(&source, &target));
-        // A carry-over does not change the target's configuration file, so a loss that needs such a change still fails.
-        let fails = |it: &Difference| args.strict && it.is_loss && it.instruction.is_some();
-        comparison.differences.retain(|it| !args.corrects(it) || fails(it));
+        comparison.differences.retain(|it| !args.corrects(it));
         self.report(&comparison);
-        let losses = comparison.losses().filter(|_| args.strict);
-        Ok(losses.map(|losses| format!("the switch would lose {losses}, which --strict does not allow")))
+        Ok(args.objection(&comparison))
     }
 
     fn report(&mut self, comparison: &Comparison) {
@@ -105,7 +136,7 @@ impl Migration<'_> {
         if !comparison.unchecked.is_empty() {
             let names = comparison.unchecked.join(", ");
             self.report_once(format!(
-                "warning: a server refuses CONFIG or ACL, or omits settings; not checked: {names}"
+                "warning: a server refuses a command or omits settings; not checked: {names}"
             ));
         }
     }
@@ -203,7 +234,7 @@ impl Migration<'_> {
     }
 
     /// Carries settings over and compares them, once the data is equal. Fails if the switch must not go ahead.
-    pub(super) fn review_settings(&mut self, is_cutting_over: bool) -> Result<()> {
+    pub(super) fn review_settings(&mut self) -> Result<()> {
         let (mut source, mut target) = self.read_settings()?;
         if !self.args.carry_over.is_empty() {
             self.set_parameters(&compare(&source, &target), &[Group::Eviction, Group::Notifications])?;
@@ -212,51 +243,30 @@ impl Migration<'_> {
             }
             (source, target) = self.read_settings()?;
         }
-        let comparison = compare(&source, &target);
+        let mut comparison = compare(&source, &target);
+        // A carry-over that has left a difference is no fix for it.
+        comparison.differences.iter_mut().filter(|it| self.args.corrects(it)).for_each(|it| it.group = None);
+        if matches!(Libraries::of(&mut self.source.nodes[0])?, Libraries::Hidden(_)) {
+            comparison.unchecked.push("the code of function libraries");
+        }
+        if self.source.activity()?.is_unknown() {
+            comparison.unchecked.push("whether the source receives writes");
+        }
         self.report(&comparison);
         if target.restarts_empty() {
             let has_fix = comparison.differences.iter().any(|it| it.area == Area::Durability);
             self.report_once([RESTARTS_EMPTY, if has_fix { "" } else { PERSIST }].concat());
         }
-        match comparison.losses() {
-            Some(losses) if self.args.strict => {
-                return refuse(format!("the switch would lose {losses}, which --strict does not allow"));
-            }
-            Some(losses) if is_cutting_over && !self.progress.is_loss_accepted => {
-                confirm(&losses)?;
-                self.progress.is_loss_accepted = true;
-            }
-            _ => {}
-        }
+        let objection = self.args.objection(&comparison);
         self.progress.settings = comparison;
-        Ok(())
+        objection.map_or(Ok(()), refuse)
     }
-}
-
-/// Asks the operator, if there is a terminal.
-fn confirm(losses: &str) -> Result<()> {
-    if !stdin().is_terminal() || !stderr().is_terminal() {
-        return Ok(());
-    }
-    eprint!("The switch loses {losses}, as listed above. Cut over anyway? [y/N] ");
-    let mut answer = String::new();
-    if stdin().read_line(&mut answer).is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())
-    {
-        return Ok(());
-    }
-    refuse("the cut-over is cancelled")
 }
 
 /// The last line of a run whose data is equal.
 pub(super) fn conclusion(verdict: &str, settings: &Comparison) -> String {
-    let unchecked = match &settings.unchecked[..] {
-        [] => String::new(),
-        names => format!(". Not checked: {}", names.join(", ")),
-    };
-    match settings.losses() {
-        None => format!("safe to switch: {verdict}{unchecked}"),
-        Some(losses) => format!(
-            "not ready: a switch loses {losses}; apply the fixes above. As for the data, {verdict}{unchecked}"
-        ),
-    }
+    let notes = [("Accepted loss", &settings.lost()), ("Not checked", &settings.unchecked)];
+    let notes = notes.iter().filter(|(_, names)| !names.is_empty());
+    let notes = Vec::from_iter(notes.map(|(label, names)| format!(". {label}: {}", names.join(", "))));
+    format!("safe to switch: {verdict}{}", notes.concat())
 }

@@ -58,6 +58,12 @@ pub(super) struct Activity {
     write_calls: Option<u64>,
 }
 
+impl Activity {
+    pub(super) fn is_unknown(&self) -> bool {
+        self.changes.is_none() && self.write_calls.is_none()
+    }
+}
+
 impl Source {
     pub(super) fn connect(location: &Location, timeouts: Timeouts) -> Result<Self> {
         let (first, sentinels) = match location {
@@ -219,10 +225,10 @@ impl Source {
     /// Whether the source has received no write since `before`. Either counter can change without a write, so one
     /// unchanged counter is enough. A source that reports neither counter counts as idle.
     pub(super) fn is_idle_since(&mut self, before: &Activity) -> Result<bool> {
-        let Activity { changes, write_calls } = self.activity()?;
-        Ok((changes.is_some() && changes == before.changes)
-            || (write_calls.is_some() && write_calls == before.write_calls)
-            || (changes.is_none() && write_calls.is_none()))
+        let now = self.activity()?;
+        Ok((now.changes.is_some() && now.changes == before.changes)
+            || (now.write_calls.is_some() && now.write_calls == before.write_calls)
+            || now.is_unknown())
     }
 }
 

@@ -107,11 +107,6 @@ impl Migration<'_> {
             let expected = Libraries::of(&mut self.source.nodes[0])?;
             self.catch_up()?;
             if expected.matches(&Libraries::of(&mut self.target)?) {
-                if matches!(expected, Libraries::Hidden(_)) {
-                    eprintln!(
-                        "warning: the source refuses FUNCTION DUMP, so its function libraries were only counted"
-                    );
-                }
                 return Ok(());
             }
             std::thread::sleep(backoff.next_delay());

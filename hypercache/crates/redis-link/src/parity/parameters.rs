@@ -3,10 +3,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hypercache_config::{Eviction, Fsync, Persistence, PersistenceMode, STORES_MAX, Word as _, database};
+use hypercache_config::redis_conf::values::Kind;
+use hypercache_config::{
+    Eviction, Fsync, Persistence, PersistenceMode, STORES_MAX, Word as _, database, setting,
+};
 use hypercache_store::events::Selection;
 
-use crate::parity::settings::{Fields, Settings, store_parameters};
+use crate::parity::settings::{CLIENTS_CEILING, Fields, Settings, store_parameters};
 use crate::parity::{Area, Comparison, Difference, Group, shell_line};
 
 /// The parameters of one server, at one time.
@@ -58,6 +61,23 @@ impl<'a> Side<'a> {
     fn accepts_remote_clients(self) -> Option<bool> {
         Some(self.listens_remotely()? && !self.is_protected()?)
     }
+
+    fn has_plaintext(self) -> Option<bool> {
+        Some(self.number("port")? > 0)
+    }
+
+    /// A server that was built without TLS lacks `tls-port`.
+    fn has_tls(self) -> Option<bool> {
+        self.text("port").map(|_| self.number("tls-port") > Some(0))
+    }
+
+    fn requires_certificates(self) -> Option<bool> {
+        Some(!self.has_plaintext()? && self.text("tls-auth-clients")? == "yes")
+    }
+
+    fn has_persistence_off(self) -> bool {
+        self.text("hypercache.persistence.enabled") == Some("false")
+    }
 }
 
 /// The consequence of a parameter's values.
@@ -79,9 +99,21 @@ impl Effect {
 /// Takes the parameter's name, the source and the target. Returns none if a value is unknown.
 type Check = fn(&str, Side<'_>, Side<'_>) -> Option<Effect>;
 
-const RULES: [(&str, Area, Option<Group>, Check); 13] = [
+const RULES: [(&str, Area, Option<Group>, Check); 17] = [
     ("bind", Area::Access, None, bind),
-    ("protected-mode", Area::Access, None, protected_mode),
+    ("protected-mode", Area::Access, None, |name, from, to| {
+        Some(EXPOSED.only_if(from.text(name)? == "yes" && is_exposed(from, to)?))
+    }),
+    ("protected-mode", Area::AnonymousAccess, None, protected_mode),
+    ("tls-auth-clients", Area::Access, None, |_, from, to| {
+        let is_lost = from.requires_certificates()? && !to.requires_certificates()?;
+        Some(Loss("clients need no certificate").only_if(is_lost))
+    }),
+    ("port", Area::Encryption, None, plaintext),
+    ("tls-port", Area::Encryption, None, |_, from, to| {
+        let is_cut_off = from.has_tls()? && from.has_plaintext()? && !to.has_tls()?;
+        Some(Loss("clients that use TLS cannot connect").only_if(is_cut_off))
+    }),
     ("appendonly", Area::Durability, Some(Group::Persistence), append_only),
     ("appendfsync", Area::Durability, Some(Group::Persistence), fsync),
     ("save", Area::Durability, Some(Group::Persistence), save),
@@ -103,21 +135,40 @@ const RULES: [(&str, Area, Option<Group>, Check); 13] = [
     ("timeout", Area::Behaviour, None, idle_timeout),
 ];
 
+const EXPOSED: Effect = Loss("clients on other machines have full access");
+
+/// If a side has a password, the comparison of the users covers the access.
+fn are_open(from: Side<'_>, to: Side<'_>) -> bool {
+    [from, to].iter().all(|side| side.settings.users.is_open() == Some(true))
+}
+
+/// Whether the source relies on rejecting other machines, and the target admits them.
+fn is_exposed(from: Side<'_>, to: Side<'_>) -> Option<bool> {
+    let is_guarded = !are_open(from, to) || to.requires_certificates() == Some(true);
+    Some(!is_guarded && to.accepts_remote_clients()? && !from.accepts_remote_clients()?)
+}
+
 fn bind(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    if is_exposed(from, to)? {
+        return Some(EXPOSED.only_if(from.text("protected-mode") != Some("yes")));
+    }
     let is_cut_off = !to.listens_remotely()? && from.accepts_remote_clients()?;
     Some(Warning("clients on other machines cannot connect").only_if(is_cut_off))
 }
 
-fn protected_mode(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
-    // If a side has a password, the comparison of the users covers the access.
-    let are_open = [from, to].iter().all(|side| side.settings.users.is_open() == Some(true));
-    if !are_open || !to.listens_remotely()? || from.text(name)? == to.text(name)? {
-        return Some(Harmless);
-    }
-    Some(if to.is_protected()? {
-        Loss("clients on other machines are rejected").only_if(from.listens_remotely()?)
-    } else {
-        Warning("any client that can connect has full access")
+fn protected_mode(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    let is_rejected = are_open(from, to)
+        && to.listens_remotely()?
+        && to.is_protected()?
+        && from.accepts_remote_clients()?;
+    Some(Loss("clients on other machines are rejected").only_if(is_rejected))
+}
+
+fn plaintext(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
+    Some(match (from.has_plaintext()?, to.has_plaintext()?) {
+        (false, true) => Loss("TLS is not required"),
+        (true, false) => Warning("clients without TLS cannot connect"),
+        _ => Harmless,
     })
 }
 
@@ -174,7 +225,8 @@ fn max_memory(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
 
 fn eviction(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     Some(match (from.text(name)?, to.text(name)?) {
-        (wanted, present) if wanted == present => Harmless,
+        // A session store receives no keys.
+        (wanted, present) if wanted == present || present == "session" => Harmless,
         (_, "noeviction") => Warning("writes fail with OOM once the memory is full"),
         ("noeviction", _) => Warning("keys are evicted once the memory is full"),
         _ => Warning("other keys are evicted"),
@@ -187,7 +239,7 @@ fn notifications(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     let reported =
         |letters: &str| Selection::parse(letters.as_bytes()).map(|selection| selection.to_string());
     let is_published = wanted.contains(['K', 'E', 'S', 'T', 'I', 'V']);
-    let is_missing = reported(&format!("{wanted}{present}")) != reported(present);
+    let is_missing = reported(&format!("{wanted}{present}"))? != reported(present)?;
     Some(Warning("subscribers miss keyspace notifications").only_if(is_published && is_missing))
 }
 
@@ -201,19 +253,78 @@ fn idle_timeout(name: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     Some(Warning("idle connections are closed sooner").only_if(is_sooner))
 }
 
-/// The value that the target needs.
+/// The highest value of a limit that a node accepts.
+fn ceiling(name: &str, to: Side<'_>) -> Option<u64> {
+    match name {
+        "databases" => Some(STORES_MAX as u64),
+        "maxclients" => to.number(CLIENTS_CEILING),
+        _ => match setting::all().iter().find(|it| it.setting.redis_names.contains(&name))?.setting.kind() {
+            Kind::Integer(_, most) | Kind::Memory(_, most) => most.try_into().ok(),
+            _ => None,
+        },
+    }
+}
+
+/// The value that the target needs, or the nearest one that it accepts.
 fn wanted_value(name: &str, from: Side<'_>, to: Side<'_>) -> String {
     let wanted = from.text(name).unwrap_or_default();
     match name {
         // A node takes one save point, with a threshold of one change.
         "save" => format!("{} 1", from.save_intervals().into_iter().flatten().min().unwrap_or(1)),
-        "bind" => "0.0.0.0".to_owned(),
+        "bind" => if to.listens_remotely() == Some(true) { "127.0.0.1" } else { "0.0.0.0" }.to_owned(),
+        "maxmemory-policy" => {
+            let nearest = wanted.replace("-lrm", "-lru");
+            let is_known =
+                Eviction::ALL.iter().any(|it| *it != Eviction::Session && it.redis_name() == nearest);
+            if is_known { nearest } else { to.text(name).unwrap_or_default().to_owned() }
+        }
         "notify-keyspace-events" => {
             let others = to.text(name).unwrap_or_default().chars().filter(|letter| !wanted.contains(*letter));
             wanted.chars().chain(others).collect()
         }
-        _ => wanted.to_owned(),
+        _ => match from.number(name).zip(ceiling(name, to)) {
+            Some((number, most)) => number.min(most).to_string(),
+            None => wanted.to_owned(),
+        },
     }
+}
+
+/// The flags that give the target the source's use of TLS.
+fn tls_flags(from: Side<'_>, to: Side<'_>) -> String {
+    let takes_directives = to.settings.takes_directives;
+    let clients = match from.requires_certificates() {
+        Some(true) => " --tls-ca-cert-file CA --tls-auth-clients yes",
+        _ if takes_directives && to.has_tls() == Some(false) => " --tls-auth-clients no",
+        _ => "",
+    };
+    let port = to.number("tls-port").filter(|port| *port > 0).or(to.number("port")).unwrap_or(0);
+    let ports = match from.has_plaintext() {
+        Some(false) if takes_directives => format!(" --tls-port {port} --port 0"),
+        Some(false) => " --tls-require resp".to_owned(),
+        _ => String::new(),
+    };
+    format!("--tls-cert-file CERT --tls-key-file KEY{clients}{ports}")
+}
+
+/// The fix for a difference that the source's value would not remove, or only by opening the target.
+fn special_instruction(name: &str, area: Area, value: &str, from: Side<'_>, to: Side<'_>) -> Option<String> {
+    let (target, subject) = (to.settings, to.settings.subject());
+    let at_startup = || startup_instruction(name, value, from, to);
+    Some(match name {
+        _ if area == Area::AnonymousAccess => {
+            format!("set a password on {}, and give it to the clients", target.name)
+        }
+        "bind" if value == "0.0.0.0" && target.users.is_open() != Some(false) => {
+            format!("set a password, and then {}", at_startup())
+        }
+        "port" if from.has_plaintext()? => "make the clients use TLS".to_owned(),
+        "port" | "tls-port" | "tls-auth-clients" => format!("start {subject} with `{}`", tls_flags(from, to)),
+        "maxclients" if to.text(name)? == value => format!("restart {subject} with a higher `ulimit -n`"),
+        _ if area == Area::Durability && to.has_persistence_off() => {
+            format!("remove `persistence.enabled: false`, and {}", at_startup())
+        }
+        _ => return None,
+    })
 }
 
 /// The persistence mode of a node that is as durable as the source.
@@ -224,12 +335,7 @@ fn wanted_mode(from: Side<'_>) -> &'static str {
 /// How the target gets a value at its start.
 fn startup_instruction(name: &str, value: &str, from: Side<'_>, to: Side<'_>) -> String {
     let target = to.settings;
-    let subject = if target.is_clustered() { "each node" } else { target.name };
-    if name == "databases" && from.number(name) > Some(STORES_MAX as u64) {
-        return format!(
-            "use only the first {STORES_MAX} databases, and start {subject} with `--databases {STORES_MAX}`"
-        );
-    }
+    let subject = target.subject();
     let flag = |flag: &str, value: &str| format!("start {subject} with `{}`", shell_line([flag, value]));
     let key = |section: &str, key: &str, value: &str| {
         format!("add `{section}: {{{key}: {value}}}` to the configuration file of {subject}")
@@ -265,7 +371,7 @@ fn describe(
     place: &str,
 ) -> Option<Difference> {
     let (Warning(consequence) | Loss(consequence)) = effect else { return None };
-    let [wanted, present] = [from, to].map(|side| shell_line(side.text(name)));
+    let [wanted, present] = [from, to].map(|side| shell_line(side.text(name).or(Some(""))));
     let text =
         format!("{name} is {wanted} on {} but {present} on {place}, so {consequence}", from.settings.name);
     Some(Difference::new(area, matches!(effect, Loss(_)), text))
@@ -280,7 +386,11 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
         };
         let Some(mut difference) = describe(name, area, effect, (from, now), target.name) else { continue };
         let value = wanted_value(name, from, now);
-        if target.client.is_none() || ["bind", "databases"].contains(&name) {
+        if let Some(instruction) = special_instruction(name, area, &value, from, now) {
+            difference.instruction = Some(instruction);
+        } else if now.text(name) == Some(&value) {
+            // The target is as near to the source as it can be.
+        } else if !target.accepts_config || ["bind", "databases"].contains(&name) {
             difference.instruction = Some(startup_instruction(name, &value, from, now));
         } else {
             difference.command = target.command(["CONFIG", "SET", name, &value]);
@@ -330,6 +440,10 @@ fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Dif
         let value = wanted_value(name, from, own);
         let seconds = format!("{}s", value.split(' ').next().unwrap_or_default());
         differences.push(match name {
+            _ if own.text(name) == Some(&value) => difference,
+            _ if area == Area::Durability && to.has_persistence_off() => {
+                difference.with_instruction("remove `persistence.enabled: false`".to_owned())
+            }
             "maxmemory-policy" => with_fix(difference, &["EVICTION", &value]),
             "appendfsync" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "FSYNC", &value]),
             "save" => with_fix(difference, &["PERSISTENCE", wanted_mode(from), "SNAPSHOTINTERVAL", &seconds]),

@@ -1,6 +1,6 @@
 //! The effective settings of one server, from its replies or from a configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hypercache_config::{Config, Eviction, Fsync, PersistenceMode};
@@ -10,6 +10,8 @@ use crate::parity::users::Users;
 
 /// The parameter in which a standalone node lists the users that a restart would change or remove.
 pub const UNSAVED_USERS: &str = "hypercache.restart.unsaved-users";
+/// The parameter with the highest `maxclients` that a node's limit on open files allows.
+pub const CLIENTS_CEILING: &str = "hypercache.maxclients-ceiling";
 
 /// Values by name.
 pub type Fields = BTreeMap<String, String>;
@@ -17,7 +19,7 @@ pub type Fields = BTreeMap<String, String>;
 /// What a running server reports. A command that it refuses leaves its field empty.
 #[derive(Default)]
 pub struct Replies {
-    /// `INFO`.
+    /// `INFO`, with the command statistics.
     pub info: Fields,
     /// `CONFIG GET *`.
     pub config: Fields,
@@ -25,6 +27,10 @@ pub struct Replies {
     pub acl: Vec<Vec<u8>>,
     /// `STORE LIST`.
     pub stores: Vec<Fields>,
+    /// The standard commands that `COMMAND INFO` does not know.
+    pub hidden_commands: Option<Vec<&'static str>>,
+    /// `FT._LIST`.
+    pub indexes: Option<Vec<Vec<u8>>>,
     /// The user and the password that the server has accepted.
     pub login: Option<(String, Vec<u8>)>,
     /// The `redis-cli` command line that reaches the server.
@@ -43,6 +49,12 @@ pub struct Settings {
     pub(crate) stores: Vec<Fields>,
     /// The databases that have keys.
     pub(crate) used_databases: Vec<String>,
+    /// The commands that the server has run.
+    pub(crate) used_commands: BTreeSet<String>,
+    pub(crate) hidden_commands: Option<Vec<&'static str>>,
+    pub(crate) indexes: Option<Vec<Vec<u8>>>,
+    /// Whether the server is running and accepts `CONFIG`.
+    pub(crate) accepts_config: bool,
     /// None if the server is not running.
     pub(crate) client: Option<String>,
     /// Whether the server is started with Redis's directives, rather than a node's flags.
@@ -53,7 +65,8 @@ impl Settings {
     /// The settings of a running server.
     pub fn reported(name: &'static str, replies: Replies) -> Self {
         let users = Users::reported(&replies);
-        let Replies { info, config: mut parameters, stores, client, .. } = replies;
+        let Replies { info, config: mut parameters, stores, hidden_commands, indexes, client, .. } = replies;
+        let accepts_config = !parameters.is_empty();
         let has_aof = info.get("aof_enabled").map(|flag| yes_or_no(flag == "1"));
         let in_info = [
             ("maxmemory", "maxmemory"),
@@ -79,6 +92,14 @@ impl Settings {
                 .filter_map(|field| field.strip_prefix("db"))
                 .map(str::to_owned)
                 .collect(),
+            used_commands: info
+                .keys()
+                .filter_map(|field| field.strip_prefix("cmdstat_")?.split('|').next())
+                .map(str::to_owned)
+                .collect(),
+            hidden_commands,
+            indexes,
+            accepts_config,
             client: Some(client),
         }
     }
@@ -115,6 +136,11 @@ impl Settings {
 
     pub(crate) fn is_clustered(&self) -> bool {
         self.parameters.get("hypercache.cluster.enabled").is_some_and(|it| it == "true")
+    }
+
+    /// What the operator starts.
+    pub(crate) fn subject(&self) -> &'static str {
+        if self.is_clustered() { "each node" } else { self.name }
     }
 
     /// The shell command that sends `words` to the server, if it is running.

@@ -14,9 +14,10 @@ fn fields(text: &str) -> Fields {
 /// A running standalone node with the default settings, apart from `changes`.
 fn replies(changes: &str, users: &[&str]) -> Replies {
     let mut config = configured_parameters(&Config::without_persistence());
-    config.extend(fields(changes));
+    config.extend(fields(&format!("port=8080;{changes}")));
     let acl = users.iter().map(|line| line.replace("HASH", HASH).into_bytes()).collect();
-    Replies { config, acl, client: "redis-cli".to_owned(), ..Replies::default() }
+    let (hidden_commands, indexes) = (Some(Vec::new()), Some(Vec::new()));
+    Replies { config, acl, hidden_commands, indexes, client: "redis-cli".to_owned(), ..Replies::default() }
 }
 
 fn report(source: Replies, target: Replies) -> (Comparison, String) {
@@ -50,10 +51,24 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
         ("save=3600 1 60 100", "save=300 1", None, "under load"),
         ("save=60 1", "save=300 1", Some("durability"), "CONFIG SET save '60 1'"),
         ("save=60 1", "appendonly=yes", None, ""),
-        ("bind=* -::*;protected-mode=no", "bind=0.0.0.0", Some("access"), "CONFIG SET protected-mode no"),
+        ("bind=* -::*;protected-mode=no", "bind=0.0.0.0", Some("anonymous-access"), "set a password on B"),
         ("bind=* -::*;protected-mode=no", "", None, "`--resp-addr 0.0.0.0:8080`"),
         ("bind=* -::*", "", None, ""),
-        ("bind=* -::*", "bind=0.0.0.0;protected-mode=no", None, "full access"),
+        ("bind=* -::*", "bind=0.0.0.0;protected-mode=no", Some("access"), "SET protected-mode yes"),
+        (
+            "protected-mode=no",
+            "bind=0.0.0.0;protected-mode=no",
+            Some("access"),
+            "`--resp-addr 127.0.0.1:8080`",
+        ),
+        ("tls-port=1;tls-auth-clients=yes", "", Some("encryption"), "--tls-key-file KEY`"),
+        ("", "port=0;tls-port=1", None, "make the clients use TLS"),
+        (
+            "save=60 1",
+            "hypercache.persistence.enabled=false",
+            Some("durability"),
+            "remove `persistence.enabled",
+        ),
         ("maxmemory=1000", "", None, "add --carry-over eviction"),
         ("maxmemory=1000", "maxmemory=500", None, "fix: run: redis-cli CONFIG SET maxmemory 1000"),
         ("maxmemory-policy=allkeys-lru", "", None, "writes fail with OOM"),
@@ -62,7 +77,7 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
         ("notify-keyspace-events=xE", "notify-keyspace-events=AKE", None, ""),
         ("notify-keyspace-events=A", "", None, ""),
         ("databases=32", "", None, "fix: start B with `--databases 32`"),
-        ("databases=100", "", None, "only the first 64"),
+        ("databases=100", "", None, "`--databases 64`"),
         ("", "timeout=30", None, "CONFIG SET timeout 0"),
         ("timeout=10", "timeout=30", None, ""),
         ("", "proto-max-bulk-len=1024", None, "large values"),
@@ -119,8 +134,9 @@ fn users_are_compared_by_what_they_can_do() {
         ),
         ("user app on #HASH future-rule", OPEN, true, "does not support"),
         ("user app off #HASH ~* &* +@all", OPEN, false, ""),
-        ("user default off ~* &* +@all", OPEN, true, "ACL SETUSER default off"),
-        (OPEN, "user default on #HASH ~* &* +@all", true, "fix: run: redis-cli ACL SETUSER default nopass"),
+        ("user default off ~* &* +@all", OPEN, true, "fix: first create another administrator"),
+        ("user default on #xx ~* &* +@all", OPEN, true, "does not support"),
+        (OPEN, "user default on #HASH ~* &* +@all", true, "fix: give the clients a password"),
     ] {
         let (comparison, text) = report(replies("", &[source]), replies("", &[target]));
         assert!(
@@ -132,6 +148,57 @@ fn users_are_compared_by_what_they_can_do() {
     let target = replies(&format!("{UNSAVED_USERS}=app;aclfile=users.acl"), &[app]);
     let (comparison, text) = report(replies("", &[app]), target);
     assert!(comparison.losses().is_some() && text.contains("redis-cli ACL SAVE"), "{text}");
+}
+
+#[test]
+fn no_fix_or_carry_over_removes_a_password_or_opens_the_target() {
+    let logins = ["on", "off", "on nopass", "off nopass", "on >own", "off >own", "on #HASH"];
+    let rules = logins.map(|login| ["~* &* +@all", "~a &* +get"].map(|rules| format!("{login} {rules}")));
+    let lines = |name| Vec::from_iter(rules.iter().flatten().map(|rules| format!("user {name} {rules}")));
+    for (name, others) in [("default", &[][..]), ("app", &["user default on #HASH ~* &* +@all"])] {
+        for (wanted, present) in
+            lines(name).iter().flat_map(|it| lines(name).into_iter().map(move |to| (it, to)))
+        {
+            let [source, target] =
+                [wanted.as_str(), &present].map(|it| replies("", &[others, &[it]].concat()));
+            let [source, target] = [source, target].map(|it| Settings::reported("it", it));
+            let commands = compare(&source, &target).differences.into_iter().filter_map(|it| it.command);
+            assert!(!commands.collect::<String>().contains("pass"), "{wanted}; {present}");
+            let Some(after) = source.carried_account(name, &target) else { continue };
+            let before = target.users.get(name).unwrap();
+            assert!(before.hashes().all(|hash| after.hashes().any(|it| it == hash)), "{wanted}; {present}");
+            if after.is_enabled() && after.needs_no_password() {
+                assert!(present.contains("on nopass"), "{wanted}; {present}");
+                assert!(before.is_unrestricted() || !after.is_unrestricted(), "{wanted}; {present}");
+            }
+        }
+    }
+}
+
+#[test]
+fn hidden_passwords_are_unchecked_and_left_alone() {
+    let listed = ["default", "app", "new"].map(|name| format!("user {name} on allkeys +@all allchannels"));
+    let login = Some(("default".to_owned(), b"managed".to_vec()));
+    let source =
+        Settings::reported("A", Replies { login, ..replies("", &listed.each_ref().map(String::as_str)) });
+    let target = replies("", &["user default on #HASH ~* &* +@all", "user app on #HASH ~* &* +@all"]);
+    let target = Settings::reported("B", target);
+    let [(name, account)] = &source.users_missing_from(&target)[..] else { panic!("only one user changes") };
+    assert!(name == "default" && account.opens_with(b"secret") && account.opens_with(b"managed"));
+    let comparison = compare(&source, &target);
+    assert_eq!(comparison.unchecked, ["passwords"]);
+    assert!(
+        comparison.differences.iter().any(|it| it.is_loss && it.text.contains("new") && it.group.is_none())
+    );
+    let unseen = Settings::reported("B", Replies::default());
+    assert!(target.users_missing_from(&unseen).is_empty() && compare(&target, &unseen).lost() == ["access"]);
+}
+
+#[test]
+fn a_module_command_that_clients_use_is_a_loss() {
+    let info = fields("cmdstat_cl.throttle=calls;cmdstat_json.get=calls;cmdstat_config|get=calls");
+    let (comparison, text) = report(Replies { info, ..replies("", &[OPEN]) }, replies("", &[OPEN]));
+    assert!(comparison.lost() == ["commands"] && text.contains("run CL.THROTTLE, which"), "{text}");
 }
 
 #[test]

@@ -30,23 +30,37 @@ pub(crate) struct Users {
     accounts: BTreeMap<String, Option<Account>>,
     /// Whether all users and their rules are known. If not, users may be missing, and only the passwords are accurate.
     is_complete: bool,
+    /// Whether an enabled user that shows no password may have one, as on some managed services.
+    hides_passwords: bool,
+    /// The user with which the server was read.
+    login: String,
 }
 
 impl Users {
     pub(crate) fn reported(replies: &Replies) -> Self {
-        if !replies.acl.is_empty() {
-            return Self {
-                accounts: replies.acl.iter().filter_map(|line| parse(line)).collect(),
-                is_complete: true,
-            };
+        let (login, password) =
+            replies.login.clone().unwrap_or_else(|| (DEFAULT_USER.to_owned(), Vec::new()));
+        let mut accounts = BTreeMap::from_iter(replies.acl.iter().filter_map(|line| parse(line)));
+        if !accounts.is_empty() {
+            let mut hides_passwords = !accounts.values().flatten().any(can_log_in)
+                || replies.config.get("tls-auth-clients-user").is_some_and(|field| field != "off");
+            // The login has succeeded, so its password is valid whatever the listing says.
+            if let Some(Some(own)) = accounts.get_mut(&login)
+                && own.is_enabled()
+                && !own.opens_with(&password)
+                && (replies.login.is_some() || !own.has_passwords())
+            {
+                own.apply(&password_rule(&password), false).expect("any password can be set");
+                hides_passwords = true;
+            }
+            return Self { accounts, is_complete: true, hides_passwords, login };
         }
         // A node hides its password.
         let required =
             replies.config.get("requirepass").filter(|_| !replies.info.contains_key("hypercache_version"));
         let required = required.filter(|password| !password.is_empty());
         let required = required.map(|password| (DEFAULT_USER.to_owned(), password.as_bytes().to_vec()));
-        let login = replies.login.clone().unwrap_or_else(|| (DEFAULT_USER.to_owned(), Vec::new()));
-        let known = required.into_iter().chain([login]);
+        let known = required.into_iter().chain([(login.clone(), password)]);
         let major = replies
             .info
             .get("redis_version")
@@ -55,6 +69,8 @@ impl Users {
             accounts: known.map(|(name, password)| (name, Some(with_password(&password)))).collect(),
             // ACLs came with Redis 6.
             is_complete: major.is_some_and(|major| major < 6),
+            hides_passwords: false,
+            login,
         }
     }
 
@@ -67,16 +83,39 @@ impl Users {
         let password =
             config.security.requirepass.as_ref().map_or(&[][..], |Secret(password)| password.as_bytes());
         let all = [(DEFAULT_USER.to_owned(), with_password(password))].into_iter().chain(listed);
-        Self { accounts: all.map(|(name, account)| (name, Some(account))).collect(), is_complete: true }
+        Self {
+            accounts: all.map(|(name, account)| (name, Some(account))).collect(),
+            is_complete: true,
+            ..Self::default()
+        }
     }
 
-    fn get(&self, name: &str) -> Option<&Account> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Account> {
         self.accounts.get(name)?.as_ref()
+    }
+
+    /// Whether clients may be logging in with this account.
+    fn admits(&self, account: &Account) -> bool {
+        can_log_in(account) || self.hides_passwords && account.is_enabled()
+    }
+
+    /// Whether giving a user this account would remove a password, or let a client without one do more.
+    fn would_open(&self, name: &str, wanted: &Account) -> bool {
+        let allows_as_much = |name| self.get(name).is_some_and(|it| is_open(it) && covers(it, wanted));
+        is_open(wanted)
+            && (self.get(name).is_some_and(Account::has_passwords)
+                || !allows_as_much(name) && !allows_as_much(DEFAULT_USER))
+    }
+
+    fn is_last_administrator(&self, name: &str) -> bool {
+        let administers =
+            |user: &&String| self.get(user).is_some_and(|it| can_log_in(it) && is_administrator(it));
+        self.accounts.keys().filter(administers).eq([name])
     }
 
     /// Whether a client needs no password, if that is known.
     pub(crate) fn is_open(&self) -> Option<bool> {
-        self.get(DEFAULT_USER).map(|account| account.is_enabled() && account.needs_no_password())
+        self.get(DEFAULT_USER).map(is_open)
     }
 }
 
@@ -117,6 +156,10 @@ pub fn is_administrator(account: &Account) -> bool {
     account.is_enabled() && account.selectors().iter().any(allows_all)
 }
 
+fn is_open(account: &Account) -> bool {
+    account.is_enabled() && account.needs_no_password()
+}
+
 fn can_log_in(account: &Account) -> bool {
     account.is_enabled() && (account.needs_no_password() || account.has_passwords())
 }
@@ -154,8 +197,8 @@ fn permission_rules(account: &Account) -> Vec<String> {
 }
 
 impl Settings {
-    /// The accounts that give `target` the users of this server. A carry-over never removes the target's password, and
-    /// never invents permissions.
+    /// The accounts that give `target` the users of this server. A carry-over never removes a password, opens
+    /// the target, enables a user, or changes what it cannot see.
     pub fn users_missing_from(&self, target: &Self) -> Vec<(String, Account)> {
         let missing = self
             .users
@@ -168,8 +211,9 @@ impl Settings {
     /// The account that a user has on `target` after a carry-over, or none if the carry-over does not set that user.
     pub fn carried_account(&self, name: &str, target: &Self) -> Option<Account> {
         let (wanted, present) = (self.users.get(name)?, target.users.get(name));
-        let opens = wanted.is_enabled() && wanted.needs_no_password();
-        if opens && name == DEFAULT_USER && target.users.is_open() != Some(true) {
+        let is_admitted = self.users.admits(wanted);
+        let would_enable = is_admitted && present.is_some_and(|account| !account.is_enabled());
+        if !target.users.is_complete || would_enable || target.users.would_open(name, wanted) {
             return None;
         }
         let with_passwords = |account: &Account, other: &Account| {
@@ -177,27 +221,30 @@ impl Settings {
             other.hashes().try_for_each(|hash| account.apply(format!("#{hash}").as_bytes(), false)).ok()?;
             Some(account)
         };
-        match present {
-            _ if !self.users.is_complete => {
-                with_passwords(present.filter(|_| target.users.is_complete)?, wanted)
-            }
+        let mut account = match present {
+            _ if !self.users.is_complete => with_passwords(present?, wanted)?,
             // The target's own clients, such as its health check, keep their password.
-            Some(present) if name == DEFAULT_USER && wanted.has_passwords() && can_log_in(present) => {
-                with_passwords(wanted, present)
-            }
-            _ => Some(wanted.clone()),
+            Some(present) => with_passwords(wanted, present)?,
+            None => wanted.clone(),
+        };
+        if !is_admitted {
+            account.apply(b"off", false).ok()?;
         }
+        // With a hidden password, the account would lock the user's clients out.
+        (can_log_in(&account) == is_admitted).then_some(account)
     }
 }
 
 pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Comparison) {
     if !source.users.is_complete || !target.users.is_complete {
         comparison.unchecked.push("ACL users and their rules");
+    } else if source.users.hides_passwords {
+        comparison.unchecked.push("passwords");
     }
-    if target.users.is_complete {
-        let names = source.users.accounts.keys();
-        comparison.differences.extend(names.filter_map(|name| difference(name, source, target)));
-    }
+    // A login without a password proves that the user has none.
+    let is_known = |name: &&String| target.users.is_complete || target.users.get(name).is_some_and(is_open);
+    let names = source.users.accounts.keys().filter(is_known);
+    comparison.differences.extend(names.filter_map(|name| difference(name, source, target)));
 }
 
 /// How a user differs between the running servers: whether the difference is a loss, its description, and the ACL rules
@@ -206,19 +253,22 @@ fn mismatch(name: &str, source: &Settings, target: &Settings) -> Option<(bool, S
     let (from, to, wanted) = (source.name, target.name, source.users.get(name)?);
     let loss =
         |text, rules: &[&str]| Some((true, text, rules.iter().map(|rule| (*rule).to_owned()).collect()));
-    let present = match (can_log_in(wanted), target.users.get(name).filter(|account| can_log_in(account))) {
-        (false, None) => return None,
-        (true, None) => return loss(format!("can log in to {from}, but not to {to}"), &[]),
-        (false, Some(_)) => return loss(format!("is disabled on {from}, but can log in to {to}"), &["off"]),
-        (true, Some(present)) => present,
-    };
+    let present =
+        match (source.users.admits(wanted), target.users.get(name).filter(|account| can_log_in(account))) {
+            (false, None) => return None,
+            (true, None) => return loss(format!("can log in to {from}, but not to {to}"), &[]),
+            (false, Some(_)) => {
+                return loss(format!("is disabled on {from}, but can log in to {to}"), &["off"]);
+            }
+            (true, Some(present)) => present,
+        };
     match (wanted.needs_no_password(), present.needs_no_password()) {
         (false, true) => loss(format!("has a password on {from}, but none on {to}"), &[]),
-        (true, false) => loss(format!("needs no password on {from}, but needs one on {to}"), &["nopass"]),
+        (true, false) => loss(format!("needs no password on {from}, but needs one on {to}"), &[]),
         _ if !present.admits_clients_of(wanted) => {
             loss(format!("has a password on {from} that {to} does not accept"), &[])
         }
-        _ if !source.users.is_complete => None,
+        _ if !source.users.is_complete || !target.users.is_complete => None,
         _ if !covers(present, wanted) => {
             Some((true, format!("has permissions on {from} that it lacks on {to}"), permission_rules(wanted)))
         }
@@ -231,10 +281,10 @@ fn mismatch(name: &str, source: &Settings, target: &Settings) -> Option<(bool, S
 
 fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Difference> {
     let (from, to, shown) = (source.name, target.name, name.escape_debug());
-    let by_hand = Some(format!("create the user on {to} with ACL SETUSER"));
+    let by_hand = Some(format!("give the user its password and rules on {to}, with ACL SETUSER"));
     let Some(wanted) = source.users.get(name) else {
         let text = format!("user {shown} has rules on {from} that {to} does not support");
-        let is_loss = !target.users.get(name).is_some_and(can_log_in);
+        let is_loss = !target.users.get(name).is_some_and(|it| it.is_enabled() && it.has_passwords());
         return Some(Difference { instruction: by_hand, ..Difference::new(Area::Access, is_loss, text) });
     };
     let unsaved = target.parameters.get(UNSAVED_USERS);
@@ -246,21 +296,36 @@ fn difference(name: &str, source: &Settings, target: &Settings) -> Option<Differ
         return (is_unsaved && !is_initial).then(|| Difference {
             group: target.has_acl_file().then_some(Group::Users),
             command: target.command(["ACL", "SAVE"]).filter(|_| target.has_acl_file()),
+            instruction: (!target.has_acl_file())
+                .then(|| format!("restart {to} with a writable data directory")),
             ..Difference::new(Area::Access, true, text)
         });
     };
     let mut difference = Difference::new(Area::Access, is_loss, format!("user {shown} {text}"));
+    if target.users.would_open(name, wanted) {
+        difference.area = Area::AnonymousAccess;
+        return Some(difference.with_instruction(format!("give the clients a password for {to}")));
+    }
     if target.client.is_none() {
         let directive = if name == DEFAULT_USER && rules.is_empty() { "requirepass" } else { "user" };
         difference.instruction =
             Some(format!("give {to} the user as on {from}, with `--{directive}` or `--aclfile`"));
         return Some(difference);
     }
+    difference.group = source.carried_account(name, target).map(|_| Group::Users);
+    let stays_administrator =
+        !source.users.is_complete || source.users.admits(wanted) && is_administrator(wanted);
+    if target.users.is_last_administrator(name) && !stays_administrator {
+        // A carry-over first adds the user with which it reads the source.
+        let successor = source.carried_account(&source.users.login, target);
+        difference.group = difference.group.filter(|_| successor.as_ref().is_some_and(is_administrator));
+        let instruction = format!("first create another administrator on {to}, and name it in --to");
+        return Some(difference.with_instruction(instruction));
+    }
     if !rules.is_empty() {
         difference.command =
             target.command(["ACL", "SETUSER", name].into_iter().chain(rules.iter().map(String::as_str)));
     }
-    difference.group = source.carried_account(name, target).map(|_| Group::Users);
     difference.instruction = by_hand.filter(|_| difference.group.is_none() && difference.command.is_none());
     Some(difference)
 }

@@ -1,5 +1,6 @@
 //! `hypercache migrate`.
 
+mod fixes;
 pub mod parity;
 mod refusals;
 mod settings;
@@ -42,13 +43,14 @@ fn a_source_is_followed_compared_and_released_once_it_is_idle() {
     run_all(&mut client, &["SET own 1"]);
     expect(migrate(source.address, node.resp, &[]), 1, "NOAUTH");
     let from = format!(":p%40ss@{}", source.address);
-    expect(migrate(&from, node.resp, &[]), 1, &format!("if {} is the right --to, use --replace", node.resp));
+    let run = |flags: &[&str]| migrate(&from, node.resp, &[flags, &["--accept-loss", "access"]].concat());
+    expect(run(&[]), 1, &format!("if {} is the right --to, use --replace", node.resp));
     assert_eq!(client.text("GET own"), "1");
 
     std::thread::scope(|scope| {
         let runs = scope.spawn(|| {
-            expect(migrate(&from, node.resp, &["--replace"]), 0, "the target follows the source");
-            expect(migrate(&from, node.resp, &["--cut-over"]), 1, "the source still receives writes");
+            expect(run(&["--replace"]), 0, "the target follows the source");
+            expect(run(&["--cut-over"]), 1, "the source still receives writes");
         });
         wait_until("both runs have ended", || {
             run_all(&mut primary, &["INCR busy"]);
@@ -57,10 +59,10 @@ fn a_source_is_followed_compared_and_released_once_it_is_idle() {
     });
     // This key is not propagated.
     run_all(&mut primary, &["DEBUG POPULATE 1 hidden"]);
-    expect(migrate(&from, node.resp, &["--cut-over"]), 1, "differs: key \"hidden:0\"");
+    expect(run(&["--cut-over"]), 1, "differs: key \"hidden:0\"");
     assert_eq!(info(&mut client, "role"), "slave");
     run_all(&mut primary, &["DEL hidden:0"]);
-    expect(migrate(&from, node.resp, &["--cut-over"]), 0, "the target accepts writes");
+    expect(run(&["--cut-over"]), 0, "the target accepts writes");
     assert_same("migrated", &mut client, &image(&mut primary));
     assert!(!client.text("CONFIG GET masterauth").contains("hidden"));
     run_all(&mut client, &["SET own 1"]);

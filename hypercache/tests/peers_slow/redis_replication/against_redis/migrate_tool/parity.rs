@@ -1,8 +1,7 @@
 //! The all-clear covers the settings, and what is carried over survives a restart.
 
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use hypercache_fixtures::certificates::Authority;
 use hypercache_test_support::{
@@ -13,7 +12,6 @@ use super::expect;
 use crate::support::import::run_all;
 use crate::support::redis_replication::info;
 use crate::support::redis_replication::migrate_tool::migrate;
-use crate::support::terminal::pseudo_terminal;
 
 const APP: &str = "ACL SETUSER app on >app-secret ~app:* +@read +@write (%R~shared:* +get)";
 const PASSWORD: &str = "CONFIG SET requirepass root-secret";
@@ -71,8 +69,7 @@ fn assert_serves(node: &TestNode, commands: &[&str]) {
 fn standalone(kind: RedisKind, commands: &[&str], losses: &str) {
     let ((_source, from), directory) = (source_after(kind, commands), temp_dir());
     let mut node = TestNode::start_in(&directory, |_| {});
-    let (code, advice) = run(&from, node.resp, "");
-    assert!(code == 0 && advice.contains(&format!("not ready: a switch loses {losses};")), "{advice}");
+    expect(run(&from, node.resp, ""), 1, &format!("the switch would lose {losses};"));
     let (code, output) = run(&from, node.resp, "--carry-over all --strict --cut-over");
     assert!(code == 0 && output.contains("safe to switch") && !output.contains("fix: add"), "{output}");
     assert_serves(&node, commands);
@@ -100,7 +97,8 @@ fn a_standalone_node_retains_each_combination() {
 fn a_cluster_retains_what_is_carried_over() {
     let commands = [APP, CACHE, AOF, PASSWORD];
     let ((_source, from), mut cluster) = (source_after(REDIS_7, &commands), Cluster::builder().start());
-    expect(run(&from, cluster[1].resp, "--carry-over all --strict --cut-over"), 0, "safe to switch");
+    expect(run(&from, cluster[1].resp, "--cut-over"), 1, "would lose access and durability");
+    expect(run(&from, cluster[1].resp, "--carry-over all --cut-over"), 0, "safe to switch");
     cluster.kill_all();
     (0..3).for_each(|index| cluster.start(index));
     wait_until("the users are confirmed", || {
@@ -110,36 +108,33 @@ fn a_cluster_retains_what_is_carried_over() {
 }
 
 #[test]
-fn each_difference_is_named_and_its_command_can_be_pasted() {
-    let ((_source, from), node) = (source_after(REDIS_7, &[APP, CACHE, AOF, SAVE]), TestNode::start());
-    let (code, output) = run(&from, node.resp, "");
-    for text in ["not ready", "user app can log in", "allkeys-lru", "notify-keyspace-events", "the way back"]
-    {
-        assert!(code == 0 && output.contains(text), "{text}: {output}");
+fn only_a_loss_that_is_named_is_accepted() {
+    let (_source, from) = source_after(REDIS_7, &[AOF, PASSWORD]);
+    for method in ["--method psync --cut-over", "--method scan"] {
+        let (node, flag) = (TestNode::start(), "--accept-loss access,durability");
+        for (flags, code, text) in
+            [("", 1, flag), ("--accept-loss access", 1, flag), ("--accept-loss all", 2, "invalid")]
+        {
+            expect(run(&from, node.resp, &format!("{method} {flags}")), code, text);
+            assert_eq!([info(&mut node.client(), "role"), node.query("DBSIZE")], ["master", "0"]);
+        }
+        expect(run(&from, node.resp, &format!("{method} {flag}")), 0, "Accepted loss: access, durability");
+        assert_eq!(node.query("SET app:new 1;GET app:key"), "1");
     }
-    expect(run(&from, node.resp, "--strict --cut-over"), 1, "would lose access and durability");
-    assert_eq!(info(&mut node.client(), "role"), "slave");
-    for (_, command) in output.lines().filter_map(|line| line.split_once("run: ")) {
-        assert_eq!(Command::new("sh").args(["-c", command]).output().unwrap().stdout, b"OK\n", "{command}");
-    }
-    let (code, output) = run(&from, node.resp, "--cut-over");
-    assert!(code == 0 && output.contains("not ready") && !output.contains("CONFIG SET"), "{output}");
-    assert!(!output.contains("appendonly"), "{output}");
-    assert_eq!(info(&mut node.client(), "role"), "master");
 }
 
 #[test]
 fn a_source_that_refuses_config_and_acl_is_checked_as_far_as_info_allows() {
     let deny = "ACL SETUSER default -config -acl";
     let (_source, from) = source_after(REDIS_7, &[APP, CACHE, AOF, PASSWORD, deny]);
-    let (code, output) = run(&from, TestNode::start().resp, "--method scan");
+    let (code, output) = run(&from, TestNode::start().resp, "--method scan --accept-loss access,durability");
     for text in
         ["default has a password", "appendonly is yes", "allkeys-lru", "Not checked: ACL users", "notify-"]
     {
         assert!(code == 0 && output.contains(text), "{text}: {output}");
     }
     let (_source, from) = source_after(REDIS_7, &[deny]);
-    let (code, output) = run(&from, TestNode::start().resp, "--strict");
+    let (code, output) = run(&from, TestNode::start().resp, "");
     assert!(
         code == 0 && output.contains("safe to switch") && output.contains("Not checked: ACL users"),
         "{output}"
@@ -151,12 +146,14 @@ fn a_carry_over_does_not_lock_the_command_out() {
     let restricted = ["ACL SETUSER copy on >copy-secret ~* &* +@all -config|set", "ACL SETUSER default off"];
     let ((source, _), node) = (source_after(REDIS_7, &restricted), TestNode::start());
     let from = format!("copy:copy-secret@{}", source.address);
-    expect(run(&from, node.resp, "--carry-over users --cut-over"), 0, "user default is not carried over");
+    expect(run(&from, node.resp, "--carry-over users"), 1, "first create another administrator");
+    let flags = "--carry-over users --cut-over --accept-loss access";
+    expect(run(&from, node.resp, flags), 0, "user default is not carried over");
     assert_eq!(node.query("AUTH copy copy-secret;SET key 1"), "OK");
 }
 
 #[test]
-fn the_target_keeps_its_own_password_and_gets_advice_in_the_form_of_its_arguments() {
+fn the_target_keeps_its_own_password() {
     let ((_source, from), directory) = (source_after(REDIS_7, &[CACHE, PASSWORD]), temp_dir());
     std::fs::write(directory.path().join("users.acl"), "user default on >own-secret ~* &* +@all\n").unwrap();
     let node = TestNode::start_in(&directory, |command| _ = command.args(["--aclfile", "users.acl"]));
@@ -166,24 +163,10 @@ fn the_target_keeps_its_own_password_and_gets_advice_in_the_form_of_its_argument
             .text()
     };
     let output = migration(&["--carry-over", "users"]);
-    assert!(output.contains("`--notify-keyspace-events xE`") && !output.contains("NO ONE"), "{output}");
+    assert!(output.contains("--askpass CONFIG SET notify-keyspace-events xE"), "{output}");
     let output = migration(&["--cut-over"]);
     assert!(output.contains("safe to switch"), "{output}");
     assert_eq!(["own", "root"].map(|it| node.query(&format!("AUTH {it}-secret;GET app:key"))), ["1", "1"]);
-}
-
-#[test]
-fn a_terminal_is_asked_before_a_cut_over_with_a_loss() {
-    let ((_source, from), node) = (source_after(REDIS_7, &[APP]), TestNode::start());
-    for (answer, code, role) in [("\n", 1, "slave"), ("y\n", 0, "master")] {
-        let (mut control, terminal) = pseudo_terminal();
-        control.write_all(answer.as_bytes()).unwrap();
-        let mut command = Command::new(program());
-        command.args(["migrate", "--cut-over", "--from", &from, "--to", &node.resp.to_string()]);
-        command.stdin(terminal.try_clone().unwrap()).stderr(terminal).stdout(Stdio::null());
-        assert_eq!(command.status().unwrap().code(), Some(code));
-        assert_eq!(info(&mut node.client(), "role"), role);
-    }
 }
 
 #[test]
@@ -202,6 +185,6 @@ fn an_untrusted_certificate_names_the_option_that_trusts_it() {
         1,
         &format!("{untrusted} --cacert"),
     );
-    let flags = format!("--cacert {ca} --cert {cert} --key {key}");
+    let flags = format!("--cacert {ca} --cert {cert} --key {key} --accept-loss encryption");
     expect(run(&from, node.resp, &flags), 1, &format!("{untrusted} the node's --replicaof-ca-cert-file"));
 }

@@ -1,9 +1,11 @@
 //! A refusal changes nothing, and "safe to switch" is true.
 
-use hypercache_test_support::{Client, Cluster, Port, REDIS_7, Redis, TestNode, wait_until};
+use hypercache_test_support::{
+    Client, Cluster, Port, REDIS_7, Redis, TestNode, hypercache, temp_dir, wait_until,
+};
 use rustix::process::Signal;
 
-use super::expect;
+use super::{calls, expect};
 use crate::redis_replication::LIBRARY;
 use crate::support::import::run_all;
 use crate::support::redis_replication::migrate_tool::{finish, migrate, spawn};
@@ -150,6 +152,37 @@ fn an_interruption_says_that_the_replica_stays_attached() {
     wait_until("the target is attached", || process.stdout().contains("the target follows"));
     process.signal(Signal::INT);
     expect(finish(&process), 1, "to detach it, send it REPLICAOF NO ONE");
+}
+
+#[test]
+fn a_target_that_restarts_or_stops_following_gets_no_cut_over_on_old_data() {
+    for restarts in [true, false] {
+        let (source, port, directory) = (source(), Port::reserve(), temp_dir());
+        let start = || {
+            let addresses = ["--resp-addr", &port.address().to_string(), "--http-addr", "127.0.0.1:0"];
+            TestNode::spawn(hypercache(directory.path()).args(addresses))
+        };
+        let (mut primary, mut node) = (source.client(), start());
+        run_all(&mut primary, &["SET k old"]);
+        expect(migrate(source.address, node.resp, &[]), 0, "the target follows the source");
+        let before = calls(&mut primary, "scan");
+        let process = spawn(source.address, node.resp, &["--cut-over"]);
+        // A cut-over watches the source for a second after this.
+        wait_until("it compares", || calls(&mut primary, "scan") > before);
+        process.signal(Signal::STOP);
+        if restarts {
+            node.stop();
+        } else {
+            run_all(&mut node.client(), &["REPLICAOF NO ONE"]);
+        }
+        run_all(&mut primary, &["SET k new"]);
+        if restarts {
+            node = start();
+        }
+        process.signal(Signal::CONT);
+        let (code, output) = finish(&process);
+        assert!(code == 1 || node.query("GET k") == "new", "{output}");
+    }
 }
 
 #[test]
