@@ -229,22 +229,29 @@ fn of_groups(root: &Path) -> impl Iterator<Item = ProcessLimit> {
     limit_files(root).into_iter().filter_map(read)
 }
 
-/// The readable limit files of the process's cgroups and their ancestors. In a container, a cgroup's path often refers
-/// to the host's hierarchy. Its directories are then missing, and the mount root is the container's cgroup.
+/// The readable limit files of the process's cgroups and their ancestors.
 fn limit_files(root: &Path) -> Vec<(LimitSource, PathBuf)> {
-    let text = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let (mounts, mut files) = (root.join("sys/fs/cgroup"), Vec::new());
-    for Membership { source, path } in memberships(&text) {
-        let (mount, names): (PathBuf, &[&str]) = match source {
+    let read = |name: &str| fs::read_to_string(root.join("proc/self").join(name)).unwrap_or_default();
+    let (mounts, mut files) = (read("mountinfo"), Vec::new());
+    for membership in memberships(&read("cgroup")) {
+        let (source, (mount, path)) = (membership.source, membership.locate(&mounts));
+        let directories = path.ancestors().map(|directory| root.join(mount).join(directory));
+        let names: &[&str] = match source {
             // Above `memory.high` the kernel throttles a process until it stalls, so it also counts as a limit.
-            LimitSource::CgroupV2 => (mounts.clone(), &["memory.max", "memory.high"]),
-            _ => (mounts.join("memory"), &["memory.limit_in_bytes"]),
+            LimitSource::CgroupV2 => &["memory.max", "memory.high"],
+            _ => &["memory.limit_in_bytes"],
         };
-        for directory in path.ancestors() {
-            files.extend(names.iter().map(|name| (source, mount.join(directory).join(name))));
-        }
+        files
+            .extend(directories.clone().flat_map(|it| names.iter().map(move |name| (source, it.join(name)))));
+        // Only this file has the limits of ancestors outside the mount. The machine's root, which alone has a
+        // `release_agent`, has none, and its statistics are slow to read.
+        let own = directories.clone().find(|directory| directory.is_dir());
+        let own = own.filter(|it| source == LimitSource::CgroupV1 && !it.join("release_agent").exists());
+        files.extend(own.map(|directory| (source, directory.join("memory.stat"))));
     }
-    files.retain(|(_, file)| fs::read_to_string(file).is_ok());
+    files.retain(|(_, file)| {
+        fs::read_to_string(file).is_ok_and(|text| text.trim() == "max" || limit(&text).is_some())
+    });
     files
 }
 
@@ -253,6 +260,27 @@ fn limit_files(root: &Path) -> Vec<(LimitSource, PathBuf)> {
 struct Membership {
     source: LimitSource,
     path: PathBuf,
+}
+
+impl Membership {
+    /// The hierarchy's mount point, and the cgroup's path below it, from the text of `/proc/self/mountinfo`. In a
+    /// container, the path often refers to the host's hierarchy, and the mount's root is the container's cgroup.
+    fn locate<'a>(&'a self, mounts: &'a str) -> (&'a str, &'a Path) {
+        let is_v2 = self.source == LimitSource::CgroupV2;
+        let of_line = |line: &'a str| {
+            let (mount, file_system) = line.split_once(" - ")?;
+            let is_hierarchy = match *Vec::from_iter(file_system.split([' ', ','])) {
+                ["cgroup2", ..] => is_v2,
+                ["cgroup", _, ref options @ ..] => !is_v2 && options.contains(&"memory"),
+                _ => false,
+            };
+            let mut paths = mount.split(' ').skip(3).map(|path| path.trim_start_matches('/'));
+            let path = self.path.strip_prefix(paths.next()?).ok().filter(|_| is_hierarchy)?;
+            Some((paths.next()?, path))
+        };
+        let usual = if is_v2 { "sys/fs/cgroup" } else { "sys/fs/cgroup/memory" };
+        mounts.lines().rev().find_map(of_line).unwrap_or((usual, &self.path))
+    }
 }
 
 /// Parses `/proc/self/cgroup`. Each line is `number:controllers:path`; cgroup v2 lists no controllers.
@@ -276,10 +304,11 @@ fn memberships(text: &str) -> Vec<Membership> {
     text.lines().filter_map(of_line).collect()
 }
 
-/// Parses a cgroup limit in bytes; `None` for `max`. cgroup v1 represents "unlimited" as a number larger than
+/// Parses a limit file or `memory.stat`; `None` for `max`. cgroup v1 represents "unlimited" as a number larger than
 /// the machine's memory.
 fn limit(text: &str) -> Option<u64> {
-    text.trim().parse().ok().filter(|bytes| *bytes > 0)
+    let of_ancestors = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    of_ancestors.unwrap_or(text).trim().parse().ok().filter(|bytes| *bytes > 0)
 }
 
 #[cfg(test)]
@@ -353,6 +382,39 @@ mod tests {
             found(MemoryLimit::Auto, &[MEMORY, group, none, some]),
             (256 << 20, LimitSource::CgroupV1)
         );
+    }
+
+    #[test]
+    fn a_limit_is_found_above_and_below_any_mount() {
+        let stat = "cache 1\nhierarchical_memory_limit 268435456\nhierarchical_memsw_limit 1\n";
+        let (v1, v2) = ("cgroup cgroup rw,cpu,memory", "cgroup2 cgroup2 rw");
+        for (group, mount, kind, file, text) in [
+            (
+                "4:memory:/ecs/task/box",
+                "/ecs/task/box /sys/fs/cgroup/memory",
+                v1,
+                "sys/fs/cgroup/memory/memory.stat",
+                stat,
+            ),
+            ("4:cpu,memory:/\n0::/", "/ /cgroup/cpu,memory", v1, "cgroup/cpu,memory/memory.stat", stat),
+            ("4:memory:/box/unit", "/box /cg", v1, "cg/unit/memory.limit_in_bytes", "268435456"),
+            (
+                "4:cpu:/\n0::/a/b",
+                "/ /sys/fs/cgroup/unified",
+                v2,
+                "sys/fs/cgroup/unified/a/memory.max",
+                "268435456",
+            ),
+            ("0::/", "/../.. /host/cgroup", v2, "sys/fs/cgroup/memory.max", "268435456"),
+        ] {
+            let mounts = format!("1 0 0:1 / / rw - ext4 /dev/a rw\n2 1 0:2 {mount} ro shared:1 - {kind}\n");
+            let root =
+                root(&[MEMORY, ("proc/self/cgroup", group), ("proc/self/mountinfo", &mounts), (file, text)]);
+            let followed =
+                ContainerLimit::find_below(MemoryLimit::Auto, root.path()).unwrap().read().unwrap();
+            let at_start = MemoryLimit::Auto.resolve_below(root.path());
+            assert_eq!((at_start.bytes, followed.process), (256 << 20, at_start), "{file}");
+        }
     }
 
     #[test]
