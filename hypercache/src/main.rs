@@ -49,7 +49,21 @@ const COMMIT: &str = match option_env!("BUILD_COMMIT") {
     _ => git_version::git_version!(args = ["--always", "--abbrev=7", "--exclude=*"], fallback = "unknown"),
 };
 
+/// Removes the variables of another Rust program with which a thread could not start, or would overflow its stack.
+#[expect(unsafe_code, reason = "the libraries read these variables themselves")]
+fn remove_thread_variables() {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    for (name, usable) in [("TOKIO_WORKER_THREADS", 1..=cores), ("RUST_MIN_STACK", 2 << 20..=64 << 20)] {
+        if !environment::variable(name).and_then(|it| it.parse().ok()).is_some_and(|it| usable.contains(&it))
+        {
+            // SAFETY: `main` has not yet started a thread.
+            unsafe { std::env::remove_var(name) };
+        }
+    }
+}
+
 fn main() -> ExitCode {
+    remove_thread_variables();
     hypercache_system::build_info::set_commit(COMMIT);
     let go_back_request = std::env::var_os(environment::GO_BACK_VARIABLE).unwrap_or_default();
     match cli::parse() {

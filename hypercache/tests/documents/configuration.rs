@@ -14,7 +14,7 @@ fn standard_variables(page: &mut String) {
     page.push_str(
         "\n## OpenTelemetry variables\n\n\
          The node also reads the standard variables below; `HYPERCACHE_*` variables take precedence.\n\
-         [OpenTelemetry](opentelemetry.md#otlp) lists the variables for headers, compression and client\n\
+         [OpenTelemetry](opentelemetry.md#otlp) lists the variables for headers, compression and\n\
          certificates, which have no key.\n\n| Variable | Key |\n| --- | --- |\n",
     );
     let source = include_str!("../../crates/config/src/environment.rs");

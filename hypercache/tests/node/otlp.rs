@@ -1,6 +1,7 @@
 //! OTLP export of traces, metrics and logs, and the links between log lines and spans.
 
 mod attributes;
+mod variables;
 
 use std::fs;
 use std::process::Command;
@@ -8,6 +9,8 @@ use std::process::Command;
 use hypercache_fixtures::certificates::Authority;
 use hypercache_test_support::{TestNode, temp_dir, wait_for, wait_until};
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value::AsDouble;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use rustix::process::{Resource, Rlimit};
@@ -48,17 +51,67 @@ fn assert_span(receiver: &Receiver, action: &str, name: &str) {
     assert_eq!((span.name.as_str(), is_error), (name, action.ends_with("failed")), "{action}");
 }
 
+/// A node that exports to a receiver which first asks for a pause.
+fn throttled(protocol: &'static str, seconds: u64) -> (Receiver, TestNode) {
+    let receiver = Receiver::start(protocol, None);
+    receiver.got.spans.lock().fail_once_then_reject_one(seconds);
+    receiver.got.metrics.lock().fail_once_then_reject_one(seconds);
+    receiver.got.logs.lock().fail_once_then_reject_one(seconds);
+    let node = TestNode::start_with(|command| export_all(command, &receiver));
+    (receiver, node)
+}
+
+#[test]
+fn a_requested_pause_holds_back_every_batch_but_not_the_stop() {
+    for protocol in PROTOCOLS {
+        let (Receiver { ref got, .. }, ref mut node) = throttled(protocol, u32::MAX.into());
+        logged_error(node, "telemetry-span-export-failed", "traces");
+        for signal in ["metrics", "logs"] {
+            logged_error(node, "telemetry-export-failed", signal);
+        }
+        node.client().run("GET key");
+        node.stop().success();
+        // Only a request that is accepted leaves its headers.
+        assert_eq!(
+            [got.spans.lock().headers.len(), got.metrics.lock().headers.len(), got.logs.lock().headers.len()],
+            [0; 3]
+        );
+    }
+}
+
+#[test]
+fn a_store_that_is_created_again_gets_a_new_start_time() {
+    let receiver = Receiver::start("grpc", None);
+    let node = TestNode::start_with(|command| export_all(command, &receiver));
+    let point = |store: &str, misses: f64| {
+        wait_for("the misses are exported", || {
+            let inbox = receiver.got.metrics.lock();
+            let lookups = inbox.items.iter().rfind(|it| it.name == "hypercache_store_lookups_total")?;
+            let Some(Data::Sum(sum)) = &lookups.data else { panic!("{lookups:?}") };
+            let mut points = sum.data_points.iter().filter(|it| has(&it.attributes, "store", store));
+            points.find(|it| it.value == Some(AsDouble(misses))).cloned()
+        })
+    };
+    let (mut previous_end, first) = (0, point("default", 0.0));
+    for misses in [2, 1, 3] {
+        node.query("STORE CREATE s");
+        node.query(&format!("SELECT s;MGET{}", " k".repeat(misses)));
+        let latest = point("s", misses as f64);
+        assert!(
+            (previous_end + 1..=latest.time_unix_nano).contains(&latest.start_time_unix_nano),
+            "{latest:?}"
+        );
+        previous_end = latest.time_unix_nano;
+        assert_eq!(node.query("STORE DROP s"), "OK");
+    }
+    assert_eq!(point("default", 0.0).start_time_unix_nano, first.start_time_unix_nano);
+}
+
 #[test]
 fn unavailable_is_retried_and_partial_success_is_counted_and_logged() {
     for protocol in PROTOCOLS {
-        let receiver = Receiver::start(protocol, None);
-        receiver.got.spans.lock().fail_once_then_reject_one();
-        receiver.got.metrics.lock().fail_once_then_reject_one();
-        receiver.got.logs.lock().fail_once_then_reject_one();
-        let node = TestNode::start_with(|command| export_all(command, &receiver));
-        // The library's gRPC exporters of spans and logs do not return partial success.
-        let counted = if protocol == "grpc" { &["metrics"][..] } else { &SIGNALS };
-        for signal in counted {
+        let (receiver, node) = throttled(protocol, 1);
+        for signal in SIGNALS {
             assert_eq!(logged_error(&node, "telemetry-export-rejected", signal), "over quota");
             assert_eq!(
                 ["rejected", "dropped"].map(|result| items(&node, signal, result)),
@@ -67,16 +120,15 @@ fn unavailable_is_retried_and_partial_success_is_counted_and_logged() {
             );
         }
         node.client().run("GET key");
-        let uncounted = usize::from(protocol == "grpc");
         wait_until("the other spans count as exported", || {
             let accepted = receiver.got.spans.lock().items.len();
-            accepted > 0 && items(&node, "traces", "exported") == (accepted + uncounted) as f64
+            accepted > 0 && items(&node, "traces", "exported") == accepted as f64
         });
         wait_until("logs are exported", || items(&node, "logs", "exported") > 0.0);
         assert_eq!(SIGNALS.map(|signal| items(&node, signal, "dropped")), [0.0; 3]);
         let rejected =
             value_of(&node.metrics(), "hypercache_telemetry_spans_dropped_total{stage=\"rejected\"}");
-        assert_eq!(rejected, (1 - uncounted) as f64);
+        assert_eq!(rejected, 1.0);
     }
 }
 

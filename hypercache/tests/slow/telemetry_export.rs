@@ -507,12 +507,11 @@ fn telemetry_starts_once_per_process_and_logs_panics() {
 }
 
 #[test]
-fn an_invalid_endpoint_is_refused_at_startup() {
+fn an_unusable_ca_file_is_refused_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     let (mut config, identity) = crate::support::telemetry::settings(dir.path());
-    for endpoint in ["localhost:4317", "http://no host"] {
-        config.tracing.endpoint = Some(endpoint.to_owned());
-        let built = Telemetry::builder(&config, &identity, vec![], vec![]).build();
-        assert!(matches!(built.map(drop), Err(TelemetryError::Endpoint { .. })), "{endpoint}");
-    }
+    config.tracing.endpoint = Some("https://127.0.0.1:1".to_owned());
+    config.tracing.ca_cert_file = Some(dir.path().join("missing.pem"));
+    let built = Telemetry::builder(&config, &identity, vec![], vec![]).build();
+    assert!(matches!(built.map(drop), Err(TelemetryError::Endpoint { .. })));
 }

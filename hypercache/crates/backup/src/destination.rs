@@ -3,6 +3,7 @@
 mod bucket;
 mod download;
 mod error;
+mod responses;
 mod upload;
 
 use std::io::{Read, Write as _};

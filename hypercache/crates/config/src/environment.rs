@@ -8,7 +8,6 @@
 //! | each other `HYPERCACHE_*` | see [`declared`] |
 //! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`, `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.tracing.endpoint` |
 //! | `OTEL_EXPORTER_OTLP_TRACES_TIMEOUT`, `OTEL_EXPORTER_OTLP_TIMEOUT`, `OTEL_BSP_EXPORT_TIMEOUT` (milliseconds) | `telemetry.tracing.timeout` |
-//! | `OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE`, `OTEL_EXPORTER_OTLP_CERTIFICATE` | `telemetry.tracing.ca_cert_file` |
 //! | `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.otlp.endpoint` |
 //! | `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT`, `OTEL_EXPORTER_OTLP_LOGS_ENDPOINT` | `telemetry.otlp.metrics_endpoint`, `telemetry.otlp.logs_endpoint`; each also enables its signal |
 //! | `OTEL_EXPORTER_OTLP_PROTOCOL` | `telemetry.otlp.protocol` |
@@ -20,18 +19,20 @@
 //! | `OTEL_TRACES_SAMPLER_ARG` of a ratio sampler | `telemetry.tracing.max_ratio` |
 //! | `OTEL_BSP_MAX_QUEUE_SIZE`, `OTEL_BSP_MAX_EXPORT_BATCH_SIZE` | `telemetry.tracing.queue`, `telemetry.tracing.batch` |
 //! | `OTEL_BSP_SCHEDULE_DELAY` (milliseconds) | `telemetry.tracing.flush_interval` |
-//! | `OTEL_TRACES_EXPORTER` = `none` | `telemetry.tracing.mode: off` |
+//! | `OTEL_TRACES_EXPORTER` = `none` or another exporter than `otlp` | `telemetry.tracing.mode: off` |
 //! | `OTEL_SDK_DISABLED` = `true` | Disables the export of all three signals |
 //!
 //! `OTEL_RESOURCE_ATTRIBUTES` and the exporter's variables without a key are read by the telemetry crate.
 //! An empty variable counts as unset. `HYPERCACHE_*` overrides `OTEL_*`. An unknown `HYPERCACHE_*` variable
 //! is an error, so that typos are caught. An unsupported `OTEL_*` value is a warning, as the OpenTelemetry
-//! specification requires. The variables that Kubernetes sets for a Service are ignored.
+//! specification requires. The variables of Kubernetes and Docker service links are ignored.
 
 use std::collections::BTreeMap;
 
 use super::notice::{Notice, Place, hint, in_quotes};
 use super::words::{Protocol, Word};
+use crate::setting::bound::Unit;
+use crate::validate::TEXT_BYTES_MAX;
 use crate::{image_password, setting};
 
 pub(crate) const PREFIX: &str = "HYPERCACHE_";
@@ -117,6 +118,22 @@ pub fn of_process() -> impl Iterator<Item = (String, String)> {
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
 }
 
+/// One variable of this process. Invalid UTF-8 becomes U+FFFD: as an unset variable, it could select another server.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+}
+
+/// Reads the value of an `OTEL_*` variable for a numeric key. A duration is in milliseconds.
+///
+/// # Errors
+/// The key does not accept the value.
+pub fn number(key: &str, value: &str) -> Result<u32, String> {
+    let bound = setting::find(key).and_then(|it| it.setting.bound).expect("the key has a range");
+    let scale = if matches!(bound.unit, Unit::Nanoseconds) { 1_000_000 } else { 1 };
+    let number = value.parse().ok().filter(|number: &u32| bound.holds(u128::from(*number) * scale));
+    number.ok_or_else(|| format!("expected {} to {}", bound.least / scale, bound.most / scale))
+}
+
 /// Reads the `HYPERCACHE_*` and `OTEL_*` variables.
 pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
     let relevant = |name: &str| name.starts_with(PREFIX) || name.starts_with("OTEL_");
@@ -127,7 +144,8 @@ pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
             variables.remove(name);
         }
     }
-    variables.retain(|_, value| !value.is_empty());
+    variables
+        .retain(|name, value| !value.is_empty() && (name.starts_with(PREFIX) || !value.trim().is_empty()));
     let mut found = Environment::default();
     found.read_otel(&variables);
     found.read_own(&variables);
@@ -169,48 +187,51 @@ impl Environment {
 
     fn read_otel(&mut self, variables: &BTreeMap<String, String>) {
         let get = |name: &'static str| variables.get(name).map(|value| (name, value.trim()));
-        if let Some((name, value)) = get("OTEL_SERVICE_NAME") {
-            self.set(name, "telemetry.service_name", value);
+        match get("OTEL_SERVICE_NAME") {
+            Some((name, value)) if value.len() > TEXT_BYTES_MAX || value.contains('\u{FFFD}') => {
+                self.warn(name, format!("is ignored: expected up to {TEXT_BYTES_MAX} bytes of UTF-8"));
+            }
+            Some((name, value)) => self.set(name, "telemetry.service_name", value),
+            None => {}
         }
         let endpoint =
             get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").or_else(|| get("OTEL_EXPORTER_OTLP_ENDPOINT"));
         if let Some((name, value)) = endpoint {
             self.set(name, "telemetry.tracing.endpoint", value);
         }
-        let certificate =
-            get("OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE").or_else(|| get("OTEL_EXPORTER_OTLP_CERTIFICATE"));
-        if let Some((name, value)) = certificate {
-            self.set(name, "telemetry.tracing.ca_cert_file", value);
+        for (name, key, unit) in [
+            ("OTEL_BSP_EXPORT_TIMEOUT", "telemetry.tracing.timeout", "ms"),
+            ("OTEL_EXPORTER_OTLP_TIMEOUT", "telemetry.tracing.timeout", "ms"),
+            ("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "telemetry.tracing.timeout", "ms"),
+            ("OTEL_BSP_SCHEDULE_DELAY", "telemetry.tracing.flush_interval", "ms"),
+            ("OTEL_BSP_MAX_QUEUE_SIZE", "telemetry.tracing.queue", ""),
+            ("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "telemetry.tracing.batch", ""),
+            ("OTEL_METRIC_EXPORT_INTERVAL", "telemetry.otlp.metrics_interval", "ms"),
+        ] {
+            let Some((_, value)) = get(name) else { continue };
+            match number(key, value) {
+                Ok(number) => self.set(name, key, &format!("{number}{unit}")),
+                Err(reason) => self.ignore(name, value, &format!("is ignored: {reason}")),
+            }
         }
-        let timeout = get("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT")
-            .or_else(|| get("OTEL_EXPORTER_OTLP_TIMEOUT"))
-            .or_else(|| get("OTEL_BSP_EXPORT_TIMEOUT"));
-        self.set_number("telemetry.tracing.timeout", timeout, "ms");
-        self.set_number("telemetry.tracing.flush_interval", get("OTEL_BSP_SCHEDULE_DELAY"), "ms");
-        self.set_number("telemetry.tracing.queue", get("OTEL_BSP_MAX_QUEUE_SIZE"), "");
-        self.set_number("telemetry.tracing.batch", get("OTEL_BSP_MAX_EXPORT_BATCH_SIZE"), "");
         self.read_otlp(variables);
         if let Some((name, value)) = get("OTEL_TRACES_SAMPLER") {
-            match mode_of_sampler(value) {
+            match mode_of_sampler(&value.to_ascii_lowercase()) {
                 Some(mode) => self.set(name, "telemetry.tracing.mode", mode),
                 None => self
                     .warn(name, format!("the sampler {} is not supported and is ignored", in_quotes(value))),
             }
         }
         if let Some((name, value)) = get("OTEL_TRACES_SAMPLER_ARG") {
-            let by_ratio =
-                get("OTEL_TRACES_SAMPLER").is_some_and(|(_, sampler)| sampler.ends_with("traceidratio"));
+            let by_ratio = get("OTEL_TRACES_SAMPLER")
+                .is_some_and(|(_, sampler)| sampler.to_ascii_lowercase().ends_with("traceidratio"));
             if by_ratio && value.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio)) {
                 self.set(name, "telemetry.tracing.max_ratio", value);
             } else {
                 self.ignore(name, value, "is ignored: only the ratio samplers take an argument, from 0 to 1");
             }
         }
-        match get("OTEL_TRACES_EXPORTER") {
-            Some((name, "none")) => self.set(name, "telemetry.tracing.mode", "off"),
-            None | Some((_, "otlp")) => {}
-            Some((name, value)) => self.ignore(name, value, "is ignored: spans are exported over OTLP only"),
-        }
+        self.read_exporters(variables);
         if let Some((name, value)) = get("OTEL_SDK_DISABLED") {
             if value.eq_ignore_ascii_case("true") {
                 self.set(name, "telemetry.tracing.mode", "off");
@@ -248,28 +269,30 @@ impl Environment {
                 None => {}
             }
         }
-        for (name, switch) in [("OTEL_METRICS_EXPORTER", metrics), ("OTEL_LOGS_EXPORTER", logs)] {
-            let Some((_, value)) = get(name) else { continue };
-            let lists =
-                |exporter: &str| value.split(',').any(|one| one.trim().eq_ignore_ascii_case(exporter));
-            if lists("otlp") {
-                self.set(name, switch, "true");
-            } else if ["none", "prometheus", "console"].into_iter().any(lists) {
-                self.set(name, switch, "false");
-            } else {
-                self.ignore(name, value, "is ignored: expected otlp or none");
-            }
-        }
-        match get("OTEL_METRIC_EXPORT_INTERVAL") {
-            Some((name, value)) if value.parse().is_ok_and(|ms: u32| !(100..=86_400_000).contains(&ms)) => {
-                self.ignore(name, value, "is ignored: expected 100 to 86400000");
-            }
-            interval => self.set_number("telemetry.otlp.metrics_interval", interval, "ms"),
-        }
         if let Some((name, value)) = get("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE")
             && !value.eq_ignore_ascii_case("cumulative")
         {
             self.ignore(name, value, "is ignored: metrics are always cumulative");
+        }
+    }
+
+    fn read_exporters(&mut self, variables: &BTreeMap<String, String>) {
+        for (name, key, on, off) in [
+            ("OTEL_TRACES_EXPORTER", "telemetry.tracing.mode", None, "off"),
+            ("OTEL_METRICS_EXPORTER", "telemetry.otlp.metrics", Some("true"), "false"),
+            ("OTEL_LOGS_EXPORTER", "telemetry.otlp.logs", Some("true"), "false"),
+        ] {
+            let Some(value) = variables.get(name) else { continue };
+            let lists =
+                |exporter: &str| value.split(',').any(|one| one.trim().eq_ignore_ascii_case(exporter));
+            if lists("otlp") {
+                on.into_iter().for_each(|on| self.set(name, key, on));
+            } else if ["none", "prometheus", "console", "logging", "zipkin", "jaeger"].into_iter().any(lists)
+            {
+                self.set(name, key, off);
+            } else {
+                self.ignore(name, value, "is ignored: expected otlp or none");
+            }
         }
     }
 
@@ -281,14 +304,6 @@ impl Environment {
         });
     }
 
-    fn set_number(&mut self, key: &'static str, found: Option<(&'static str, &str)>, unit: &str) {
-        let Some((name, value)) = found else { return };
-        match value.parse::<u32>() {
-            Ok(number) => self.set(name, key, &format!("{number}{unit}")),
-            Err(_) => self.ignore(name, value, "is not a whole number and is ignored"),
-        }
-    }
-
     fn ignore(&mut self, variable: &str, value: &str, reason: &str) {
         self.warn(variable, format!("{} {reason}", in_quotes(value)));
     }
@@ -298,10 +313,11 @@ impl Environment {
     }
 }
 
-/// Whether Kubernetes set this variable for a Service named `hypercache` or `hypercache-something`.
+/// Whether Kubernetes or Docker set this variable for a Service or a link named `hypercache` or `hypercache-something`.
 ///
-/// For a Service `NAME` it sets `NAME_SERVICE_HOST`, `NAME_SERVICE_PORT`, `NAME_SERVICE_PORT_<port name>`,
-/// `NAME_PORT=tcp://…`, and `NAME_PORT_<number>_<protocol>` alone and with `_PROTO`, `_PORT` and `_ADDR`.
+/// For a Service `NAME` Kubernetes sets `NAME_SERVICE_HOST`, `NAME_SERVICE_PORT`, `NAME_SERVICE_PORT_<port name>`,
+/// `NAME_PORT=tcp://…`, and `NAME_PORT_<number>_<protocol>` alone and with `_PROTO`, `_PORT` and `_ADDR`. Docker
+/// also sets `NAME_NAME=/container/name`, `NAME_ENV_<variable>`, and the ends of port ranges.
 fn is_service_link(name: &str, value: &str) -> bool {
     const PROTOCOLS: [&str; 3] = ["TCP", "UDP", "SCTP"];
     let words: Vec<&str> = name.split('_').collect();
@@ -309,12 +325,12 @@ fn is_service_link(name: &str, value: &str) -> bool {
         |number: &str, protocol: &str| number.parse::<u16>().is_ok() && PROTOCOLS.contains(&protocol);
     match words.as_slice() {
         [.., "SERVICE", "HOST"] => true,
-        [.., "PORT", number, protocol] | [.., "PORT", number, protocol, "PROTO" | "PORT" | "ADDR"]
-            if is_port(number, protocol) =>
-        {
-            true
-        }
+        _ if words.windows(3).any(|it| it[0] == "PORT" && is_port(it[1], it[2])) => true,
         _ if words.windows(2).any(|pair| pair == ["SERVICE", "PORT"]) => true,
+        [link @ .., _] if link.contains(&"ENV") => true,
+        [link @ .., "NAME"] => {
+            value.to_uppercase().replace('-', "_").ends_with(&format!("/{}", link.join("_")))
+        }
         [.., "PORT"] => value
             .split_once("://")
             .is_some_and(|(scheme, _)| PROTOCOLS.contains(&scheme.to_uppercase().as_str())),
@@ -436,7 +452,7 @@ mod tests {
             ("OTEL_TRACES_SAMPLER_ARG", "0.1"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
             ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
-            ("OTEL_TRACES_EXPORTER", "zipkin"),
+            ("OTEL_TRACES_EXPORTER", "pigeon"),
             ("OTEL_SDK_DISABLED", "1"),
         ]);
         assert_eq!(found.warnings.len(), 6, "{:?}", found.warnings);

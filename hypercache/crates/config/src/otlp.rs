@@ -1,5 +1,7 @@
 //! `telemetry.otlp`: which signals are exported over OTLP, where to, and with which protocol.
 
+use std::net::Ipv6Addr;
+
 use hypercache_base::named_enum;
 
 use super::notice::{Findings, Place, in_quotes};
@@ -102,8 +104,11 @@ impl<'a> Url<'a> {
         };
         let has_only =
             |text: &str, others: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c));
-        (!host.is_empty() && has_only(host, ".-_[]:") && has_only(path, "/.-_~%:@+=,"))
-            .then_some(Self { port, path })
+        let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+            Some(address) => address.parse::<Ipv6Addr>().is_ok(),
+            None => !host.is_empty() && has_only(host, ".-_"),
+        };
+        (is_host && has_only(path, "/.-_~%:@+=,")).then_some(Self { port, path })
     }
 
     fn has_path(&self) -> bool {
@@ -121,8 +126,78 @@ impl<'a> Url<'a> {
     }
 }
 
-/// Adjusts the endpoints according to the flag or variable that set them.
-pub(super) fn resolve(telemetry: &mut Telemetry, findings: &Findings) {
+/// Why an endpoint cannot be used with a protocol.
+fn problem(endpoint: &str, protocol: Protocol) -> Option<&'static str> {
+    // Plaintext gRPC on port 80 is almost certainly a forgotten port.
+    let is_complete =
+        |url: &Url<'_>| url.port.is_some() || endpoint.starts_with("https") || url.uses_http(protocol);
+    match Url::parse(endpoint).filter(is_complete) {
+        None => Some(
+            "is not valid: expected http://host:port or https://host:port, such as http://localhost:4317",
+        ),
+        Some(url) if protocol == Protocol::Grpc && url.has_path() => {
+            Some("has a path, which requires the protocol http/protobuf")
+        }
+        Some(_) => None,
+    }
+}
+
+/// Whether an `OTEL_*` variable set this key. It may be meant for another program, so it must not stop a start.
+fn is_standard(findings: &Findings, key: &str) -> bool {
+    matches!(findings.places.get(key), Some(Place::Variable(name)) if name.starts_with("OTEL_"))
+}
+
+/// Turns off each signal that the `OTEL_*` variables leave without a usable endpoint. It does not fall back to
+/// another endpoint, which would get data and headers that are not meant for it.
+fn drop_unusable(telemetry: &mut Telemetry, findings: &mut Findings) {
+    let given = telemetry.clone();
+    for signal in Signal::ALL {
+        let Selected { is_enabled, key, endpoint, protocol, .. } = given.select(signal);
+        let (name, otlp) = (signal.name(), &mut telemetry.otlp);
+        let (switch, own_protocol) =
+            (format!("telemetry.otlp.{name}"), format!("telemetry.otlp.{name}_protocol"));
+        let (own, selected) = match signal {
+            Signal::Traces => (&mut telemetry.tracing.endpoint, &mut otlp.traces_protocol),
+            Signal::Metrics => (&mut otlp.metrics_endpoint, &mut otlp.metrics_protocol),
+            Signal::Logs => (&mut otlp.logs_endpoint, &mut otlp.logs_protocol),
+        };
+        let protocol_key =
+            if *selected == Protocol::Auto { "telemetry.otlp.protocol" } else { &own_protocol };
+        match endpoint.map(|endpoint| problem(endpoint, protocol)) {
+            None if is_enabled && is_standard(findings, &switch) => {
+                findings.warn(&switch, "has no effect without an endpoint; set telemetry.otlp.endpoint");
+            }
+            // The URL may contain credentials, so it is neither shown nor kept.
+            Some(Some(problem)) if is_standard(findings, key) => {
+                if is_enabled || signal == Signal::Traces {
+                    findings.warn(key, format!("{problem}; {name} are not exported"));
+                }
+                *own = None;
+            }
+            Some(Some(_)) if protocol == Protocol::Grpc && is_standard(findings, protocol_key) => {
+                findings.warn(protocol_key, format!("is ignored for {name}: {key} needs http/protobuf"));
+                *selected = Protocol::Http;
+                continue;
+            }
+            _ => continue,
+        }
+        match signal {
+            Signal::Traces => telemetry.tracing.mode = TracingMode::Off,
+            Signal::Metrics => otlp.metrics = false,
+            Signal::Logs => otlp.logs = false,
+        }
+    }
+    // No signal that is still enabled uses an unusable base URL.
+    if is_standard(findings, "telemetry.otlp.endpoint") {
+        telemetry.otlp.endpoint.take_if(|endpoint| problem(endpoint, Protocol::Http).is_some());
+    }
+}
+
+/// Adjusts the settings according to the flag or variable that set them.
+pub(super) fn resolve(telemetry: &mut Telemetry, findings: &mut Findings) {
+    if ["queue", "batch"].iter().any(|key| is_standard(findings, &format!("telemetry.tracing.{key}"))) {
+        telemetry.tracing.batch = telemetry.tracing.batch.min(telemetry.tracing.queue);
+    }
     let otlp = &mut telemetry.otlp;
     // `--otlp-endpoint` and its variable name no signal, so they also set the base URL.
     let is_general = match findings.places.get("telemetry.tracing.endpoint") {
@@ -131,7 +206,10 @@ pub(super) fn resolve(telemetry: &mut Telemetry, findings: &Findings) {
     };
     if is_general {
         otlp.endpoint.clone_from(&telemetry.tracing.endpoint);
+        let place = findings.places["telemetry.tracing.endpoint"].clone();
+        findings.places.insert("telemetry.otlp.endpoint".to_owned(), place);
     }
+    drop_unusable(telemetry, findings);
     // The OpenTelemetry specification uses the root path if the URL in a per-signal variable has no path.
     for signal in Signal::ALL {
         let Selected { key, protocol, .. } = telemetry.select(signal);
@@ -165,36 +243,22 @@ pub(super) fn validate(telemetry: &Telemetry, findings: &mut Findings) {
                 continue;
             }
             if endpoint.is_none() {
-                // The OpenTelemetry specification does not let its variables stop a start.
-                let is_standard = matches!(place, Some(Place::Variable(name)) if name.starts_with("OTEL_"));
-                let message = "has no effect without an endpoint; set telemetry.otlp.endpoint";
-                if is_standard { findings.warn(&switch, message) } else { findings.fault(&switch, message) }
+                findings.fault(&switch, "has no effect without an endpoint; set telemetry.otlp.endpoint");
             }
         }
         let Some(endpoint) = endpoint.filter(|endpoint| !checked.contains(&(*endpoint, protocol))) else {
             continue;
         };
         checked.push((endpoint, protocol));
-        // Plaintext gRPC on port 80 is almost certainly a forgotten port.
-        let is_complete =
-            |url: &Url<'_>| url.port.is_some() || endpoint.starts_with("https") || url.uses_http(protocol);
-        match Url::parse(endpoint).filter(is_complete) {
-            None => {
-                let expected =
-                    "expected http://host:port or https://host:port, such as http://localhost:4317";
-                findings.fault(key, format!("{} is not valid: {expected}", in_quotes(endpoint)));
+        if let Some(problem) = problem(endpoint, protocol) {
+            if !is_standard(findings, key) {
+                findings.fault(key, format!("{} {problem}", in_quotes(endpoint)));
             }
-            Some(url) if protocol == Protocol::Grpc && url.has_path() => {
-                findings.fault(
-                    key,
-                    format!("{} has a path, which requires the protocol http/protobuf", in_quotes(endpoint)),
-                );
-            }
-            Some(url) if protocol == Protocol::Http && !url.uses_http(protocol) => {
-                let advice = format!("for http/protobuf, use port {HTTP_PORT} or a URL with a path");
-                findings.warn(key, format!("has the OTLP/gRPC port, so the node uses gRPC; {advice}"));
-            }
-            Some(_) => {}
+        } else if protocol == Protocol::Http
+            && Url::parse(endpoint).is_some_and(|url| !url.uses_http(protocol))
+        {
+            let advice = format!("for http/protobuf, use port {HTTP_PORT} or a URL with a path");
+            findings.warn(key, format!("has the OTLP/gRPC port, so the node uses gRPC; {advice}"));
         }
     }
 }

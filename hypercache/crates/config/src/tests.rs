@@ -463,12 +463,12 @@ fn a_password_in_a_higher_layer_overrides_a_password_file() {
 #[test]
 fn errors_name_the_flag_or_variable() {
     let flags = Overrides::default().with("--io-threads", "network.io_threads", "lots");
-    let variables = [("HYPERCACHE_LOG_LEVEL", "loud"), ("OTEL_EXPORTER_OTLP_ENDPOINT", "nowhere")];
+    let variables = [("HYPERCACHE_LOG_LEVEL", "loud"), ("HYPERCACHE_OTLP_ENDPOINT", "nowhere")];
     let faults = Config::load(&flags, environment(&variables)).unwrap_err().to_string();
     for start in [
         "--io-threads: network.io_threads: \"lots\" is not valid",
         "HYPERCACHE_LOG_LEVEL: telemetry.log.level: \"loud\" is not valid",
-        "OTEL_EXPORTER_OTLP_ENDPOINT: telemetry.tracing.endpoint: \"nowhere\" is not valid",
+        "HYPERCACHE_OTLP_ENDPOINT: telemetry.tracing.endpoint: \"nowhere\" is not valid",
     ] {
         assert!(faults.lines().any(|line| line.starts_with(start)), "{start} is not in\n{faults}");
     }

@@ -21,7 +21,7 @@ use crate::setting::form::{Form, Printed};
 
 /// The size of `sun_path` on Linux, less the terminating NUL.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
-const TEXT_BYTES_MAX: usize = 1024;
+pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The node's own log targets.
 const TARGETS: [&str; 5] =

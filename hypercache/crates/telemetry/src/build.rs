@@ -23,6 +23,7 @@ use crate::commands::{CommandTelemetry, Inbox, QUEUE_RECORDS};
 use crate::definition::{Kind, Source};
 use crate::emitter::Emitter;
 use crate::error::TelemetryError;
+use crate::events::config::ConfigWarned;
 use crate::events::lifecycle::PanicCaught;
 use crate::exemplars::Exemplars;
 use crate::export::{ExportQueue, Exports};
@@ -50,7 +51,7 @@ pub(super) static INSTALLED: AtomicBool = AtomicBool::new(false);
 /// The libraries that the exporter uses. If they logged, every export would produce more lines. Targets match by
 /// prefix, so `hyper` would also silence `hypercache`.
 const SILENT: &str = "h2=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,\
-                      opentelemetry_sdk=off,opentelemetry_otlp=off";
+                      opentelemetry_sdk=off";
 
 /// Verbose libraries whose messages our own events summarize. The operator's filter can override these levels.
 const VERBOSE: &str = "openraft=error,chitchat=warn,object_store=warn";
@@ -98,6 +99,7 @@ impl<'a> Builder<'a> {
         let watched = Watched::default();
         let (dispatch, set_filter) = subscriber(&config.log.level, log, &watched, spans.as_ref())?;
         emitter.attach(&dispatch);
+        exports.warnings.iter().for_each(|message| emitter.emit(&ConfigWarned { name: "", message }));
 
         let meters = Meters::new(self.commands, self.stores);
         let sampler = Sampler::new(meters.command_names().len(), plan(config, spans.is_some()));

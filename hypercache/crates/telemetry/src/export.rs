@@ -10,6 +10,7 @@ mod queue;
 mod report;
 mod response;
 mod settings;
+mod start_times;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -24,14 +25,20 @@ pub(super) use queue::ExportQueue;
 use crate::Telemetry;
 use crate::emitter::Emitter;
 use crate::error::TelemetryError;
+use crate::export::settings::Warnings;
+use crate::export::start_times::StartTimes;
 use crate::own::OwnMeters;
 use crate::writer::LogWriter;
+
+const USER_AGENT: &str = concat!("hypercache/", env!("CARGO_PKG_VERSION"));
 
 /// The queues of the signals that are exported.
 pub(super) struct Exports {
     pub(super) spans: Option<Arc<ExportQueue>>,
     pub(super) logs: Option<Arc<ExportQueue>>,
     metrics: Option<Arc<ExportQueue>>,
+    /// To be logged once the log has started.
+    pub(super) warnings: Warnings,
     metrics_interval: Duration,
     /// Asks for the final metrics, to be exported by the given time.
     stop_metrics: Option<Sender<Instant>>,
@@ -44,11 +51,13 @@ impl Exports {
         own: &Arc<OwnMeters>,
         emitter: &Arc<Emitter>,
     ) -> Result<Self, TelemetryError> {
-        let start = |signal| ExportQueue::start(config, signal, source, own, emitter);
+        let mut warnings = Warnings::new();
+        let mut start = |signal| ExportQueue::start(config, signal, source, own, emitter, &mut warnings);
         Ok(Self {
             spans: start(Signal::Traces)?,
             logs: start(Signal::Logs)?,
             metrics: start(Signal::Metrics)?,
+            warnings,
             metrics_interval: config.otlp.metrics_interval,
             stop_metrics: None,
         })
@@ -57,14 +66,17 @@ impl Exports {
     /// Starts the thread that collects the metrics at each interval and at shutdown, if they are exported.
     pub(super) fn collect_metrics(&mut self, telemetry: &Telemetry) -> std::io::Result<()> {
         let Some(queue) = self.metrics.clone() else { return Ok(()) };
-        let (telemetry, interval, started) = (telemetry.clone(), self.metrics_interval, SystemTime::now());
+        let (telemetry, interval) = (telemetry.clone(), self.metrics_interval);
+        let mut starts = StartTimes::new(SystemTime::now());
         let (stop, stopped) = crossbeam_channel::bounded(1);
         self.stop_metrics = Some(stop);
         // Rendering takes locks that commands need, so this thread has normal priority.
         std::thread::Builder::new().name("hc-metrics".to_owned()).spawn(move || {
             loop {
                 let asked = stopped.recv_timeout(interval);
-                for chunk in metrics::convert(&telemetry.page().families, started, SystemTime::now()) {
+                let families = telemetry.page().families;
+                starts.begin(SystemTime::now(), telemetry.inner.meters.store_generations());
+                for chunk in metrics::convert(&families, &mut starts) {
                     queue.push_metrics(chunk);
                 }
                 if asked != Err(RecvTimeoutError::Timeout) {

@@ -180,6 +180,11 @@ impl Meters {
         self.stores.lock().present().collect()
     }
 
+    /// For each store, a number that changes when a store of that name is created again.
+    pub(crate) fn store_generations(&self) -> std::collections::HashMap<Arc<str>, u32> {
+        self.stores.lock().generations().collect()
+    }
+
     /// Assigns an index to a new store, or to none. The store's counts start at zero.
     ///
     /// Only their own threads may write the cells, so they are not reset. Their current values are subtracted from

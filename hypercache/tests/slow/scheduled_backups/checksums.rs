@@ -1,8 +1,9 @@
-//! Uploads to a mock of a bucket that requires checksum headers, or that does not implement them.
+//! A mock of a bucket that has odd keys, is busy, and requires checksum headers or does not implement them.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
@@ -43,6 +44,19 @@ const REFUSES_PARTS: Policy = |request| {
     request.header("x-amz-checksum-sha256").map(|_| refusal)
 };
 
+/// One of the two pages of a listing.
+fn page(is_last: bool) -> String {
+    let keys = if is_last {
+        ["b&amp;c.hcb", "..", "d.hcb/", "e.hcb "]
+    } else {
+        ["a.hcb", "", "/f.hcb", "&#x1;.hcb"]
+    };
+    let rest = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
+    let objects = keys.map(|key| format!("<Contents><Key>prefix/{key}</Key>{rest}</Contents>")).concat();
+    let next = if is_last { "" } else { "<NextContinuationToken>2</NextContinuationToken>" };
+    format!("<Result>{objects}<CommonPrefixes><Prefix>prefix//</Prefix></CommonPrefixes>{next}</Result>")
+}
+
 fn serve(mut stream: &TcpStream, policy: Policy) -> Option<Request> {
     let (mut reader, mut request) =
         (BufReader::new(stream), Request { head: String::new(), body: String::new() });
@@ -54,8 +68,12 @@ fn serve(mut stream: &TcpStream, policy: Policy) -> Option<Request> {
     request.body = String::from_utf8_lossy(&body).into_owned();
     let refusal = policy(&request);
     let (status, xml) = match refusal {
-        Some((code, message)) => {
-            (400, format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"))
+        Some((code, message)) => (
+            if code == "SlowDown" { 503 } else { 400 },
+            format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"),
+        ),
+        None if request.head.contains("list-type=2") => {
+            (200, page(request.head.contains("continuation-token=2")))
         }
         None => (200, "<Result><UploadId>1</UploadId><ETag>e</ETag></Result>".to_owned()),
     };
@@ -99,4 +117,19 @@ fn backups_reach_a_bucket_that_requires_checksums_and_one_that_refuses_them() {
             .success();
         wait_until("the manual upload is complete", || manual.try_iter().any(|it| it.is_completion()));
     }
+}
+
+#[test]
+fn a_listing_skips_odd_keys_and_outlasts_transient_errors() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    let directory = temp_dir();
+    let mut command = hypercache(directory.path());
+    let _accepted = mock(&mut command, |_| {
+        ["SlowDown", "RequestTimeout"]
+            .get(REQUESTS.fetch_add(1, Ordering::Relaxed))
+            .map(|code| (*code, "later"))
+    });
+    let list = Outcome::of(command.args(["backup", "--list", "s3://bucket/prefix"])).success();
+    let names = Vec::from_iter(list.split_whitespace().filter(|word| word.contains(".hcb")));
+    assert_eq!(names, ["a.hcb", "b&c.hcb"]);
 }

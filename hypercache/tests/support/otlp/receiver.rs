@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -25,34 +26,32 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::transport;
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 /// What one signal has delivered, and how to answer it.
 #[derive(Default)]
 pub struct Inbox<T> {
     pub items: Vec<T>,
     pub headers: HeaderMap,
-    /// The number of requests still to be answered with a retryable error.
-    unavailable: u32,
+    /// Answers the next request with a retryable error that asks for a pause of this many seconds.
+    unavailable: Option<u64>,
     /// The number of items still to be rejected, one per request.
     reject: u32,
 }
 
 impl<T> Inbox<T> {
-    pub fn fail_once_then_reject_one(&mut self) {
-        (self.unavailable, self.reject) = (1, 1);
+    pub fn fail_once_then_reject_one(&mut self, pause_seconds: u64) {
+        (self.unavailable, self.reject) = (Some(pause_seconds), 1);
     }
 
-    /// Returns the number of rejected items and the message, or `None` if the receiver is unavailable.
-    fn receive(&mut self, headers: HeaderMap, items: impl Iterator<Item = T>) -> Option<(i64, String)> {
-        if self.unavailable > 0 {
-            self.unavailable -= 1;
-            return None;
-        }
+    /// Returns the number of rejected items and the message, or the pause if the receiver is unavailable.
+    fn receive(&mut self, headers: HeaderMap, items: impl Iterator<Item = T>) -> Result<(i64, String), u64> {
+        self.unavailable.take().map_or(Ok(()), Err)?;
         let rejected = self.reject.min(1);
         self.reject -= rejected;
         self.headers = headers;
         self.items.extend(items.skip(rejected as usize));
-        Some((rejected.into(), "over quota".repeat(rejected as usize)))
+        Ok((rejected.into(), "over quota".repeat(rejected as usize)))
     }
 }
 
@@ -67,14 +66,18 @@ macro_rules! service {
     ($inbox:ident, $service:path, $module:ident: $request:ident, $response:ident, $partial:ident, $rejected:ident,
      $resources:ident.$scopes:ident.$items:ident) => {
         impl Inboxes {
-            fn $inbox(&self, headers: HeaderMap, request: $module::$request) -> Option<$module::$response> {
+            fn $inbox(
+                &self,
+                headers: HeaderMap,
+                request: $module::$request,
+            ) -> Result<$module::$response, u64> {
                 let resource = request.$resources[0].resource.as_ref().unwrap();
                 assert!(resource.attributes.iter().any(|attribute| attribute.key == "service.node.name"));
                 let scopes = request.$resources.into_iter().flat_map(|resource| resource.$scopes);
                 let items = scopes.flat_map(|scope| scope.$items);
                 let ($rejected, error_message) = self.$inbox.lock().receive(headers, items)?;
                 let partial_success = Some($module::$partial { $rejected, error_message });
-                Some($module::$response { partial_success })
+                Ok($module::$response { partial_success })
             }
         }
 
@@ -86,7 +89,10 @@ macro_rules! service {
             ) -> Result<tonic::Response<$module::$response>, tonic::Status> {
                 let (metadata, _, request) = request.into_parts();
                 let response = self.$inbox(metadata.into_headers(), request);
-                response.map(tonic::Response::new).ok_or_else(|| tonic::Status::unavailable("restarting"))
+                response.map(tonic::Response::new).map_err(|seconds| {
+                    let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
+                    tonic::Status::with_error_details(tonic::Code::Unavailable, "restarting", details)
+                })
             }
         }
     };
@@ -209,7 +215,9 @@ async fn respond(
         "/otlp/v1/logs" => got.logs(headers, Message::decode(body).unwrap()).map(|ok| ok.encode_to_vec()),
         _ => return Ok(response.status(404).body("no such path".into()).unwrap()),
     };
-    let response =
-        if encoded.is_some() { response } else { response.status(503).header("connection", "close") };
+    let response = match encoded {
+        Ok(_) => response,
+        Err(seconds) => response.status(503).header("retry-after", seconds).header("connection", "close"),
+    };
     Ok(response.body(encoded.unwrap_or_default().into()).unwrap())
 }

@@ -15,7 +15,7 @@ use object_store::path::Path;
 use object_store::{Certificate, ClientOptions, ObjectStoreExt as _, RetryConfig, StaticCredentialProvider};
 use tokio::runtime::Runtime;
 
-use crate::destination::{Entry, Interrupt, absent_as_none, error, interruptible};
+use crate::destination::{Entry, Interrupt, absent_as_none, error, interruptible, responses};
 
 /// With the library's backoff, the retries of a request that fails immediately take a few seconds.
 const RETRIES_MAX: usize = 5;
@@ -48,7 +48,7 @@ impl Drop for Client {
 impl Bucket {
     /// Reads the credentials. Sends no request.
     pub fn open(name: &str, settings: &S3, interrupt: Interrupt) -> io::Result<Self> {
-        let access = settings.access(|name| std::env::var(name).ok()).map_err(io::Error::other)?;
+        let access = settings.access(hypercache_config::environment::variable).map_err(io::Error::other)?;
         let build = |builder: AmazonS3Builder| {
             builder.build().map_err(|cause| error::describe("cannot set up the S3 client", &cause, &access))
         };
@@ -70,17 +70,26 @@ impl Bucket {
     pub(crate) fn list(&self, prefix: &str, start: &str) -> io::Result<Vec<Entry>> {
         let (mut entries, mut page_token, start) = (Vec::new(), None, format!("{prefix}{start}"));
         loop {
-            let options =
-                PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
+            let options = PaginatedListOptions {
+                delimiter: Some("/".into()),
+                page_token: page_token.clone(),
+                ..Default::default()
+            };
             let start = Some(start.as_str()).filter(|start| !start.is_empty());
             let page = self.run("list", prefix, self.store().list_paginated(start, options))?;
             entries.extend(page.result.objects.iter().filter_map(|object| {
                 let name = object.location.as_ref().strip_prefix(prefix)?;
                 Some(Entry { name: name.to_owned(), bytes: object.size })
             }));
-            page_token = page.page_token.filter(|token| !token.is_empty());
-            if page_token.is_none() {
-                return Ok(entries);
+            match page.page_token.filter(|token| !token.is_empty()) {
+                None => return Ok(entries),
+                next if next == page_token => {
+                    let name = &self.0.name;
+                    return Err(io::Error::other(format!(
+                        "cannot list s3://{name}/{prefix}: a page is repeated"
+                    )));
+                }
+                next => page_token = next,
             }
         }
     }
@@ -172,6 +181,7 @@ fn builder(bucket: &str, access: &S3Access) -> io::Result<AmazonS3Builder> {
         .with_region(&access.region)
         .with_virtual_hosted_style_request(!access.path_style)
         .with_client_options(client_options(access)?)
+        .with_http_connector(responses::Connector)
         .with_retry(retry)
         // Not every compatible server has `DeleteObjects`.
         .with_disable_bulk_delete(true);

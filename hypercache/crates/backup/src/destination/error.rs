@@ -58,7 +58,7 @@ fn explain(text: &str, endpoint: Option<&str>) -> String {
     format!("{}{advice}", reason.trim_end_matches('.'))
 }
 
-fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 

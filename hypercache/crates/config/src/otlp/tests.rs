@@ -19,6 +19,12 @@ fn variables_select_each_signals_url_and_protocol() {
         ("~ENDPOINT=http://h:4318/", ["http://h:4318/v1/traces", "", ""]),
         ("~ENDPOINT=http://[::1] ~PROTOCOL=HTTP/protobuf", ["http://[::1]/v1/traces", "", ""]),
         ("~TRACES_ENDPOINT=http://h:4318", ["http://h:4318/", "", ""]),
+        ("~ENDPOINT=h:4317 OTEL_LOGS_EXPORTER=otlp", ["", "", ""]),
+        ("~ENDPOINT=http://h:1/o ~PROTOCOL=grpc", ["", "", ""]),
+        ("~ENDPOINT=http://h:1 OTEL_TRACES_EXPORTER=Zipkin", ["", "", ""]),
+        ("~ENDPOINT=http://h:1 ~TRACES_ENDPOINT=t:1 OTEL_LOGS_EXPORTER=otlp", ["", "", "grpc http://h:1"]),
+        ("~ENDPOINT=http://h:1 ~METRICS_ENDPOINT=http://h:99999/in", ["grpc http://h:1", "", ""]),
+        ("HYPERCACHE_OTLP_ENDPOINT=http://h/o ~ENDPOINT=h ~PROTOCOL=grpc", ["http://h/o/v1/traces", "", ""]),
         ("~LOGS_ENDPOINT=http://h/in", ["", "", "http://h/in"]),
         ("~LOGS_ENDPOINT=http://h/in OTEL_LOGS_EXPORTER=none", ["", "", ""]),
         ("~ENDPOINT=http://h:1 OTEL_LOGS_EXPORTER=otlp OTEL_SDK_DISABLED=true", ["", "", ""]),
@@ -46,14 +52,10 @@ fn variables_select_each_signals_url_and_protocol() {
 }
 
 #[test]
-fn unusable_endpoints_are_errors() {
-    for (variables, expected) in [
-        ("~ENDPOINT=http://h:1/o ~PROTOCOL=grpc", "requires the protocol http/protobuf"),
-        ("~LOGS_ENDPOINT=h:4318", "telemetry.otlp.logs_endpoint: \"h:4318\" is not valid"),
-        ("~METRICS_ENDPOINT=http://h:99999/in", "is not valid"),
-    ] {
-        let error = load(variables).unwrap_err().to_string();
-        assert!(error.contains(expected), "{error}");
+fn only_our_own_unusable_endpoint_is_an_error() {
+    for others in ["~PROTOCOL=grpc", "~ENDPOINT=http://h:1", "OTEL_SDK_DISABLED=true"] {
+        let error = load(&format!("HYPERCACHE_OTLP_ENDPOINT=h:1 {others}")).unwrap_err().to_string();
+        assert!(error.contains("\"h:1\" is not valid"), "{error}");
     }
 }
 
@@ -62,6 +64,8 @@ fn settings_without_effect_are_warnings() {
     for (variables, expected) in [
         ("OTEL_LOGS_EXPORTER=otlp", "no effect without an endpoint"),
         ("~ENDPOINT=http://h:4317 ~PROTOCOL=http/protobuf", "the node uses gRPC"),
+        ("~ENDPOINT=h:4317 OTEL_SDK_DISABLED=true", "traces are not exported"),
+        ("~TIMEOUT=0", "expected 100 to 300000"),
         ("~METRICS_TEMPORALITY_PREFERENCE=delta", "always cumulative"),
     ] {
         let warnings = load(variables).unwrap().warnings;

@@ -147,6 +147,9 @@ fn variables_of_kubernetes_services_are_ignored_and_typos_are_not() {
             ("PORT_8080_TCP_PROTO", "tcp"),
             ("PORT_7946_UDP_PORT", "7946"),
             ("PORT_8080_TCP_ADDR", "10.0.0.1"),
+            ("PORT_8080_TCP_PORT_END", "8090"),
+            ("ENV_HYPERCACHE_MAX_MEMORY", "1G"),
+            ("NAME", &format!("/web/{}", service.to_lowercase().replace('_', "-"))),
         ] {
             assert_eq!(of_variables(&[(&format!("{service}_{suffix}"), value)]), Ok(Config::default()));
         }

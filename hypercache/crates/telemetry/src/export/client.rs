@@ -1,33 +1,40 @@
 //! Exports one batch, with retries.
 //!
-//! Spans and logs use the `opentelemetry-otlp` exporters. Metrics cannot, because that crate's metric exporter accepts
-//! only data that the SDK aggregated.
+//! The `opentelemetry-otlp` exporters do not fit: they forget a `Retry-After` when its batch is dropped, hide partial
+//! success, and accept only metrics that the SDK aggregated.
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use hypercache_base::backoff::Backoff;
 use hypercache_config::otlp::Signal;
 use hypercache_system::background::Yielder;
 use opentelemetry::InstrumentationScope;
-use opentelemetry_otlp::{
-    Compression, LogExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
-};
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::logs::v1::{ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::{Metric, ResourceMetrics, ScopeMetrics};
 use opentelemetry_proto::tonic::resource::v1 as otlp;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans};
 use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::logs::{LogBatch, LogExporter as _};
-use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
+use opentelemetry_sdk::trace::SpanData;
 use prost::Message;
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::export::grpc::GrpcTransport;
 use crate::export::http::HttpTransport;
-use crate::export::logs::LogConverter;
+use crate::export::logs;
 use crate::export::response::{Failure, PartialSuccess};
 use crate::export::settings::Settings;
+
+/// Attempts after the first.
+const RETRIES: u32 = 3;
+/// The pause after a first failure.
+const PAUSE: Duration = Duration::from_millis(100);
+const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(4));
+/// The longest pause that a receiver can ask for.
+const THROTTLE_MAX: Duration = Duration::from_secs(3600);
 
 /// The items of one request. A queue fills only the field of its signal.
 #[derive(Default)]
@@ -37,23 +44,42 @@ pub(super) struct Batch {
     pub(super) metrics: Vec<Metric>,
 }
 
-enum Exporter {
-    Spans(SpanExporter),
-    Logs(LogExporter, LogConverter),
-    Metrics(otlp::Resource),
+/// An `Export*ServiceRequest` with one encoded resource. All three signals use the same field number.
+#[derive(Clone, Message)]
+pub(super) struct Export {
+    #[prost(bytes = "bytes", tag = "1")]
+    resource: Bytes,
+}
+
+/// A stop request, with the time by which the exports must end.
+#[derive(Clone)]
+pub(super) struct Stop(pub(super) watch::Receiver<Option<std::time::Instant>>);
+
+impl Stop {
+    pub(super) async fn requested(&mut self) -> Instant {
+        let until = self.0.wait_for(Option::is_some).await.ok().and_then(|until| *until);
+        until.map_or_else(Instant::now, Instant::from)
+    }
 }
 
 enum Transport {
     Grpc(Box<GrpcTransport>),
-    Http(Arc<HttpTransport>),
+    Http(Box<HttpTransport>),
 }
 
-/// Sends one signal to its receiver.
+/// Sends one signal to its receiver. A pause after a failure also holds back later batches.
 pub(super) struct Client {
-    exporter: Exporter,
+    signal: Signal,
     transport: Transport,
+    resource: otlp::Resource,
     scope: InstrumentationScope,
     timeout: Duration,
+    stop: Stop,
+    /// Consecutive retryable failures.
+    failures: u32,
+    backoff_end: Instant,
+    /// The end of the pause that the receiver asked for.
+    throttle_end: Instant,
 }
 
 impl Client {
@@ -62,118 +88,99 @@ impl Client {
         settings: &Settings,
         resource: &Resource,
         scope: &InstrumentationScope,
+        stop: Stop,
     ) -> Result<Self, Box<dyn Error>> {
         let transport = if settings.is_http {
-            Transport::Http(Arc::new(HttpTransport::new(settings)?))
+            Transport::Http(Box::new(HttpTransport::new(settings)?))
         } else {
             Transport::Grpc(Box::new(GrpcTransport::new(settings)?))
         };
-        let exporter = match settings.signal {
-            Signal::Traces => {
-                let builder = SpanExporter::builder();
-                let mut exporter = match &transport {
-                    Transport::Grpc(grpc) => over_grpc(builder.with_tonic(), settings, grpc).build(),
-                    Transport::Http(http) => over_http(builder.with_http(), settings, http).build(),
-                }?;
-                exporter.set_resource(resource);
-                Exporter::Spans(exporter)
-            }
-            Signal::Logs => {
-                let builder = LogExporter::builder();
-                let mut exporter = match &transport {
-                    Transport::Grpc(grpc) => over_grpc(builder.with_tonic(), settings, grpc).build(),
-                    Transport::Http(http) => over_http(builder.with_http(), settings, http).build(),
-                }?;
-                exporter.set_resource(resource);
-                Exporter::Logs(exporter, LogConverter::new())
-            }
-            Signal::Metrics => {
-                let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
-                Exporter::Metrics(otlp::Resource { attributes, ..Default::default() })
-            }
-        };
-        Ok(Self { exporter, transport, scope: scope.clone(), timeout: settings.timeout })
+        let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
+        Ok(Self {
+            signal: settings.signal,
+            transport,
+            resource: otlp::Resource { attributes, ..Default::default() },
+            scope: scope.clone(),
+            timeout: settings.timeout,
+            stop,
+            failures: 0,
+            backoff_end: Instant::now(),
+            throttle_end: Instant::now(),
+        })
     }
 
-    /// Exports a batch. The timeout covers all attempts, and an error describes the last one.
-    pub(super) async fn export(&self, batch: Batch) -> Result<PartialSuccess, String> {
-        let until = Instant::now() + self.timeout;
-        let sent = tokio::time::timeout_at(until, self.send(batch, until)).await;
-        sent.map_err(|_| "the export timed out")?.map_err(|failure| failure.message)
-    }
-
-    async fn send(&self, batch: Batch, until: Instant) -> Result<PartialSuccess, Failure> {
-        let exported = match &self.exporter {
-            Exporter::Spans(exporter) => exporter.export(batch.spans).await,
-            Exporter::Logs(exporter, converter) => {
-                let mut yielder = Yielder::begin();
-                let lines = batch.lines.into_iter().inspect(|_| yielder.step());
-                let records: Vec<_> = lines.map(|line| converter.record(&line)).collect();
-                let scoped: Vec<_> = records.iter().map(|record| (record, &self.scope)).collect();
-                exporter.export(LogBatch::new(&scoped)).await
-            }
-            Exporter::Metrics(resource) => {
-                let scope = Some((&self.scope, None).into());
-                let scope_metrics =
-                    vec![ScopeMetrics { scope, metrics: batch.metrics, ..Default::default() }];
-                let all =
-                    ResourceMetrics { resource: Some(resource.clone()), scope_metrics, ..Default::default() };
-                let request = ExportMetricsServiceRequest { resource_metrics: vec![all] };
-                return self.transport.send_metrics(&request, until).await;
-            }
-        };
-        // The exporters return neither partial success nor the receiver's message. Only HTTP lets us see the response.
-        if let Transport::Http(http) = &self.transport
-            && let Some(result) = http.take_latest()
-        {
-            return result;
-        }
-        exported.map(|()| PartialSuccess::default()).map_err(Failure::from)
-    }
-}
-
-impl Transport {
-    async fn send_metrics(
-        &self,
-        request: &ExportMetricsServiceRequest,
-        until: Instant,
-    ) -> Result<PartialSuccess, Failure> {
-        let mut retries = 0;
+    /// Exports a batch. The timeout covers all attempts, but not the pauses that the receiver asks for; `throttled`
+    /// gets the reason for each of those. An error describes the last attempt.
+    pub(super) async fn export(
+        &mut self,
+        batch: Batch,
+        mut throttled: impl FnMut(&str),
+    ) -> Result<PartialSuccess, String> {
+        self.pause().await?;
+        let export = self.encode(batch);
+        let (mut until, mut retries) = (Instant::now() + self.timeout, 0);
         loop {
-            let result = match self {
-                Self::Grpc(grpc) => grpc.send(request.clone()).await,
-                Self::Http(http) => http.send(request.encode_to_vec()).await,
+            let result = timeout_at(until, self.send(&export)).await.map_err(|_| "the export timed out")?;
+            let Err(Failure { message, retry_after: Some(asked) }) = result else {
+                self.failures = 0;
+                return result.map_err(|failure| failure.message);
             };
-            match result.as_ref().err().and_then(|failure| failure.pause(retries)) {
-                Some(pause) if pause < until - Instant::now() => tokio::time::sleep(pause).await,
-                _ => return result,
+            let (now, asked) = (Instant::now(), asked.min(THROTTLE_MAX));
+            self.backoff_end = now + BACKOFF.delay(self.failures).mul_f64(1.0 + rand::random::<f64>() / 2.0);
+            (self.throttle_end, self.failures) = (now + asked, self.failures.saturating_add(1));
+            until += asked;
+            if retries == RETRIES || self.backoff_end >= until {
+                return Err(message);
             }
+            if !asked.is_zero() {
+                throttled(&message);
+            }
+            self.pause().await?;
             retries += 1;
         }
     }
-}
 
-fn over_grpc<B: WithExportConfig + WithTonicConfig>(
-    builder: B,
-    settings: &Settings,
-    grpc: &GrpcTransport,
-) -> B {
-    let builder = builder
-        .with_timeout(settings.timeout)
-        .with_channel(grpc.channel.clone())
-        .with_metadata(grpc.headers.clone());
-    if settings.gzip { builder.with_compression(Compression::Gzip) } else { builder }
-}
+    /// Waits until the next request may be sent. A stop shortens only the backoff.
+    async fn pause(&mut self) -> Result<(), &'static str> {
+        let end = self.backoff_end.max(self.throttle_end);
+        if end > Instant::now()
+            && let Ok(until) = timeout_at(end, self.stop.requested()).await
+        {
+            if until < self.throttle_end {
+                return Err("the node stops before the receiver accepts requests again");
+            }
+            sleep_until(end.min(Instant::now() + PAUSE).max(self.throttle_end)).await;
+        }
+        Ok(())
+    }
 
-fn over_http<B: WithExportConfig + WithHttpConfig>(
-    builder: B,
-    settings: &Settings,
-    http: &Arc<HttpTransport>,
-) -> B {
-    let builder = builder
-        .with_protocol(Protocol::HttpBinary)
-        .with_endpoint(&settings.url)
-        .with_timeout(settings.timeout)
-        .with_shared_http_client(http.clone());
-    if settings.gzip { builder.with_compression(Compression::Gzip) } else { builder }
+    async fn send(&mut self, export: &Export) -> Result<PartialSuccess, Failure> {
+        match &mut self.transport {
+            Transport::Grpc(grpc) => grpc.send(export.clone()).await,
+            Transport::Http(http) => http.send(export.encode_to_vec()).await,
+        }
+    }
+
+    fn encode(&self, Batch { spans, lines, metrics }: Batch) -> Export {
+        let (resource, scope) = (Some(self.resource.clone()), Some((&self.scope, None).into()));
+        let mut yielder = Yielder::begin();
+        let encoded = match self.signal {
+            Signal::Traces => {
+                let spans = spans.into_iter().inspect(|_| yielder.step()).map(Into::into).collect();
+                let scope_spans = vec![ScopeSpans { scope, spans, ..Default::default() }];
+                ResourceSpans { resource, scope_spans, ..Default::default() }.encode_to_vec()
+            }
+            Signal::Logs => {
+                let log_records =
+                    lines.iter().inspect(|_| yielder.step()).map(|line| logs::record(line)).collect();
+                let scope_logs = vec![ScopeLogs { scope, log_records, ..Default::default() }];
+                ResourceLogs { resource, scope_logs, ..Default::default() }.encode_to_vec()
+            }
+            Signal::Metrics => {
+                let scope_metrics = vec![ScopeMetrics { scope, metrics, ..Default::default() }];
+                ResourceMetrics { resource, scope_metrics, ..Default::default() }.encode_to_vec()
+            }
+        };
+        Export { resource: encoded.into() }
+    }
 }

@@ -11,6 +11,7 @@ use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use crate::definition::{Kind, MetricInfo};
 use crate::duration::nanoseconds;
 use crate::exemplars::Exemplar;
+use crate::export::start_times::StartTimes;
 use crate::page::{Family, Label, Series, Value};
 
 /// Data points per request, which keeps it below gRPC's default limit of 4 MiB.
@@ -23,7 +24,7 @@ pub(super) struct Chunk {
     pub(super) points: usize,
 }
 
-pub(super) fn convert(families: &[Family], started: SystemTime, now: SystemTime) -> Vec<Chunk> {
+pub(super) fn convert(families: &[Family], starts: &mut StartTimes) -> Vec<Chunk> {
     let (mut chunks, mut chunk) = (Vec::new(), Chunk::default());
     let mut yielder = Yielder::begin();
     for Family { info, series } in families {
@@ -31,7 +32,7 @@ pub(super) fn convert(families: &[Family], started: SystemTime, now: SystemTime)
             if chunk.points + series.len() > POINTS_MAX {
                 chunks.push(std::mem::take(&mut chunk));
             }
-            chunk.metrics.push(metric(info, series, unix_ns(started), unix_ns(now)));
+            chunk.metrics.push(metric(info, series, starts));
             chunk.points += series.len();
             yielder.step();
         }
@@ -40,14 +41,10 @@ pub(super) fn convert(families: &[Family], started: SystemTime, now: SystemTime)
     chunks
 }
 
-fn metric(
-    info: &MetricInfo,
-    series: &[Series],
-    start_time_unix_nano: u64,
-    time_unix_nano: u64,
-) -> otlp::Metric {
+fn metric(info: &MetricInfo, series: &[Series], starts: &mut StartTimes) -> otlp::Metric {
     let (mut numbers, mut histograms) = (Vec::new(), Vec::new());
-    for Series { labels, value } in series {
+    for one @ Series { labels, value } in series {
+        let (start_time_unix_nano, time_unix_nano) = (unix_ns(starts.of(info, one)), unix_ns(starts.now));
         let attributes = labels.iter().map(attribute).collect();
         match value {
             Value::Number(number) => numbers.push(otlp::NumberDataPoint {
@@ -134,7 +131,7 @@ mod tests {
         let series =
             |_| Series { labels: vec![("store", "s".into())], value: Value::Histogram(histogram.clone()) };
         let family = Family { info: COMMAND_DURATION.info(), series: (0..1001).map(series).collect() };
-        let chunks = convert(&[family], UNIX_EPOCH, SystemTime::now());
+        let chunks = convert(&[family], &mut StartTimes::new(UNIX_EPOCH));
         assert_eq!(chunks.iter().map(|chunk| chunk.points).collect::<Vec<_>>(), [1000, 1]);
         for mut chunk in chunks {
             let metric = chunk.metrics.remove(0);

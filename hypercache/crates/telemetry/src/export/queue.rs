@@ -7,19 +7,19 @@ use hypercache_config as config;
 use hypercache_config::otlp::Signal;
 use hypercache_system::background;
 use hypercache_system::background::Yielder;
+use hypercache_tls::client::Credentials;
 use opentelemetry::trace::Status;
 use opentelemetry::{InstrumentationScope, Value};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SpanData;
-use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, watch};
 
 use crate::emitter::Emitter;
 use crate::error::TelemetryError;
-use crate::export::client::{Batch, Client};
+use crate::export::client::{Batch, Client, Stop};
 use crate::export::metrics::Chunk;
 use crate::export::report::{Pending, Reporter};
-use crate::export::settings::Settings;
+use crate::export::settings::{Settings, Warnings};
 use crate::message::limited;
 use crate::own::{OwnMeters, Reason, Stage};
 
@@ -53,31 +53,44 @@ pub(crate) struct ExportQueue {
     /// This many items make a batch `complete`.
     batch: usize,
     complete: Arc<Notify>,
-    stop: Mutex<Option<oneshot::Sender<Instant>>>,
+    stop: watch::Sender<Option<Instant>>,
     finished: crossbeam_channel::Receiver<()>,
     own: Arc<OwnMeters>,
 }
 
 impl ExportQueue {
-    /// Starts the exporting thread, unless the signal is not exported.
+    /// Starts the exporting thread, unless the signal is not exported. Only an unusable `ca_cert_file` is an error:
+    /// the other inputs may come from variables that are meant for another program.
     pub(super) fn start(
         config: &config::Telemetry,
         signal: Signal,
         (resource, scope): (&Resource, &InstrumentationScope),
         own: &Arc<OwnMeters>,
         emitter: &Arc<Emitter>,
+        warnings: &mut Warnings,
     ) -> Result<Option<Arc<Self>>, TelemetryError> {
         let Some(to) = config.destination(signal) else { return Ok(None) };
-        let unusable = |reason| TelemetryError::Endpoint { endpoint: to.url.clone(), reason };
-        let settings = Settings::new(config, signal, &to).map_err(unusable)?;
-        let (sender, receiver) = mpsc::channel(settings.queue.max(1));
-        let (stop, stopped) = oneshot::channel();
-        let (done, finished) = crossbeam_channel::bounded(1);
+        if let Some(file) = config.tracing.ca_cert_file.as_ref().filter(|_| to.url.starts_with("https://")) {
+            let credentials = Credentials { ca_cert_files: vec![file.clone()], ..Default::default() };
+            let unusable = |reason| TelemetryError::Endpoint { endpoint: to.url.clone(), reason };
+            credentials.client().map_err(|error| unusable(error.to_string()))?;
+        }
+        let (stop, stopped) = watch::channel(None);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let exporter = {
+        let built = Settings::new(config, signal, &to, warnings).and_then(|settings| {
             let _inside = runtime.enter();
-            Client::new(&settings, resource, scope).map_err(|error| unusable(error.to_string()))?
+            let exporter = Client::new(&settings, resource, scope, Stop(stopped.clone()));
+            Ok((exporter.map_err(|error| error.to_string())?, settings))
+        });
+        let (exporter, settings) = match built {
+            Ok(built) => built,
+            Err(reason) => {
+                warnings.insert(format!("{} are not exported: {reason}", signal.name()));
+                return Ok(None);
+            }
         };
+        let (sender, receiver) = mpsc::channel(settings.queue.max(1));
+        let (done, finished) = crossbeam_channel::bounded(1);
         let (batch, complete) = (settings.batch, Arc::<Notify>::default());
         let task = Task {
             complete: Arc::clone(&complete),
@@ -93,10 +106,10 @@ impl ExportQueue {
             Signal::Logs => "hc-otlp-logs",
         };
         background::spawn(name, move || {
-            runtime.block_on(task.run(receiver, stopped));
+            runtime.block_on(task.run(receiver, Stop(stopped)));
             done.try_send(()).ok();
         })?;
-        let (stop, own) = (Mutex::new(Some(stop)), own.clone());
+        let own = own.clone();
         Ok(Some(Arc::new(Self { signal, sender, batch, complete, stop, finished, own })))
     }
 
@@ -145,10 +158,7 @@ impl ExportQueue {
 
     /// Asks the thread to export the queued items by `until`, and to exit.
     pub(super) fn stop(&self, until: Instant) {
-        if let Some(stop) = self.stop.lock().take() {
-            // The thread may have ended already.
-            stop.send(until).ok();
-        }
+        self.stop.send_replace(Some(until));
     }
 }
 
@@ -162,35 +172,29 @@ struct Task {
 }
 
 impl Task {
-    async fn run(mut self, mut receiver: mpsc::Receiver<Outgoing>, mut stopped: oneshot::Receiver<Instant>) {
+    async fn run(mut self, mut receiver: mpsc::Receiver<Outgoing>, mut stop: Stop) {
         let until = loop {
-            let (batch, asked) = self.gather(&mut receiver, &mut stopped).await;
-            let asked = if batch.is_empty() { asked } else { self.export(batch, &mut stopped, asked).await };
-            if let Some(until) = asked {
-                break until;
+            // Waking up for each span would cost more than the span.
+            let complete = async {
+                while receiver.len() < self.settings.batch.max(1) {
+                    self.complete.notified().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                until = stop.requested() => break until,
+                _ = tokio::time::timeout(self.settings.flush_interval, complete) => {}
+            }
+            let batch = self.next_batch(&mut receiver);
+            if !batch.is_empty() {
+                // A cancelled export counts its items as dropped.
+                tokio::select! {
+                    () = self.export_one(batch) => {}
+                    () = async { tokio::time::sleep_until(stop.requested().await).await } => {}
+                }
             }
         };
-        self.drain(receiver, until).await;
-    }
-
-    /// Waits for a full batch, the flush interval or a stop request. Returns the batch, and the deadline of a stop
-    /// request.
-    async fn gather(
-        &self,
-        receiver: &mut mpsc::Receiver<Outgoing>,
-        stopped: &mut oneshot::Receiver<Instant>,
-    ) -> (Vec<Outgoing>, Option<Instant>) {
-        // Waking up for each span would cost more than the span.
-        let complete = async {
-            while receiver.len() < self.settings.batch.max(1) {
-                self.complete.notified().await;
-            }
-        };
-        let asked = tokio::select! {
-            _ = tokio::time::timeout(self.settings.flush_interval, complete) => None,
-            until = &mut *stopped => Some(until.unwrap_or_else(|_| Instant::now())),
-        };
-        (self.next_batch(receiver), asked)
+        self.drain(receiver, until.into_std()).await;
     }
 
     fn next_batch(&self, receiver: &mut mpsc::Receiver<Outgoing>) -> Vec<Outgoing> {
@@ -201,32 +205,11 @@ impl Task {
             .collect()
     }
 
-    /// Exports a batch. After a stop request, the export may continue until that deadline, which is returned.
-    async fn export(
-        &mut self,
-        batch: Vec<Outgoing>,
-        stopped: &mut oneshot::Receiver<Instant>,
-        asked: Option<Instant>,
-    ) -> Option<Instant> {
-        let export = self.export_one(batch);
-        tokio::pin!(export);
-        let until = match asked {
-            Some(until) => until,
-            None => tokio::select! {
-                biased;
-                () = &mut export => return None,
-                until = stopped => until.unwrap_or_else(|_| Instant::now()),
-            },
-        };
-        // A cancelled export counts its items as dropped.
-        tokio::time::timeout_at(until.into(), export).await.ok();
-        Some(until)
-    }
-
     async fn export_one(&mut self, batch: Vec<Outgoing>) {
         let (batch, pending) = self.unpack(batch, Stage::ExportFailed);
         let began = Instant::now();
-        let result = self.exporter.export(batch).await;
+        let throttled = |message: &str| self.reporter.log_failure(message, &self.settings, &self.emitter);
+        let result = self.exporter.export(batch, throttled).await;
         if self.settings.signal == Signal::Traces {
             let duration = if result.is_ok() { &self.own.export_ok } else { &self.own.export_failed };
             duration.record(began.elapsed().as_secs_f64());

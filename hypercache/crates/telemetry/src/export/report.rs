@@ -86,13 +86,17 @@ impl Reporter {
             Err(message) => {
                 self.lost += pending.items;
                 drop(pending);
-                if is_due(&mut self.failure_logged) {
-                    let (lost, message) = (self.lost, truncated(&message));
-                    match settings.signal {
-                        Signal::Traces => emitter.emit(&SpanExportFailed { endpoint, lost, message }),
-                        _ => emitter.emit(&ExportFailed { signal, endpoint, lost, message }),
-                    }
-                }
+                self.log_failure(&message, settings, emitter);
+            }
+        }
+    }
+
+    pub(super) fn log_failure(&mut self, message: &str, settings: &Settings, emitter: &Emitter) {
+        if is_due(&mut self.failure_logged) {
+            let (endpoint, lost, message) = (settings.url.as_str(), self.lost, truncated(message));
+            match settings.signal {
+                Signal::Traces => emitter.emit(&SpanExportFailed { endpoint, lost, message }),
+                other => emitter.emit(&ExportFailed { signal: other.name(), endpoint, lost, message }),
             }
         }
     }

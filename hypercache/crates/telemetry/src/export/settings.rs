@@ -1,5 +1,6 @@
 //! One signal's export settings: the configuration, and the `OTEL_EXPORTER_OTLP_*` variables that have no key.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +13,9 @@ use percent_encoding::percent_decode_str;
 
 /// Metric requests that may wait. Each is a single queue item.
 const METRIC_REQUESTS_MAX: usize = 64;
+
+/// Messages about variables that were ignored.
+pub(super) type Warnings = BTreeSet<String>;
 
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -28,19 +32,32 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn new(config: &config::Telemetry, signal: Signal, to: &Destination) -> Result<Self, String> {
-        let gzip = match variable(signal, "COMPRESSION") {
-            Some((_, value)) if value.eq_ignore_ascii_case("gzip") => true,
-            Some((name, value)) if !value.eq_ignore_ascii_case("none") => {
-                return Err(format!("{name} must be gzip or none, not {value}"));
-            }
-            _ => false,
+    /// Fails if a variable that identifies either side is unusable. Without it, the data could reach another tenant.
+    pub(super) fn new(
+        config: &config::Telemetry,
+        signal: Signal,
+        to: &Destination,
+        warnings: &mut Warnings,
+    ) -> Result<Self, String> {
+        let mut ignore = |(name, reason): (String, String)| {
+            warnings.insert(format!("{name} is ignored: {reason}"));
         };
-        let (name, list) = variable(signal, "HEADERS").unwrap_or_default();
+        let gzip = variables(signal, "COMPRESSION").find_map(|(name, value)| {
+            let known = ["none", "gzip"].into_iter().find(|it| value.eq_ignore_ascii_case(it));
+            known.ok_or_else(|| (name, "expected gzip or none".to_owned())).map_err(&mut ignore).ok()
+        }) == Some("gzip");
+        // For traces, the configuration has already applied these variables.
+        let timeout_ms =
+            variables(signal, "TIMEOUT").filter(|_| signal != Signal::Traces).find_map(|(name, value)| {
+                let ms = config::environment::number("telemetry.tracing.timeout", &value);
+                ms.map_err(|reason| ignore((name, reason))).ok()
+            });
+        let variable = |option| variables(signal, option).next();
+        let (name, list) = variable("HEADERS").unwrap_or_default();
         // The value is not quoted, because it may be a secret.
         let headers = headers(&list)
             .ok_or_else(|| format!("{name} must be a comma-separated list of name=value pairs"))?;
-        let identity = match (variable(signal, "CLIENT_CERTIFICATE"), variable(signal, "CLIENT_KEY")) {
+        let identity = match (variable("CLIENT_CERTIFICATE"), variable("CLIENT_KEY")) {
             (Some((_, certificate)), Some((_, key))) => Some((certificate.into(), key.into())),
             (Some((name, _)), None) | (None, Some((name, _))) if to.url.starts_with("https://") => {
                 return Err(format!(
@@ -50,16 +67,13 @@ impl Settings {
             _ => None,
         };
         let tracing = &config.tracing;
-        // For traces, the configuration has already applied these variables.
-        let overridden =
-            |option| variable(signal, option).filter(|_| signal != Signal::Traces).map(|(_, value)| value);
-        let timeout_ms = overridden("TIMEOUT").and_then(|ms| ms.parse::<u32>().ok()).filter(|ms| *ms > 0);
         let (queue, batch, flush_interval) = match signal {
             Signal::Metrics => (METRIC_REQUESTS_MAX, 1, config.otlp.metrics_interval),
             Signal::Traces | Signal::Logs => (tracing.queue, tracing.batch, tracing.flush_interval),
         };
-        let ca_cert_file =
-            overridden("CERTIFICATE").map(PathBuf::from).or_else(|| tracing.ca_cert_file.clone());
+        let ca_cert_file = variable("CERTIFICATE")
+            .map(|(_, path)| PathBuf::from(path))
+            .or_else(|| tracing.ca_cert_file.clone());
         Ok(Self {
             signal,
             url: to.url.clone(),
@@ -79,11 +93,11 @@ impl Settings {
     }
 }
 
-/// The name and value of the signal's variable for an option, or else of the general one.
-fn variable(signal: Signal, option: &str) -> Option<(String, String)> {
+/// The names and values of the signal's variable for an option and of the general one, if they are set.
+fn variables(signal: Signal, option: &str) -> impl Iterator<Item = (String, String)> + use<> {
     let own = format!("OTEL_EXPORTER_OTLP_{}_{option}", signal.name().to_uppercase());
-    [own, format!("OTEL_EXPORTER_OTLP_{option}")].into_iter().find_map(|name| {
-        let value = std::env::var(&name).ok()?.trim().to_owned();
+    [own, format!("OTEL_EXPORTER_OTLP_{option}")].into_iter().filter_map(|name| {
+        let value = config::environment::variable(&name)?.trim().to_owned();
         (!value.is_empty()).then_some((name, value))
     })
 }

@@ -16,12 +16,14 @@ struct Slot {
     present: bool,
     /// The counts when the store was created.
     base: Base,
+    /// Higher for a later store.
+    generation: u32,
 }
 
 impl Names {
     pub(super) fn new(names: Vec<String>) -> Self {
         let named =
-            names.into_iter().map(|name| Slot { name: name.into(), present: true, base: Base::default() });
+            names.into_iter().map(|name| Slot { name: name.into(), present: true, ..Slot::default() });
         let mut slots: Vec<Slot> = named.take(STORES_MAX).collect();
         slots.resize_with(STORES_MAX, Slot::default);
         Self(slots)
@@ -29,7 +31,9 @@ impl Names {
 
     /// Assigns an index to another store, or to none.
     pub(super) fn rename(&mut self, store: usize, name: Option<&str>, base: Base) {
+        let latest = self.0.iter().map(|slot| slot.generation).max().unwrap_or(0);
         let Some(slot) = self.0.get_mut(store) else { return };
+        slot.generation = latest.wrapping_add(1);
         slot.present = name.is_some();
         slot.base = base;
         if let Some(name) = name {
@@ -40,6 +44,10 @@ impl Names {
     /// The names of the existing stores.
     pub(super) fn present(&self) -> impl Iterator<Item = Arc<str>> {
         self.0.iter().filter(|slot| slot.present).map(|slot| Arc::clone(&slot.name))
+    }
+
+    pub(super) fn generations(&self) -> impl Iterator<Item = (Arc<str>, u32)> {
+        self.0.iter().filter(|slot| slot.present).map(|slot| (Arc::clone(&slot.name), slot.generation))
     }
 
     /// The name of the current or last store at an index.
