@@ -277,7 +277,7 @@ async fn serve(
     greeting: Greeting,
 ) -> Result<Option<Abandoned>, String> {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
-    let service = redis_files.clone().map(|files| (config.node.data_dir.clone(), files));
+    let is_service = redis_files.is_some();
     let handle = |kind| {
         signal(kind).map_err(|error| format!("cannot install signal handlers: {error}{}", advice::RESOURCES))
     };
@@ -299,7 +299,6 @@ async fn serve(
         _ = terminate.recv() => std::process::exit(143),
     };
     let mut node = started?;
-    service.iter().for_each(|(directory, files)| first_import::receipt::note_start(directory, files));
     // This thread only waits from here on, so it releases the temporary memory of the startup.
     allocator::disable_thread_cache();
     allocator::purge();
@@ -313,11 +312,10 @@ async fn serve(
         }
     };
     let (failure, rdb_file) = (node.failure(), node.rdb_file());
-    service.iter().for_each(|(directory, _)| first_import::receipt::note_stop(directory));
     // Redis ignores a repeated SIGTERM, which a start script and the container's supervisor may both send.
     // A supervisor also sends one after its stop command has run `SHUTDOWN`.
     let (again, mut exits_on_signal) = match reason {
-        _ if service.is_some() => ("send SIGINT", true),
+        _ if is_service => ("send SIGINT", true),
         "SIGINT" | "SIGTERM" => ("signal again", true),
         _ => ("signal twice", false),
     };
@@ -328,7 +326,7 @@ async fn serve(
         let status = tokio::select! {
             abandoned = &mut stop => break abandoned,
             _ = interrupt.recv() => 130,
-            _ = terminate.recv(), if service.is_none() => 143,
+            _ = terminate.recv(), if !is_service => 143,
         };
         if exits_on_signal {
             std::process::exit(status);

@@ -216,6 +216,8 @@ fn store_values() -> BTreeMap<String, (&'static str, &'static str, &'static str)
         "value_compression" => Some(("no", "value-compression", "no")),
         // A change of the placement has its own test.
         "replication_factor" | "sharded" => None,
+        // The parameter `save` covers it.
+        "persistence.save_points" => None,
         _ => panic!("add a value for {key}"),
     };
     Store::default().words().into_keys().filter_map(|key| Some((key.clone(), row(&key)?))).collect()

@@ -31,7 +31,7 @@ pub const COMMANDS: &[Spec] = &[
         .tips(&[Tip::Nondeterministic])
         .doc(
             "1.0.0",
-            "Returns the Unix timestamp of the last save, or of startup if there has been none since.",
+            "Returns the Unix timestamp of the last save, or of startup if there has been none.",
             "",
             "O(1)",
         ),
@@ -77,9 +77,7 @@ fn background_save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
         return Err(error::SYNTAX);
     }
     if let Some(file) = cx.node.rdb_file.get() {
-        let save = file.begin().ok_or(RUNNING)?;
-        // `INFO` and the log report the result.
-        std::thread::Builder::new().name("save".to_owned()).spawn(|| drop(save.run())).map_err(refusal)?;
+        file.request().ok_or(RUNNING)?.spawn().map_err(refusal)?;
         reply.simple("Background saving started");
         return Ok(Flow::Continue);
     }
@@ -99,7 +97,7 @@ fn report_last_save(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) 
     Ok(Flow::Continue)
 }
 
-/// The Unix time in seconds of the last RDB file, or of the last successful snapshot if the node writes no such file.
+/// The Unix time in seconds of the last complete RDB file, or of the last successful snapshot if the node writes no such file.
 /// As in Redis, it is the node's start time until the first save.
 pub fn last_save(node: &NodeState) -> u64 {
     if let Some(file) = node.rdb_file.get() {
@@ -112,7 +110,7 @@ pub fn last_save(node: &NodeState) -> u64 {
 /// `SAVE`. Blocks only the calling client.
 fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if let Some(file) = cx.node.rdb_file.get() {
-        let save = file.begin().ok_or(RUNNING)?;
+        let save = file.request().ok_or(RUNNING)?;
         return background::on_thread("save", cx.call, cx.session, reply, |_, reply| {
             save.run().map_err(refusal)?;
             ok(reply)

@@ -74,7 +74,7 @@ fn shutdown(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcom
         // If a long script is running, the shutdown waits for the script and saves afterwards.
         if cx.node.registry.script_gate.overdue().is_none() {
             // As in Redis, the server continues to run if it cannot write the file.
-            match file.save_before_stop(is_persistent) {
+            match file.save_before_stop() {
                 // Writing the RDB file has also taken the snapshots.
                 Ok(()) => save = None,
                 Err(_) if is_forced => {}

@@ -165,6 +165,9 @@ impl NodeState {
         };
         self.durability.open(opening, manifest)?;
         self.persist_functions()?;
+        if let Some(file) = self.rdb_file.get().filter(|_| self.durability.loading.is_active()) {
+            file.start(self);
+        }
         // From here on, a write waits for the WAL before it is acknowledged.
         self.durability.loading.end();
         Ok(())
@@ -180,7 +183,12 @@ impl NodeState {
             self.scripting.restore_functions(&payload).map_err(|error| to_error(error.to_string()))?;
         }
         let owned = Arc::clone(storage);
-        let persist = move |payload: &[u8]| owned.save_functions(payload).map_err(|error| error.to_string());
+        // The RDB file has the libraries too, so their changes count towards its save points.
+        let telemetry = self.rdb_file.get().map(|_| self.telemetry.clone());
+        let persist = move |payload: &[u8]| {
+            telemetry.iter().for_each(|telemetry| telemetry.meters().changed(0, 1));
+            owned.save_functions(payload).map_err(|error| error.to_string())
+        };
         self.scripting.persist_functions_with(Box::new(persist)).map_err(|error| to_error(error.to_string()))
     }
 

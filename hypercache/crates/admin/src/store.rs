@@ -51,7 +51,7 @@ const STORE: &[Spec] = &[
         "store [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [RATE \
          bytes-per-second] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] [FSYNCINTERVAL \
-         duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE | LZ4 | ZSTD>] \
+         duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [SAVEPOINTS rules] [COMPRESSION <NONE | LZ4 | ZSTD>] \
          [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
         "O(1); O(N) where N is the number of shards if the key layout changes",
     ),
@@ -62,7 +62,7 @@ const STORE: &[Spec] = &[
         "name [INDEX index] [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [PERSISTENCE mode] [FSYNC <ALWAYS | \
          PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
-         [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
+         [SAVEPOINTS rules] [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>] [NOEVICTPREFIXES prefixes]",
         "O(N) where N is the number of shards",
     ),
     change("DROP", 3, &Handler::new(|cx, args, reply| apply(Operation::Drop, cx, args, reply)))

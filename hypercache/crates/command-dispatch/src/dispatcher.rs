@@ -17,6 +17,7 @@ use hypercache_command_engine::replica_read::ReplicaRead;
 use hypercache_command_engine::{Engine, Executor, transaction};
 use hypercache_config::DebugCommand;
 use hypercache_resp::ReplyWriter;
+use hypercache_session::pending_commit::PendingCommit;
 use hypercache_session::Session;
 use hypercache_session::deferred::Nested;
 use hypercache_session::monitors::Origin;
@@ -326,6 +327,7 @@ impl Dispatch {
         self.note_read(session);
         if call.command.spec.flags.has(Flags::FLUSHES) && outcome.is_ok() {
             self.admin.note_flush(call, session);
+            session.await_commit(PendingCommit::of_flush(call.command));
         }
         outcome
     }

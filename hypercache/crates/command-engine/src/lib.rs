@@ -36,6 +36,7 @@ use hypercache_session::caller::Caller;
 use hypercache_session::deferred::Remote;
 use hypercache_session::pubsub::Notifier;
 use hypercache_session::{Client, Session};
+use hypercache_session::pending_commit::PendingCommit;
 use hypercache_store::admission::Arrival;
 use hypercache_store::events::Listener;
 use hypercache_store::eviction::Evictor;
@@ -577,6 +578,9 @@ impl Executor for Engine {
             match &outcome {
                 Err(refusal) if refusal.cause() == error::Cause::Client => flushing.refuse(),
                 _ => flushing.finish(&outcome, |error| error.prefix),
+            }
+            if outcome.is_ok() {
+                session.await_commit(PendingCommit::of_flush(call.command));
             }
         }
         self.commit(context.locks(), session);

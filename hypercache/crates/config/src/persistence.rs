@@ -120,15 +120,17 @@ impl Persistence {
     /// Redis's default save point for a busy server: the time since the last snapshot, and the number of changes.
     pub const BUSY_SAVE_POINT: (Duration, u64) = (Duration::from_secs(60), 10_000);
 
-    /// Whether a snapshot is due, this long after the last one. An interval that the operator has chosen is the only
-    /// save point.
+    /// Whether a snapshot is due, this long after the last one. The default save point for a busy server does not apply
+    /// beside those that the operator has chosen.
     pub fn is_snapshot_due(&self, age: Duration, changes: u64) -> bool {
         let (busy_age, busy_changes) = Self::BUSY_SAVE_POINT;
         let is_busy = self.mode == PersistenceMode::SnapshotOnly
             && self.snapshot_interval == Self::default().snapshot_interval
+            && self.save_points.0.is_empty()
             && age >= busy_age
             && changes >= busy_changes;
-        self.mode.snapshots() && changes > 0 && (age >= self.snapshot_interval || is_busy)
+        let is_met = age >= self.snapshot_interval || self.save_points.is_met(age, changes);
+        self.mode.snapshots() && changes > 0 && (is_met || is_busy)
     }
 }
 
@@ -140,14 +142,19 @@ impl fmt::Display for Persistence {
         }
         write!(
             f,
-            "{{mode: {}, fsync: {}, fsync_interval: {}, batch_size: {}, snapshot_interval: {}, compression: {}}}",
+            "{{mode: {}, fsync: {}, fsync_interval: {}, batch_size: {}, snapshot_interval: {}, compression: {}",
             self.mode.word(),
             self.fsync.word(),
             HumanDuration(self.fsync_interval),
             self.batch_size,
             HumanDuration(self.snapshot_interval),
             self.compression.word()
-        )
+        )?;
+        // Earlier releases do not know this key.
+        if !self.save_points.0.is_empty() {
+            write!(f, ", save_points: \"{}\"", self.save_points)?;
+        }
+        f.write_str("}")
     }
 }
 

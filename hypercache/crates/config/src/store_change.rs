@@ -268,6 +268,7 @@ mod tests {
             ("FSYNCINTERVAL", "100ms"),
             ("BATCHSIZE", "10000"),
             ("SNAPSHOTINTERVAL", "1h"),
+            ("SAVEPOINTS", "60 100"),
             ("COMPRESSION", "zstd"),
             ("REPLICAS", "3"),
             ("SHARDED", "true"),

@@ -88,7 +88,8 @@ mod tests {
         let json = r#"{"max_memory": "3MB", "eviction": "lfu", "no_evict_prefixes": "a\\x22b 12", "default_ttl": "90m",
             "cuckoo_filter": true, "miss_history": "2MB", "key_journal": 9, "value_compression": "no",
             "replication_factor": 3, "sharded": false, "persistence": {"mode": "aof_only", "fsync": "always",
-            "fsync_interval": "2s", "batch_size": 4, "snapshot_interval": "7s", "compression": "zstd"}}"#;
+            "fsync_interval": "2s", "batch_size": 4, "snapshot_interval": "7s", "save_points": "5 9",
+            "compression": "zstd"}}"#;
         let mut store = Store::default();
         StoreChange::from_json(json).unwrap().apply(&mut store);
         store

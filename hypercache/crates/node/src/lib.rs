@@ -154,8 +154,8 @@ pub struct Node {
 impl Node {
     /// Builds and starts a node. All sockets are bound before any is served.
     ///
-    /// A given `membership` is used instead of joining the configured cluster. With `rdb_writer`, the save commands
-    /// also write Redis's RDB file.
+    /// A given `membership` is used instead of joining the configured cluster. With `rdb_writer`, the node also
+    /// keeps Redis's RDB file.
     pub async fn start(
         config: Config,
         config_file: Option<PathBuf>,
@@ -363,7 +363,7 @@ impl Node {
         }
     }
 
-    /// The RDB file that the save commands write, if there is one.
+    /// The RDB file that the node keeps, if there is one.
     pub fn rdb_file(&self) -> Option<Arc<RdbFile>> {
         self.state.rdb_file.get().cloned()
     }

@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::atomic::Ordering::AcqRel;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use hypercache_store::captures::Captures;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::config::ConfigWarned;
+use parking_lot::Mutex;
 
 use crate::hidden_data::is_member;
 use crate::{NodeError, stoppable};
@@ -55,12 +57,13 @@ pub fn must_load(state: &NodeState, manifest: Option<&Manifest>) -> bool {
 /// was persistent.
 pub fn recover(state: &NodeState, manifest: Option<Manifest>) -> Result<(), RecoveryError> {
     if !must_load(state, manifest.as_ref()) {
+        state.rdb_file.get().into_iter().for_each(|file| file.start(state));
         return Ok(());
     }
     state.open_storage(manifest)?;
     let is_outdated = |store: &Store| store.disk_id() == 0 && store.census().keys > 0;
     let stores = state.registry.names_where(is_outdated);
-    // `first_import` warns for a node that is started like `redis-server`.
+    // A node that is started like `redis-server` has loaded what Redis would.
     if state.cluster.is_none() && state.rdb_file.get().is_none() && !stores.is_empty() {
         let directory = state.config.node.data_dir.display();
         let message = format!(
@@ -83,6 +86,14 @@ impl SnapshotThread {
     pub fn start(state: &Arc<NodeState>) -> Result<Self, NodeError> {
         let (stop, stopped) = mpsc::channel();
         let (state, captures) = (Arc::clone(state), state.registry.captures.clone());
+        let (node, turn) = (Arc::downgrade(&state), Mutex::new(()));
+        let save_flushed = Arc::clone(state.durability.save_flushed.get_or_init(|| {
+            Arc::new(move || {
+                // A caller must also wait for the save that another has begun.
+                let _turn = turn.lock();
+                node.upgrade().iter().for_each(|node| node.telemetry.scope(|| save_flushed(node)));
+            })
+        }));
         let run = move || {
             let positions = loop {
                 match wait(&state, &stopped) {
@@ -93,7 +104,10 @@ impl SnapshotThread {
                 }
                 if let Some(storage) = state.durability.storage() {
                     // Errors are logged where they occur, and panics by the hook. The work is retried.
-                    drop(catch_unwind(AssertUnwindSafe(|| storage.take_due_snapshots(unix_millis()))));
+                    drop(catch_unwind(AssertUnwindSafe(|| {
+                        save_flushed();
+                        save_due(&state, storage);
+                    })));
                     state.durability.set_snapshots_failing(storage.fails_on_disk());
                 }
             };
@@ -117,6 +131,34 @@ impl SnapshotThread {
     }
 }
 
+/// Replaces the files that still have flushed keys. A full sync begins with a flush, and is saved when it is complete.
+fn save_flushed(state: &NodeState) {
+    let registry = &state.registry;
+    if registry.following.is_loading() || registry.captures.is_closed() {
+        return;
+    }
+    let flushed = registry.flushed.swap(0, AcqRel);
+    let Some(storage) = state.durability.storage().filter(|_| flushed != 0) else { return };
+    state.rdb_file.get().into_iter().for_each(|file| file.save_flush(state));
+    let mut stores = storage.unsaved_stores();
+    stores.retain(|index| flushed & 1 << index != 0);
+    // A failed round is logged and repeated.
+    if !stores.is_empty() && storage.take_snapshots(&stores, Reason::Flush).is_err_and(|it| it.must_wait()) {
+        registry.flushed.fetch_or(flushed, AcqRel);
+    }
+}
+
+fn save_due(state: &NodeState, storage: &Storage) {
+    if let Some(file) = state.rdb_file.get().filter(|_| !state.registry.captures.is_closed()) {
+        file.save_if_due(state);
+        // That save takes the snapshots too. Only the repair of the WAL cannot wait for it.
+        if file.status().running_since.is_some() && storage.log.check().is_ok() {
+            return;
+        }
+    }
+    drop(storage.take_due_snapshots(unix_millis()));
+}
+
 /// Waits until a snapshot may be due. Returns the positions if the node is stopping.
 fn wait(
     state: &NodeState,
@@ -133,20 +175,12 @@ fn wait(
 
 /// Writes the final snapshots and closes the WAL.
 fn end(state: &NodeState, storage: &Storage, positions: Vec<Place>) {
-    let (statuses, incomplete) = (storage.snapshot_statuses(), storage.incomplete_stores());
-    let is_unsaved = |index: &usize| {
-        let store = state.registry.get(*index);
-        store.is_some_and(|store| store.persistence_mode() == PersistenceMode::SnapshotOnly)
-            && statuses.get(index).is_some_and(|status| status.changes > 0)
+    let stores = match state.durability.ending() {
+        ShutdownSnapshots::Unsaved if storage.scheduled().is_empty() => storage.unsaved_stores(),
+        // A snapshot that a client has requested is still taken.
+        ShutdownSnapshots::Unsaved | ShutdownSnapshots::All => storage.persistent_stores(),
+        ShutdownSnapshots::Nothing => Vec::new(),
     };
-    let mut stores = storage.persistent_stores();
-    match state.durability.ending() {
-        ShutdownSnapshots::All => {}
-        // A client has requested this snapshot, so it is still taken.
-        ShutdownSnapshots::Unsaved if !storage.scheduled().is_empty() => {}
-        ShutdownSnapshots::Unsaved => stores.retain(|index| is_unsaved(index) || incomplete.contains(index)),
-        ShutdownSnapshots::Nothing => stores.clear(),
-    }
     if !stores.is_empty() {
         // A failure is logged where it happens.
         drop(storage.take_snapshots(&stores, Reason::Stop));

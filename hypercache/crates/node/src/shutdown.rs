@@ -102,7 +102,8 @@ impl Node {
         if let Some(file) = self.state.rdb_file.get().cloned() {
             // The last save must not wait for a backup or a Redis replica.
             self.state.registry.captures.close();
-            run_blocking(move || file.stop()).await;
+            let state = Arc::clone(&self.state);
+            run_blocking(move || file.stop(&state)).await;
         }
         self.housekeeping.abort();
         self.maintenance.into_iter().for_each(StoppableThread::stop);

@@ -61,14 +61,16 @@ impl Storage {
         Ok(Backup { name, directory, record, files, bytes })
     }
 
-    /// The stores whose files lack some of their data.
-    fn unsaved_stores(&self) -> Vec<usize> {
+    /// The stores whose files differ from their data. Evictions and the ends of sessions do not count as changes, but
+    /// lower the number of keys.
+    pub fn unsaved_stores(&self) -> Vec<usize> {
         let snapshot_statuses = self.snapshot_statuses();
         let incomplete = self.incomplete_stores();
         let is_behind = |index: &usize| {
             incomplete.contains(index)
-                || self.registry.get(*index).is_some_and(|store| store.wal_policy().is_none())
-                    && snapshot_statuses.get(index).is_some_and(|status| status.changes > 0)
+                || self.registry.get(*index).zip(snapshot_statuses.get(index)).is_some_and(|(store, status)| {
+                    store.wal_policy().is_none() && (status.changes > 0 || status.keys != store.census().keys as u64)
+                })
         };
         self.persistent_stores().into_iter().filter(is_behind).collect()
     }

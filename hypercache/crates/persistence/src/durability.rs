@@ -30,6 +30,9 @@ const STALL: Duration = Duration::from_millis(1500);
 const STALLED: &str = "the disk is stalled: a write or fsync of the WAL does not return";
 /// How often a reply that waits for an fsync checks whether the node still leads.
 const STALL_CHECK: Duration = Duration::from_millis(250);
+/// How long `FLUSHALL` waits for a cluster member's snapshots. They may have all the keys of partitions that other
+/// leaders have yet to flush, and the node that has forwarded the command does not wait for ever.
+const CLUSTER_FLUSH_WAIT: Duration = Duration::from_secs(1);
 
 const SNAPSHOTS_FAIL: ReplyError = ReplyError::new(
     "MISCONF",
@@ -66,12 +69,15 @@ pub enum ShutdownSnapshots {
 }
 
 /// The node's WAL and replication, as the request path uses them.
-#[derive(Debug, Default)]
+#[derive(derive_more::Debug, Default)]
 pub struct Durability {
     log: OnceLock<Arc<Log>>,
     storage: OnceLock<Arc<Storage>>,
     replication: OnceLock<Arc<Replication>>,
     relay: OnceLock<Arc<dyn Relay>>,
+    /// Saves the stores that have been flushed. Blocks the thread.
+    #[debug(skip)]
+    pub save_flushed: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     /// Serializes `open`.
     opening: Mutex<()>,
     /// The progress of loading data at startup.
@@ -243,9 +249,19 @@ impl Durability {
         if let Some(relay) = self.relay.get().filter(|_| due.has_messages) {
             relay.delivered().await;
         }
+        if due.has_flush {
+            Box::pin(self.flush_saved()).await;
+        }
         meters.waited(waited);
         deferred.waited.extend(waited);
         committed.map(drop).inspect_err(|failure| deferred.fail_from(0, &failure.error()))
+    }
+
+    /// As in Redis, a failed save does not fail the flush. It is logged and retried.
+    async fn flush_saved(&self) {
+        let Some(save) = self.storage_in_use().and(self.save_flushed.get()).cloned() else { return };
+        let limit = self.replication().map_or(Duration::MAX, |_| CLUSTER_FLUSH_WAIT);
+        drop(tokio::time::timeout(limit, tokio::task::spawn_blocking(move || save())).await);
     }
 
     /// Waits until the writes meet their fsync policy and the replicas have acknowledged them. Returns the time spent.

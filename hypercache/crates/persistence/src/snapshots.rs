@@ -47,13 +47,15 @@ named_enum! {
         Incomplete = "incomplete",
         /// The node is stopping.
         Stop = "stop",
+        /// The stores have been flushed.
+        Flush = "flush",
     }
 }
 
 impl Reason {
     /// Writes or the shutdown depend on an urgent snapshot, so it is not paced.
-    fn work(self) -> Work {
-        if matches!(self, Self::Incomplete | Self::Stop) { Work::UrgentSnapshot } else { Work::Snapshot }
+    pub fn work(self) -> Work {
+        if matches!(self, Self::Incomplete | Self::Stop | Self::Flush) { Work::UrgentSnapshot } else { Work::Snapshot }
     }
 
     /// The number of snapshots retained per store. The previous snapshot is a fallback in case the new one is

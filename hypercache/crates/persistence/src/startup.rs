@@ -483,7 +483,7 @@ fn is_wal_replayed(manifest: &Manifest, destinations: &HashMap<u64, Destination>
 }
 
 /// Discards a store's keys.
-fn empty(store: &Store) {
+pub(super) fn empty(store: &Store) {
     let keyspace = store.keyspace();
     (0..keyspace.shards()).for_each(|shard| drop(keyspace.lock(shard).take(keyspace.empty_shard())));
 }

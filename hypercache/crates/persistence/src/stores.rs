@@ -105,6 +105,41 @@ impl Storage {
         self.registry.all().filter(|store| self.number_of(store) != 0).map(Store::index).collect()
     }
 
+    /// Gives those of these stores that are not persistent an entry in the manifest, so that they can have a snapshot.
+    pub fn give_files(&self, stores: &[usize]) -> io::Result<()> {
+        let stores = stores.iter().filter_map(|index| self.registry.get(*index));
+        let entries = Vec::from_iter(
+            stores.filter(|it| it.disk_id() == 0 && self.retains_files()).map(|it| (it, self.number_of(it))),
+        );
+        self.change_manifest(|manifest| {
+            for (store, number) in entries {
+                let rules = store.rules();
+                let number = if number == 0 { manifest.add(&rules.name, rules_of(&rules)) } else { number };
+                if let Some(persisted) = manifest.store_entry_mut(number) {
+                    (persisted.index, persisted.indexes) = (Some(store.index()), store.indexes().to_vec());
+                }
+            }
+        })
+    }
+
+    /// Empties the stores that were last persisted in the WAL, and are not persistent now. Their files stay, for a start
+    /// with the WAL. Nothing else may use the stores yet.
+    pub fn unload_wal(&self) {
+        for store in self.registry.all().filter(|store| store.disk_id() == 0) {
+            let number = self.number_of(store);
+            if self.manifest.read().store_entry(number).is_some_and(|it| it.logged_since.is_some()) {
+                crate::startup::empty(store);
+            }
+        }
+    }
+
+    /// The least number of changes that the files have got after this WAL record and this time.
+    pub fn changes_since(&self, record: Sequence, time: u64) -> u64 {
+        let manifest = self.manifest.read();
+        let has_snapshot = manifest.stores.iter().flat_map(|it| &it.snapshots).any(|it| it.taken_at > time);
+        self.log.appended().abs_diff(record).max(has_snapshot.into())
+    }
+
     /// Records a store's search indexes, before they take effect.
     pub(super) fn record_indexes(&self, store: &Store, indexes: &[StoredIndex]) -> io::Result<()> {
         if store.disk_id() == 0 {

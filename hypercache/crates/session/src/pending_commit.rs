@@ -1,5 +1,7 @@
 //! The WAL record and the replication entries that must be acknowledged before a reply is sent.
 
+use hypercache_command::Command;
+use hypercache_command::spec::Flags;
 use hypercache_config::{Fsync, PlacementGroup};
 use hypercache_persistence_files::log::Sequence;
 use hypercache_store::streams::Awaited;
@@ -16,12 +18,19 @@ pub struct PendingCommit {
     pub read_from: Option<PlacementGroup>,
     /// Whether the reply counts subscribers on other nodes, which the published message may not have reached yet.
     pub has_messages: bool,
+    /// Whether the reply confirms a `FLUSHALL`, which stores without a WAL have to save first.
+    pub has_flush: bool,
 }
 
 impl PendingCommit {
     #[inline]
     pub fn is_nothing(&self) -> bool {
-        self.logged.is_none() && self.replicated.is_empty() && !self.has_messages
+        self.logged.is_none() && self.replicated.is_empty() && !(self.has_messages | self.has_flush)
+    }
+
+    /// What the reply to this flush waits for.
+    pub fn of_flush(command: &Command) -> Self {
+        Self { has_flush: command.spec.flags.has(Flags::EVERY_STORE), ..Self::default() }
     }
 
     pub fn add_logged(&mut self, sequence: Sequence, fsync: Fsync) {
@@ -44,6 +53,7 @@ impl PendingCommit {
             self.read_from = other.read_from.or(self.read_from);
         }
         self.has_messages |= other.has_messages;
+        self.has_flush |= other.has_flush;
         other.replicated.into_iter().for_each(|awaited| self.add_replicated(awaited));
     }
 }

@@ -73,6 +73,8 @@ pub struct Registry {
     /// The current values of the settings that are declared `changeable`.
     pub settings: Live,
     pub script_gate: ScriptGate,
+    /// One bit for each slot whose flush is to be saved at once.
+    pub flushed: AtomicU64,
     pub pressure: Pressure,
     pub(super) reclaim: Reclaim,
     pub defragmentation: defragmentation::Totals,

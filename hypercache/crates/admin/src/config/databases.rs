@@ -1,5 +1,6 @@
 //! Applies a change to the settings of all numbered databases, on a standalone node or in the cluster metadata.
 
+use hypercache_cluster::features;
 use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::metadata::shared::settings::{Edit, Settings};
 use hypercache_cluster::stores::Rules;
@@ -63,7 +64,11 @@ pub fn add_to(
     for (index, rules) in &metadata.stores {
         if config::database::is_numbered(*index, &rules.name) {
             let before = complete(node, &metadata.shared.settings, rules)?;
-            databases.push((rules, Rules::of(&changed(node, &before, change)?)));
+            let after = changed(node, &before, change)?;
+            if !after.persistence.save_points.0.is_empty() && metadata.feature_level < features::SAFE_DEFAULTS {
+                return Err("until every node is upgraded, specify one rule with 1 change, such as \"300 1\"".into());
+            }
+            databases.push((rules, Rules::of(&after)));
         }
     }
     for key in databases.iter().flat_map(|(before, after)| after.changes_from(before).into_keys()) {

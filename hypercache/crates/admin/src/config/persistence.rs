@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode};
+use hypercache_config::{Compression, Fsync, Persistence, PersistenceMode, SavePoints};
 
 use crate::NodeState;
 use crate::config::parameter::{Change, Parameter, text};
-use crate::config::values::{DatabaseChange, choice, format_bool, integer, yes_or_no};
+use crate::config::values::{DatabaseChange, choice, format_bool, yes_or_no};
 
 /// The store whose settings `CONFIG GET` reports.
 const DEFAULT_STORE: usize = 0;
@@ -17,7 +17,7 @@ const EVERY_SECOND: Duration = Duration::from_secs(1);
 
 pub const PARAMETERS: &[Parameter] = &[
     text("appendonly", |node| format_bool(rules(node).mode.logs()), Change::Databases(set_logging)),
-    text("save", save, Change::Databases(set_interval)),
+    text("save", |node| rules(node).save().to_string(), Change::Databases(set_save)),
     text("persistence.compression", compresses, Change::Databases(set_compression)),
     text("persistence.fsync", |node| rules(node).fsync.redis_name().to_owned(), Change::Databases(set_fsync)),
 ];
@@ -31,16 +31,9 @@ fn set_logging(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
     Ok(of_persistence(move |rules| rules.mode = PersistenceMode::of(logs, rules.mode.snapshots())))
 }
 
-fn set_interval(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
-    let interval = interval(value)?;
-    Ok(of_persistence(move |rules| {
-        rules.mode = PersistenceMode::of(rules.mode.logs(), interval.is_some());
-        // Intervals are reported in whole seconds. Setting the reported value keeps the exact interval.
-        let shown = shown_seconds(rules.snapshot_interval);
-        if let Some(seconds) = interval.filter(|seconds| *seconds != shown) {
-            rules.snapshot_interval = Duration::from_secs(seconds);
-        }
-    }))
+fn set_save(_: &NodeState, value: &str) -> Result<DatabaseChange, String> {
+    let points: SavePoints = value.parse().map_err(|_| "Invalid save parameters")?;
+    Ok(of_persistence(move |rules| rules.set_save(&points)))
 }
 
 fn compresses(node: &NodeState) -> String {
@@ -74,33 +67,6 @@ fn rules(node: &NodeState) -> Persistence {
         .map_or_else(Persistence::default, |store| store.rules().persistence.clone())
 }
 
-fn shown_seconds(interval: Duration) -> u64 {
-    interval.as_secs().max(1)
-}
-
-/// The threshold is always 1 change: a snapshot is due if anything has changed.
-fn save(node: &NodeState) -> String {
-    let rules = rules(node);
-    if rules.mode.snapshots() {
-        format!("{} 1", shown_seconds(rules.snapshot_interval))
-    } else {
-        String::new()
-    }
-}
-
-/// Parses `save` into the seconds between snapshots, or none to disable periodic snapshots.
-fn interval(value: &str) -> Result<Option<u64>, String> {
-    let words: Vec<&str> = value.split_ascii_whitespace().collect();
-    match words.as_slice() {
-        [] => Ok(None),
-        [seconds, "1"] => {
-            integer(seconds, 1, i64::from(i32::MAX)).map(|seconds| Some(seconds.unsigned_abs()))
-        }
-        _ => Err("not supported: specify a single interval with a threshold of 1 change, such as \"300 1\""
-            .to_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -123,6 +89,8 @@ mod tests {
         for (parts, mode, appendonly, save) in [
             (&["save", ""][..], Disabled, "no", ""),
             (&["appendonly", "yes"], AofOnly, "yes", ""),
+            (&["save", "900 1 300 10"], AofAndSnapshot, "yes", "900 1 300 10"),
+            (&["save", "300 10"], AofAndSnapshot, "yes", "300 10"),
             (&["save", "60 1"], AofAndSnapshot, "yes", "60 1"),
             (&["appendonly", "no"], SnapshotOnly, "no", "60 1"),
             (&["appendonly", "yes", "save", ""], AofOnly, "yes", ""),
@@ -211,9 +179,9 @@ mod tests {
         );
         assert_eq!(value(&mut fixture, "timeout"), "0");
         for (name, wrong, reason) in [
-            ("save", "3600 1 300 100", "not supported: specify a single interval"),
-            ("save", "300 100", "not supported: specify a single interval"),
-            ("save", "soon 1", "argument couldn't be parsed into an integer"),
+            ("save", "3600 1 300", "Invalid save parameters"),
+            ("save", "0 1", "Invalid save parameters"),
+            ("save", "soon 1", "Invalid save parameters"),
             ("appendonly", "maybe", "argument must be 'yes' or 'no'"),
             ("appendfsync", "often", "argument(s) must be one of the following: always, everysec, no"),
         ] {

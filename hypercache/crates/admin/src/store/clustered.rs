@@ -64,8 +64,11 @@ impl Request {
         let mut after = config::Store::clone(&before);
         change.alter(known.index(), &mut after);
         if node.cluster.as_ref().is_some_and(|it| it.metadata().feature_level < features::SAFE_DEFAULTS) {
-            // 0.5.0 cannot read this rule.
+            // 0.5.0 cannot read these rules.
             after.own.clear();
+            if !after.persistence.save_points.0.is_empty() {
+                return Err(OUTDATED);
+            }
         }
         config::check_store(&after).map_err(ReplyError::text)?;
         if (before.eviction == Eviction::Session) != (after.eviction == Eviction::Session) {

@@ -125,6 +125,7 @@ fn restored(source: &Store, target: &Store) -> Result<Store, String> {
             fsync_interval: chosen(stores, |it| it.persistence.fsync_interval, Ord::min),
             batch_size: chosen(stores, |it| it.persistence.batch_size, Ord::min),
             snapshot_interval: chosen(stores, |it| it.persistence.snapshot_interval, Ord::min),
+            save_points: chosen(stores, |it| it.persistence.save_points.clone(), first),
             compression: chosen(stores, |it| it.persistence.compression, first),
         };
     }

@@ -112,6 +112,11 @@ impl Context<'_> {
         self.changed(taken.iter().map(Shard::len).sum());
         emptied.into_iter().for_each(|index| self.note_changed_store(index));
         self.note_emptied();
+        // As in Redis, `FLUSHALL` is saved and `FLUSHDB` is not. A cluster's replicas cannot tell the two apart.
+        if (stores.len() > 1 || self.registry.streams().is_some()) && !self.registry.is_recovering() {
+            let slots = stores.fold(0, |slots, index| slots | 1 << index);
+            self.registry.flushed.fetch_or(slots, std::sync::atomic::Ordering::AcqRel);
+        }
         Ok(taken)
     }
 

@@ -38,6 +38,7 @@ pub fn load(translation: &mut Translation, place: &Place, values: &[String]) -> 
     let (path, arguments) = values.split_first().ok_or("has no value")?;
     let stem = Path::new(path).file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let stem = stem.strip_prefix("lib").unwrap_or(stem);
+    translation.files.has_json |= stem.to_ascii_lowercase().ends_with("json");
     let reason = "modules cannot be loaded; JSON, search and the probabilistic types are built in";
     match BUNDLED.iter().find(|(name, _)| name.eq_ignore_ascii_case(stem)) {
         None => return Err(unsupported(reason)),

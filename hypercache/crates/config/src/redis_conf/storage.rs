@@ -5,15 +5,12 @@ use std::path::{Path, PathBuf};
 use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::translation::{check_quotes, default_place, list, single};
-use crate::redis_conf::values::integer;
-use crate::{PersistenceMode, text};
+use crate::{Persistence, PersistenceMode, SavePoints, text};
 
 /// The name of the node's data directory in `dir`.
 pub const DATA_DIRECTORY: &str = "hypercache-data";
-/// The shortest interval of Redis's default rules, `save 3600 1 300 100 60 10000`.
-const DEFAULT_SAVE_SECONDS: i64 = 60;
-/// The limit of `persistence.snapshot_interval`.
-const SAVE_SECONDS_MAX: i64 = 30 * 86_400;
+/// Redis's default for `save`.
+const DEFAULT_SAVE: [[u64; 2]; 3] = [[3600, 1], [300, 100], [60, 10_000]];
 
 /// Where Redis persists its data. The files need not exist.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +25,8 @@ pub struct DataFiles {
     pub manifest: PathBuf,
     /// `appendfilename`, which the names of the parts start with.
     pub aof_name: String,
+    /// Whether `loadmodule` names the JSON module.
+    pub has_json: bool,
 }
 
 impl DataFiles {
@@ -50,24 +49,17 @@ pub fn dir(translation: &mut Translation, place: &Place, values: &[String]) -> R
     Ok(())
 }
 
-/// `save SECONDS CHANGES...`. Rules accumulate, and `save ""` removes them. A node takes a snapshot after any
-/// change, so the shortest interval satisfies every rule.
+/// `save SECONDS CHANGES...`. Rules accumulate, and `save ""` removes them.
 pub fn save(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
     check_quotes(values)?;
     let mut words = list(values);
     // Redis parses a single value again, so `--save ""` also works without a shell.
     words.retain(|word| !matches!(*word, "\"\"" | "''"));
-    let (rules, []) = words.as_chunks::<2>() else {
-        return Err("expected pairs of seconds and changes, or \"\"".to_owned());
-    };
+    let SavePoints(rules) = words.join(" ").parse()?;
     if rules.is_empty() && !values.is_empty() {
-        translation.save_interval = None;
+        translation.save_points.0.clear();
     }
-    for [seconds, changes] in rules {
-        let seconds = integer(seconds, 1, i64::MAX)?;
-        integer(changes, 0, i64::MAX)?;
-        translation.save_interval = Some(seconds.min(translation.save_interval.unwrap_or(SAVE_SECONDS_MAX)));
-    }
+    translation.save_points.0.extend(rules);
     translation.deferred.insert("save", (place.clone(), String::new()));
     Ok(())
 }
@@ -80,11 +72,16 @@ pub fn resolve(translation: &mut Translation) {
     // Redis does not derive a limit from its container, so a derived limit would evict keys that Redis held.
     translation.set_default("cache.max_memory", "0");
     translation.set_default("persistence.mode", "snapshot_only");
-    translation.set_default("persistence.snapshot_interval", format!("{DEFAULT_SAVE_SECONDS}s"));
-    if let (Some((place, _)), Some(seconds)) = (&save, translation.save_interval) {
-        translation.set(place, "persistence.snapshot_interval", format!("{seconds}s"));
+    let mut rules = Persistence::default();
+    rules.set_save(&SavePoints(DEFAULT_SAVE.to_vec()));
+    save_settings(&rules).into_iter().for_each(|(key, value)| translation.set_default(key, value));
+    if let Some((place, _)) = &save {
+        rules.set_save(&translation.save_points);
+        for (key, value) in save_settings(&rules).into_iter().filter(|_| rules.mode.snapshots()) {
+            translation.set(place, key, value);
+        }
     }
-    let mode = PersistenceMode::of(has_aof, save.is_none() || translation.save_interval.is_some());
+    let mode = PersistenceMode::of(has_aof, rules.mode.snapshots());
     if let Some((place, _)) = appendonly.or(save) {
         translation.set(&place, "persistence.mode", mode.word());
     }
@@ -98,6 +95,13 @@ pub fn resolve(translation: &mut Translation) {
     if let Err(message) = choose_import(translation, &place, has_aof) {
         translation.fail(Some(&place), "dir", message);
     }
+}
+
+fn save_settings(rules: &Persistence) -> [(&'static str, String); 2] {
+    [
+        ("persistence.snapshot_interval", format!("{}s", rules.snapshot_interval.as_secs())),
+        ("persistence.save_points", rules.save_points.to_string()),
+    ]
 }
 
 /// Redis loads the AOF if `appendonly` is on, and otherwise the RDB file. With `appendonly` on, an RDB file and no AOF,
@@ -122,7 +126,8 @@ fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) ->
             format!("{other} is not imported, because with `appendonly no` Redis would load only {rdb}");
         translation.warn(place, "dir", message);
     }
-    translation.files = DataFiles { has_aof, rdb, single_aof, aof_directory, manifest, aof_name };
+    let has_json = translation.files.has_json;
+    translation.files = DataFiles { has_aof, rdb, single_aof, aof_directory, manifest, aof_name, has_json };
     Ok(())
 }
 

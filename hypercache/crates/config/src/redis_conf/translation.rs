@@ -11,7 +11,7 @@ use crate::redis_conf::{DataFiles, table};
 use crate::setting::{Conversion, Declared};
 use crate::text::no_break_space_hint;
 use crate::units::HumanDuration;
-use crate::{LogFormat, Rename, Secret, User, Word as _, redis_syntax};
+use crate::{LogFormat, Rename, SavePoints, Secret, User, Word as _, redis_syntax};
 
 /// The result of translating the directives.
 #[derive(Default)]
@@ -36,8 +36,8 @@ pub struct Translation {
     pub(super) directory: PathBuf,
     /// The last value of each directive that is combined with others.
     pub(super) deferred: BTreeMap<&'static str, (Place, String)>,
-    /// The shortest interval of the `save` rules so far, in seconds.
-    pub(super) save_interval: Option<i64>,
+    /// The `save` rules so far.
+    pub(super) save_points: SavePoints,
     /// The files that are being read, outermost first.
     pub(super) open_files: Vec<PathBuf>,
     /// The directives that ask for something outside the data, which the node does not do.

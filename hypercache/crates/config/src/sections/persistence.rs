@@ -8,7 +8,7 @@ use crate::setting::bound::{
 };
 use crate::setting::declare::settings;
 use crate::units::Size;
-use crate::{Compression, Fsync, PersistenceMode, RecoverTo, Recovery};
+use crate::{Compression, Fsync, PersistenceMode, RecoverTo, Recovery, SavePoints};
 
 settings! {
     /// Persistence settings for the whole data directory.
@@ -66,10 +66,13 @@ settings! {
             store_option("FSYNCINTERVAL");
         /// With periodic fsync, sync early once this many writes are pending.
         batch_size: usize = 10_000, range(count(1, 1_000_000_000)), store_option("BATCHSIZE");
-        /// Interval between snapshots. A snapshot is skipped if nothing has changed. At the default interval,
-        /// a `snapshot_only` store also takes one after a minute if it has 10,000 changes, as Redis does.
+        /// Interval between snapshots. A snapshot is skipped if nothing has changed. At the default interval and
+        /// without `save_points`, a `snapshot_only` store also takes one after a minute if it has 10,000 changes.
         snapshot_interval: Duration = minutes(5), range(time(seconds(1), days(30))),
             env("HYPERCACHE_SNAPSHOT_INTERVAL"), store_option("SNAPSHOTINTERVAL");
+        /// Further rules for snapshots, as in Redis's `save`: `"300 100 60 10000"` takes one after 300 seconds
+        /// if there are 100 changes, or after 60 seconds if there are 10,000.
+        save_points: SavePoints, store_option("SAVEPOINTS");
         /// Compression of the WAL and snapshots: `none`, `lz4` (faster) or `zstd` (smaller). `true` selects
         /// `lz4`.
         compression: Compression, env("HYPERCACHE_PERSISTENCE_COMPRESSION"), redis(&["rdbcompression"]),

@@ -46,7 +46,7 @@ settings! {
         value_compression: ValueCompression = ValueCompression::Auto, documented_default(""),
             store_option("VALUECOMPRESSION");
         /// A persistence mode, or a map with `mode`, `fsync`, `fsync_interval`, `batch_size`,
-        /// `snapshot_interval` and `compression`. Omitted settings come from the `persistence` section.
+        /// `snapshot_interval`, `save_points` and `compression`. Omitted settings come from the `persistence` section.
         persistence: Persistence as StorePersistence, documented_default("{}");
         /// Number of nodes that hold each key: 1, 2, 3 or 5, at most `cluster.expect`. Defaults to
         /// `cluster.replication_factor`. A standalone node ignores it with a warning.

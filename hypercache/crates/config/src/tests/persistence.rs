@@ -31,6 +31,7 @@ fn store_persistence_is_a_mode_or_a_map() {
         batch_size: 10,
         snapshot_interval: Duration::from_secs(3600),
         compression: Compression::Zstd,
+        ..Persistence::default()
     };
     assert_eq!(kept(all), expected);
 }

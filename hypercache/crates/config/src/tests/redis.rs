@@ -62,7 +62,7 @@ fn the_defaults_are_those_of_redis() {
     assert_eq!(config.node.data_dir, directory.path("hypercache-data"));
     let store = &config.stores[0];
     assert_eq!((store.persistence.mode, store.eviction), (PersistenceMode::SnapshotOnly, Eviction::None));
-    assert_eq!(store.persistence.snapshot_interval, Duration::from_secs(60));
+    assert_eq!(store.persistence.snapshot_interval, Duration::from_secs(3600));
     assert!(config.security.protected_mode && !config.telemetry.log.files);
 }
 
@@ -93,16 +93,16 @@ fn directives_set_their_keys_in_the_units_of_redis() {
 #[test]
 fn save_and_appendonly_select_the_persistence_mode() {
     use PersistenceMode::*;
-    for (text, mode, seconds) in [
-        ("save 900 1\nsave 300 10\nsave 3600 1", SnapshotOnly, 300),
-        ("save \"900 1 120 5\"", SnapshotOnly, 120),
-        ("save 10 1\nsave \"\"\nsave 900 1", SnapshotOnly, 900),
-        ("save 10 1\nsave \"\"", Disabled, 60),
-        ("appendonly yes", AofAndSnapshot, 60),
-        ("appendonly YES\nsave ''", AofOnly, 60),
+    for (text, mode, save) in [
+        ("save 900 1\nsave 300 10\nsave 3600 1", SnapshotOnly, "900 1 300 10 3600 1"),
+        ("save \"120 5\"", SnapshotOnly, "120 5"),
+        ("save 10 1\nsave \"\"\nsave 900 1", SnapshotOnly, "900 1"),
+        ("save 10 1\nsave \"\"", Disabled, ""),
+        ("appendonly yes", AofAndSnapshot, "3600 1 300 100 60 10000"),
+        ("appendonly YES\nsave ''", AofOnly, ""),
     ] {
         let persistence = &config(text).stores[0].persistence;
-        assert_eq!((persistence.mode, persistence.snapshot_interval.as_secs()), (mode, seconds), "{text}");
+        assert_eq!((persistence.mode, &*persistence.save().to_string()), (mode, save), "{text}");
     }
 }
 

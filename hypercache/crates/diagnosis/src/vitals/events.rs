@@ -114,7 +114,8 @@ const RULES: &[Rule] = &[
         seconds: 3600,
         ended_by: Some(persistence::SnapshotWritten::INFO),
         shows_message: true,
-        action: "Check the free space and the permissions of the data directory, then run BGSAVE.",
+        action: "Check the free space and the permissions of the data directory, then run BGSAVE. If an RDB file \
+                 lacks data that Redis cannot load, back up with `hypercache backup`.",
         ..ERROR
     },
     Rule {

@@ -1,13 +1,15 @@
-//! Imports `persistence.import_from` at the first start of a node, and again after Redis has taken over in between.
+//! Imports `persistence.import_from` at the first start of a node, and later any file of Redis that somebody has put
+//! there.
 //!
 //! `hypercache import` runs as a child process, because a process never frees the stores that it has persisted, and
 //! the node would hold the data twice. The child fills a staging directory. Renaming that directory commits the
 //! import, so a failure or a crash leaves either all of the data or none, and the next start tries again.
 
+pub(crate) mod aof;
 pub(crate) mod header;
 mod mounts;
-mod plan;
-pub mod receipt;
+pub(crate) mod plan;
+pub(crate) mod receipt;
 
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -15,6 +17,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use hypercache_base::epoch::since_epoch;
 use hypercache_config::environment::{FIRST_IMPORT_VARIABLE, RENAMES_VARIABLE};
 use hypercache_config::redis_conf::DataFiles;
 use hypercache_config::{Config, PersistenceMode, Rename};
@@ -34,12 +37,15 @@ use thiserror::Error;
 use crate::advice;
 use crate::offline::first_import::plan::Plan;
 use crate::offline::first_import::receipt::Receipt;
-use crate::persistence::is_persistent;
 
 /// The directory of an import that is running or was interrupted.
 const STAGING: &str = "first-import.tmp";
 /// The directory of a complete import, whose entries have yet to move into the data directory.
 const COMMITTED: &str = "first-import.done";
+/// The suffix of the directories with data that Redis's files have replaced, and how many of them are retained. A start
+/// script may put a file there at every start.
+const REPLACED: &str = "-replaced";
+const REPLACED_MAX: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Why the first start fails.
@@ -74,13 +80,14 @@ pub enum FirstImportError {
     /// A server is writing to the data.
     #[error("{0} changed during the import; stop the server that uses it. Nothing was changed")]
     Changing(PathBuf),
-    /// Redis and the node have each written data that the other lacks.
+    /// Either Redis's files or the node's data may be the wanted ones.
     #[error(
-        "{file} was written after this node last ran, but without the node's data in {directory}, so the node does \
-         not start. Nothing was changed. To import that file, move {directory} away. To keep the node's data, move \
-         {file} away, and any other RDB file or AOF that Redis has written since"
+        "{file} has been changed or removed, but {directory} may have newer data, so the node does not start. Nothing \
+         was changed. To start from Redis's files as they are, move {directory} away. To keep the node's data, \
+         remove {directory}/{receipt}, and move any RDB file and AOF away",
+        receipt = receipt::RECEIPT
     )]
-    Diverged { file: PathBuf, directory: PathBuf },
+    Unclear { file: PathBuf, directory: PathBuf },
     /// The arguments select older data than the volume has.
     #[error(
         "{file} may have the newest data, but Redis would not load it with these arguments, so the node does not start. \
@@ -116,11 +123,11 @@ async fn import_once(config: &Config, redis: Option<&DataFiles>) -> Result<(), F
     if config.persistence.import_from.is_none() && redis.is_none() {
         return Ok(());
     }
-    let Plan { import, is_obsolete, receipt, warnings } = plan::decide(config, redis)?;
+    let (plan, warnings) = plan::decide(config, redis)?;
     for message in &warnings {
         ConfigWarned { name: "persistence.import_from", message }.emit();
     }
-    if import.is_none() && !is_obsolete && !receipt.has_gone_back() {
+    if plan == Plan::Keep {
         return Ok(());
     }
     let (had_directory, had_lock) = (directory.exists(), directory.join(LOCK_FILE).exists());
@@ -140,32 +147,31 @@ async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(),
     let directory = &config.node.data_dir;
     let failed = |error| FirstImportError::Io(directory.clone(), error);
     // Another process may have used the directory before it was locked.
-    let Plan { import, is_obsolete, receipt, .. } = plan::decide(config, redis)?;
-    if let Some(from) = import {
-        let (began, staging) = (Instant::now(), directory.join(STAGING));
-        let sources = redis.map_or_else(|| vec![from], DataFiles::existing);
-        let imported = import_through(&staging, config, from, &sources, &receipt).await;
-        // The next attempt removes what remains.
-        drop(fs::remove_dir_all(&staging));
-        imported?;
-        RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
-    } else if is_obsolete {
-        set_aside(directory, &receipt).and_then(|()| Receipt::new(directory).write()).map_err(failed)?;
+    match plan::decide(config, redis)?.0 {
+        Plan::Keep => {}
+        Plan::Empty => set_aside(directory).map_err(failed)?,
+        Plan::Import(from) => {
+            let (began, staging) = (Instant::now(), directory.join(STAGING));
+            let imported = import_through(&staging, config, from, redis).await;
+            // The next attempt removes what remains.
+            drop(fs::remove_dir_all(&staging));
+            imported?;
+            RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
+        }
     }
-    receipt.set_gone_back(false).map_err(failed)
+    Ok(())
 }
 
-/// Imports `from`, which is one of Redis's `sources`, in place of the data that the `old` receipt belongs to.
+/// Imports `from` in place of the node's data.
 async fn import_through(
     staging: &Path,
     config: &Config,
     from: &Path,
-    sources: &[&Path],
-    old: &Receipt,
+    redis: Option<&DataFiles>,
 ) -> Result<(), FirstImportError> {
     let (directory, data) = (&config.node.data_dir, staging.join("data"));
     let failed = |error| FirstImportError::Io(directory.clone(), error);
-    let before = receipt::stamp(from);
+    let before = (receipt::size(from), receipt::modified(from));
     clear(staging).map_err(failed)?;
     if is_empty_aof(from) {
         fs::create_dir(&data).map_err(failed)?;
@@ -180,25 +186,13 @@ async fn import_through(
         let record = |primary| record_imported_replica(&data, primary);
         config.replicaof.address.iter().try_for_each(record).map_err(failed)?;
     }
-    let mut receipt = Receipt::new(&data);
-    if is_persistent(config) {
-        sources.iter().for_each(|source| receipt.add(source));
-    } else {
-        receipt.add(from);
-        receipt.add_manifest();
-    }
-    if before != receipt::stamp(from) {
+    let rdb = redis.map_or(from, |files| &files.rdb);
+    let mut receipt = Receipt::of_loaded(rdb, u64::from(from != rdb));
+    receipt.list(&redis.map_or_else(|| vec![from], DataFiles::existing), rdb);
+    if before != (receipt::size(from), receipt::modified(from)) {
         return Err(FirstImportError::Changing(from.to_owned()));
     }
-    receipt.write().map_err(failed)?;
-    // Without persistence, the earlier import is only a duplicate of a file that `SAVE` has since replaced.
-    let is_superseded = old.is_data_unchanged() && old.is_saved(from);
-    let earlier = set_aside_target(directory, old);
-    set_aside(directory, old).and_then(|()| commit(directory, &data)).map_err(failed)?;
-    if is_superseded {
-        drop(fs::remove_dir_all(earlier));
-    }
-    Ok(())
+    receipt.write(&data).and_then(|()| set_aside(directory)).and_then(|()| commit(directory, &data)).map_err(failed)
 }
 
 /// Redis starts with an empty AOF, but not with an empty RDB file.
@@ -260,23 +254,24 @@ fn import_config(node: &Config, data_dir: PathBuf) -> Config {
 }
 
 /// Moves the node's earlier data aside. After a crash, the next start moves the remaining files.
-fn set_aside(directory: &Path, receipt: &Receipt) -> io::Result<()> {
-    if !directory.join(layout::MANIFEST).exists() {
-        return Ok(());
-    }
-    let (parent, target) = (layout::set_aside_directory(directory), set_aside_target(directory, receipt));
+fn set_aside(directory: &Path) -> io::Result<()> {
+    // The manifest moves last, so the name is the same after a crash.
+    let Some(written) = receipt::changed_entry(&directory.join(layout::MANIFEST)) else { return Ok(()) };
+    let parent = layout::set_aside_directory(directory);
+    let target = parent.join(format!("{}{REPLACED}", since_epoch(written).as_millis()));
     fs::create_dir_all(&target)?;
     let names = std::iter::once(layout::POSITIONS).chain(layout::DATA);
     for name in names.filter(|name| directory.join(name).exists()) {
         fs::rename(directory.join(name), target.join(name))?;
     }
     [target.as_path(), parent.as_path(), directory].into_iter().try_for_each(sync)?;
-    FilesSetAside { directory: &target.to_string_lossy(), reason: "import" }.emit();
+    FilesSetAside { directory: &target.to_string_lossy(), reason: "Redis's files have changed" }.emit();
+    let mut earlier = Vec::from_iter(fs::read_dir(&parent)?.flatten().map(|entry| entry.path()));
+    earlier.retain(|path| *path != target && receipt::name(path).ends_with(REPLACED));
+    earlier.sort_unstable();
+    // The next time tries again.
+    earlier.iter().rev().skip(REPLACED_MAX - 1).for_each(|path| drop(fs::remove_dir_all(path)));
     Ok(())
-}
-
-fn set_aside_target(directory: &Path, receipt: &Receipt) -> PathBuf {
-    layout::set_aside_directory(directory).join(format!("{}-before-import", receipt.written().as_millis()))
 }
 
 fn commit(directory: &Path, data: &Path) -> io::Result<()> {

@@ -176,7 +176,7 @@ events! {
     WARN Node ["database"] ["creation"] success "recovery.files_set_aside"
     "The previous data files were set aside in {directory} ({reason})"
     FilesSetAside<'a> {
-        /// It is a data directory. The node never deletes it.
+        /// It is a data directory.
         directory: &'a str as "file.path",
         reason: &'static str as "event.reason",
     };

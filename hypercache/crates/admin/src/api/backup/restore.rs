@@ -167,7 +167,7 @@ async fn set_parameters(
     default: &config::Store,
 ) -> Result<(), Problem> {
     let of_databases = |store: &config::Store| {
-        let Persistence { mode, fsync, snapshot_interval, compression, .. } = store.persistence;
+        let Persistence { mode, fsync, compression, .. } = store.persistence;
         let yes_or_no = |is_on| if is_on { "yes" } else { "no" }.to_owned();
         [
             ("maxmemory-policy", store.eviction.redis_name().to_owned()),
@@ -175,10 +175,7 @@ async fn set_parameters(
             ("value-compression", store.value_compression.word().to_owned()),
             ("appendonly", yes_or_no(mode.logs())),
             ("appendfsync", fsync.redis_name().to_owned()),
-            (
-                "save",
-                if mode.snapshots() { format!("{} 1", snapshot_interval.as_secs()) } else { String::new() },
-            ),
+            ("save", store.persistence.save().to_string()),
             ("rdbcompression", yes_or_no(compression != Compression::None)),
         ]
     };

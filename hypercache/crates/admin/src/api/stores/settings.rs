@@ -32,6 +32,7 @@ impl Schema for StoreRules {
             "fsync": words::<Fsync>(),
             "fsync_interval": duration,
             "snapshot_interval": duration,
+            "save_points": of("string", "Pairs of seconds and changes, as in Redis's `save`."),
             "batch_size": merge(batch_size, &json!({ "minimum": 1 })),
             "compression": words::<Compression>(),
         } });

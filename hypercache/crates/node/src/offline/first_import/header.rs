@@ -11,7 +11,7 @@ use hypercache_data::value::limits::Limits;
 
 /// The auxiliary field with the time of the save, in Unix seconds.
 pub const CREATED: &[u8] = b"ctime";
-/// The auxiliary field that marks a file written by a node's `SAVE`. Its value is the format of the Redis that the node
+/// The auxiliary field that marks a file written by a node. Its value is the format of the Redis that the node
 /// has replaced, or empty if that format is unknown.
 pub const SAVED_FOR: &[u8] = b"hypercache-saved-for";
 
@@ -43,7 +43,7 @@ impl Header {
     }
 }
 
-/// Whether the `SAVE` of any node has written this file.
+/// Whether any node has written this file.
 pub fn is_saved_by_node(path: &Path) -> bool {
     Header::read(path).is_some_and(|header| header.is_saved_by_node)
 }

@@ -1,9 +1,11 @@
 //! Decides whether a start imports Redis's data, uses the node's own, or is refused. It changes no file.
 
+use std::fs::File;
 use std::path::Path;
 
-use hypercache_config::Config;
 use hypercache_config::redis_conf::DataFiles;
+use hypercache_config::{Config, Store};
+use hypercache_persistence_files::{Manifest, layout};
 
 use crate::offline::first_import::header::Header;
 use crate::offline::first_import::receipt::Receipt;
@@ -11,44 +13,38 @@ use crate::offline::first_import::{FirstImportError, mounts, receipt};
 use crate::persistence;
 
 /// What a start does before it loads the data directory.
-pub struct Plan<'a> {
-    /// The data to import. It replaces any data of the node.
-    pub import: Option<&'a Path>,
-    /// The node's data is only a duplicate of a file that has since been removed, so Redis would start empty.
-    pub is_obsolete: bool,
-    pub receipt: Receipt,
-    pub warnings: Vec<String>,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Plan<'a> {
+    Keep,
+    /// The data replaces any that the node has.
+    Import(&'a Path),
+    /// The RDB file has been removed, so Redis would start empty.
+    Empty,
 }
 
-/// `redis` is present if the node is started like `redis-server`. Otherwise only the first start imports.
-pub fn decide<'a>(config: &'a Config, redis: Option<&'a DataFiles>) -> Result<Plan<'a>, FirstImportError> {
+/// `redis` is present if the node is started like `redis-server`. Otherwise only the first start imports. Also returns
+/// warnings.
+pub fn decide<'a>(
+    config: &'a Config,
+    redis: Option<&'a DataFiles>,
+) -> Result<(Plan<'a>, Vec<String>), FirstImportError> {
     let (directory, configured) = (&config.node.data_dir, config.persistence.import_from.as_deref());
     let receipt = Receipt::read(directory).map_err(|error| FirstImportError::Io(directory.clone(), error))?;
     let manifest = if directory.is_dir() { persistence::find(config, directory)? } else { None };
     let persistent_redis = redis.filter(|_| persistence::is_persistent(config));
     let misplaced = persistent_redis.and_then(|files| check_storage(config, files).err());
-    if receipt.is_empty() && manifest.is_none() {
+    let Some(manifest) = manifest.filter(|manifest| redis.is_none() || !manifest.stores.is_empty()) else {
         misplaced.map_or(Ok(()), Err)?;
-        persistent_redis.map_or(Ok(()), |files| check_newest(configured, files))?;
-        return Ok(Plan { import: configured, is_obsolete: false, receipt, warnings: Vec::new() });
-    }
-    let mut warnings = Vec::from_iter(misplaced.map(|error| error.to_string()));
-    let has_data = manifest.is_some_and(|manifest| !manifest.stores.is_empty());
-    let is_unchanged = redis.is_some() && receipt.is_data_unchanged();
-    let newer = redis.and_then(|files| receipt.newer(&files.existing()));
-    let ahead = redis.map(|files| files.rdb.as_path()).filter(|rdb| receipt.is_ahead(rdb));
-    let import = match newer {
-        Some(_) if receipt.has_gone_back() => newer,
-        _ if ahead.is_some() => ahead,
-        _ if is_unchanged => configured.filter(|from| !receipt.lists(from)),
-        _ if !has_data => redis.and(configured),
-        Some(file) => {
-            return Err(FirstImportError::Diverged { file: file.to_owned(), directory: directory.clone() });
+        if let Some(files) = persistent_redis {
+            check_saved_beside(configured, files)?;
+            check_newest(configured, files, |_| true)?;
         }
-        None => None,
+        return Ok((configured.map_or(Plan::Keep, Plan::Import), Vec::new()));
     };
-    let is_unknown = |from: &&Path| from.exists() && !receipt.lists_stamp(from) && !receipt.lists(from);
-    if let Some(from) = configured.filter(|_| import.is_none()).filter(is_unknown) {
+    let volume = redis.map(|files| Volume { config, files, receipt: &receipt, manifest: &manifest });
+    let plan = volume.map_or(Ok(Plan::Keep), |volume| volume.plan())?;
+    let mut warnings = Vec::from_iter(misplaced.map(|error| error.to_string()));
+    if let Some(from) = configured.filter(|from| plan == Plan::Keep && from.exists() && !receipt.lists(from)) {
         warnings.push(format!(
             "{} is not imported, because this is not the first start; to replace all data with it, stop the node \
              and remove {}",
@@ -56,14 +52,98 @@ pub fn decide<'a>(config: &'a Config, redis: Option<&'a DataFiles>) -> Result<Pl
             directory.display()
         ));
     }
-    let is_volatile = redis.is_some() && !persistence::is_persistent(config);
-    if is_volatile && has_data && !is_unchanged && import.is_none() {
-        let directory = directory.display();
-        warnings
-            .push(format!("persistence is off, but each start loads the data that was saved in {directory}"));
+    Ok((plan, warnings))
+}
+
+/// Redis's files, beside a data directory that has data.
+pub struct Volume<'a, 'b> {
+    pub config: &'a Config,
+    pub files: &'a DataFiles,
+    pub receipt: &'b Receipt,
+    pub manifest: &'b Manifest,
+}
+
+impl<'a> Volume<'a, '_> {
+    fn plan(&self) -> Result<Plan<'a>, FirstImportError> {
+        let (directory, files, rdb) = (&self.config.node.data_dir, self.files, self.files.rdb.as_path());
+        let unclear = |file: &Path| FirstImportError::Unclear { file: file.to_owned(), directory: directory.clone() };
+        if let Some(plan) = self.superseding() {
+            return Ok(plan);
+        }
+        let foreign = self.foreign();
+        let loaded = foreign.iter().copied().find(|source| files.has_aof || *source == rdb);
+        if !files.has_aof && persistence::is_persistent(self.config) {
+            check_newest(Some(rdb).filter(|rdb| rdb.exists()), files, |aof| foreign.contains(&aof))?;
+        }
+        let last_run = self.receipt.last_run(directory);
+        if let Some(file) = loaded {
+            // Redis may have run on stale files of an earlier release, or have started empty for lack of an AOF.
+            let base = files.aof_directory.join(format!("{}.1.base.rdb", files.aof_name));
+            let is_new_aof = file == files.manifest && Header::read(&base).and_then(|it| it.created) > last_run;
+            let is_unclear = (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory);
+            return if is_unclear { Err(unclear(file)) } else { Ok(Plan::Import(file)) };
+        }
+        if self.receipt.rdb != Some(receipt::name(rdb)) {
+            return Ok(Plan::Keep);
+        }
+        let is_undisturbed = receipt::is_undisturbed(directory, last_run);
+        if !rdb.exists() {
+            let parent = std::path::absolute(rdb).ok().and_then(|it| receipt::changed_entry(it.parent()?));
+            return match (is_undisturbed, self.prefers_wal()) {
+                (true, false) => Ok(Plan::Empty),
+                // A backup job has taken the file from the running node.
+                (true, true) if parent <= last_run => Ok(Plan::Keep),
+                // Nothing shows whether the AOF was to be removed too, or whether only the data directory was copied.
+                _ => Err(unclear(rdb)),
+            };
+        }
+        // The node's own last file may have been put back, to undo the writes since.
+        if !is_undisturbed || receipt::changed(rdb) <= last_run || !self.receipt.is_ahead(directory) {
+            Ok(Plan::Keep)
+        } else if files.has_aof && self.receipt.lists_stamp(rdb) {
+            // `cp -p` looks the same as `chmod`, after which Redis would have all writes.
+            Err(unclear(rdb))
+        } else {
+            Ok(Plan::Import(rdb))
+        }
     }
-    let is_obsolete = is_volatile && is_unchanged && import.or(configured).is_none();
-    Ok(Plan { import, is_obsolete, receipt, warnings })
+
+    /// The files that somebody has put there, in the order of Redis's preference. Only the first needs to be readable: a
+    /// Redis that runs as root saves a private RDB file beside its AOF.
+    pub fn foreign(&self) -> Vec<&'a Path> {
+        let directory = &self.config.node.data_dir;
+        let has_times = !receipt::has_gone_back(directory) && !receipt::is_copy(directory);
+        let predates_data = |source: &Path| match self.receipt.earlier {
+            Some(_) => receipt::modified(source) < receipt::last_write(directory),
+            // For example, `redis-cli --rdb` has written it while the node was running.
+            None => self.prefers_wal() && receipt::changed(source) < self.receipt.last_run(directory),
+        };
+        let is_accounted_for = |source: &Path| has_times && predates_data(source) || self.receipt.lists(source);
+        let sources = self.files.existing().into_iter().enumerate();
+        let readable = sources.filter(|(at, source)| *at == 0 || File::open(source).is_ok());
+        readable.map(|(_, source)| source).filter(|source| !is_accounted_for(source)).collect()
+    }
+
+    /// Whether Redis would load its AOF: the node has used the WAL, and the arguments have not turned it off since.
+    pub fn prefers_wal(&self) -> bool {
+        let last = receipt::other_directives(&self.config.node.data_dir, self.files).unwrap_or_default();
+        let default = self.manifest.stores.iter().find(|store| store.index == Some(0));
+        let rules = default.and_then(|store| Store::from_rules(&store.name, &store.rules).ok());
+        rules.is_some_and(|it| it.persistence.mode.logs())
+            && (self.files.has_aof || !last.starts_with("--appendonly yes"))
+    }
+
+    /// Without persistence, earlier releases saved only the RDB file, and their data directory is at most its duplicate.
+    pub fn superseding(&self) -> Option<Plan<'a>> {
+        let (lines, rdb) = (self.receipt.earlier.as_ref()?, self.files.rdb.as_path());
+        let manifest = receipt::content_hash(&self.config.node.data_dir.join(layout::MANIFEST)).ok()?;
+        let is_saved = |hash| lines.contains(&format!("ahead {hash} {manifest}"));
+        if lines.contains("ahead ") && receipt::content_hash(rdb).is_ok_and(is_saved) {
+            return Some(Plan::Import(rdb));
+        }
+        let configured = self.config.persistence.import_from.as_deref();
+        lines.lines().any(|line| line == manifest).then(|| configured.map_or(Plan::Empty, Plan::Import))
+    }
 }
 
 /// Fails if the node's data would disappear with the container, although Redis's did not.
@@ -80,25 +160,30 @@ fn check_storage(config: &Config, files: &DataFiles) -> Result<(), FirstImportEr
     Ok(())
 }
 
-/// Fails unless the `chosen` data is known to be newer than each AOF that the arguments ignore. A newer RDB file is
-/// normal, because Redis saves one when it stops. The exception is an RDB file that a node has saved, because a node
-/// never updates the AOF.
-fn check_newest(chosen: Option<&Path>, files: &DataFiles) -> Result<(), FirstImportError> {
+/// Fails if a node has saved the RDB file beside the `chosen` AOF, which a node never updates.
+fn check_saved_beside(chosen: Option<&Path>, files: &DataFiles) -> Result<(), FirstImportError> {
+    // The file of going back has no time, and comes with its AOF.
+    let is_saved = || Header::read(&files.rdb).is_some_and(|it| it.is_saved_by_node && it.created.is_some());
+    let Some(aof) = chosen.filter(|chosen| *chosen != files.rdb && is_saved()) else { return Ok(()) };
+    let outdated = if aof == files.manifest { files.aof_directory.as_path() } else { aof };
+    Err(FirstImportError::Ignored { file: files.rdb.clone(), fix: format!("move {} away", outdated.display()) })
+}
+
+/// Fails unless the `chosen` data is known to be newer than each AOF that `counts` and that the arguments ignore. A
+/// newer RDB file is normal, because Redis saves one when it stops.
+fn check_newest(
+    chosen: Option<&Path>,
+    files: &DataFiles,
+    counts: impl Fn(&Path) -> bool,
+) -> Result<(), FirstImportError> {
     let (header, is_rdb_chosen) = (Header::read(&files.rdb), chosen == Some(files.rdb.as_path()));
-    if let Some(aof) =
-        chosen.filter(|_| !is_rdb_chosen && header.as_ref().is_some_and(|it| it.is_saved_by_node))
-    {
-        let outdated = if aof == files.manifest { files.aof_directory.as_path() } else { aof };
-        let fix = format!("move {} away", outdated.display());
-        return Err(FirstImportError::Ignored { file: files.rdb.clone(), fix });
-    }
     // A copy of the volume has new modification times in any order, but an RDB file contains the time of its save.
     let created = header.and_then(|header| header.created).filter(|_| is_rdb_chosen);
     let written = chosen.and_then(receipt::modified).into_iter().chain(created).min();
     let hash = |path: &Path| receipt::content_hash(path).ok();
     let is_duplicate = |aof: &Path| chosen.and_then(hash).is_some_and(|chosen| Some(chosen) == hash(aof));
     let ignored =
-        [&files.manifest, &files.single_aof].into_iter().filter(|aof| chosen != Some(aof.as_path()));
+        [&files.manifest, &files.single_aof].into_iter().filter(|aof| chosen != Some(aof.as_path()) && counts(aof));
     let mut newer = ignored
         .filter(|aof| receipt::size(aof) > 0 && receipt::modified(aof) >= written && !is_duplicate(aof));
     let Some(file) = newer.next() else { return Ok(()) };

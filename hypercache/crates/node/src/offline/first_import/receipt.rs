@@ -1,10 +1,8 @@
-//! Records which of Redis's files a data directory accounts for, and finds out whether Redis has run since.
+//! Records which version of Redis's files the node has last written or loaded. Any other was put there by somebody.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
@@ -16,184 +14,138 @@ use hypercache_persistence_files::backup::OutputFile;
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::layout;
 use hypercache_persistence_files::redis_files::RedisFiles;
+use hypercache_store::clock::unix_millis;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The file of fingerprints, one per line.
-const RECEIPT: &str = "imported";
+use crate::offline::first_import::header::Header;
+
+pub const RECEIPT: &str = "imported";
 /// An empty marker file. It is created when going back to Redis completes, and removed when the node starts again.
 const GONE_BACK: &str = "gone-back";
 /// The file with the directives of the node's last start that select Redis's files.
 const DIRECTIVES: &str = "redis-files";
-/// Precedes the content hash of a file that the node has written for Redis.
-const EXPORTED: &str = "exported ";
-/// Precedes the stamp and the content hash of a file that `SAVE` has written.
-const SAVED: &str = "saved ";
-/// Precedes the content hashes of a `SAVE` file and of the manifest, if the node persisted no store at that time.
-const AHEAD: &str = "ahead ";
-/// Starts every content hash.
-const HASH: &str = "xxh3 ";
 /// The file with the container's memory limit at the last start, or 0. The file's modification time is `UNCOPIED`.
 const LAST_START: &str = "last-start";
 /// A modification time that no new file has. Copying the volume without preserving times replaces this time.
 const UNCOPIED: Duration = Duration::from_secs(1_600_000_000);
 
-/// The versions of Redis's files that are not newer than the node's data.
+/// The versions of Redis's files that are not newer than the node's data, and how far that data is ahead of the RDB file.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Receipt {
-    directory: PathBuf,
-    lines: Vec<String>,
-    /// The content hashes that have been computed, by path and stamp.
-    hashes: RefCell<BTreeMap<(PathBuf, String), String>>,
+    /// Each is a stamp, followed by the content hash if the file is readable.
+    pub versions: Vec<String>,
+    /// The name of the RDB file, if it exists and is not being replaced.
+    pub rdb: Option<String>,
+    /// When the RDB file was last saved completely, in Unix seconds.
+    pub saved_at: Option<u64>,
+    /// The changes that the RDB file lacked at `noted_at`.
+    pub changes: u64,
+    /// In Unix milliseconds.
+    pub noted_at: u64,
+    /// The last WAL record that the RDB file is known to have.
+    pub record: u64,
+    /// The lines of an earlier release, which left stale files in place. It is empty if there is no receipt.
+    #[serde(skip)]
+    pub earlier: Option<String>,
+    #[serde(skip)]
+    written: Option<SystemTime>,
 }
 
 impl Receipt {
-    /// A receipt for this data directory that lists nothing.
-    pub fn new(directory: &Path) -> Self {
-        Self { directory: directory.to_owned(), lines: Vec::new(), hashes: RefCell::default() }
+    /// The receipt for data that has just been loaded, of which the RDB file at `rdb` lacks some `changes`.
+    pub fn of_loaded(rdb: &Path, changes: u64) -> Self {
+        let saved = Header::read(rdb).and_then(|header| header.created).or_else(|| modified(rdb));
+        let saved_at = saved.map(|time| since_epoch(time).as_secs());
+        Self { saved_at, changes, noted_at: unix_millis(), ..Self::default() }
     }
 
-    /// The receipt of a data directory. It is empty if nothing has been imported or exported.
     pub fn read(directory: &Path) -> io::Result<Self> {
-        let text = match fs::read_to_string(directory.join(RECEIPT)) {
+        let path = directory.join(RECEIPT);
+        let text = match fs::read_to_string(&path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 String::new()
             }
             text => text?,
         };
-        Ok(Self { lines: text.lines().map(str::to_owned).collect(), ..Self::new(directory) })
+        if let Ok(receipt) = serde_json::from_str(&text) {
+            return Ok(Self { written: last_write_below(&path), ..receipt });
+        }
+        // There, a hash is on the line after its stamp.
+        let versions = text.replace("saved ", "").replace("\nxxh3", " xxh3").lines().map(str::to_owned).collect();
+        Ok(Self { versions, earlier: Some(text), ..Self::default() })
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.lines.is_empty()
-    }
-
-    pub fn write(&self) -> io::Result<()> {
-        let output = OutputFile::create(&self.directory.join(RECEIPT))?;
-        self.lines.iter().try_for_each(|line| writeln!(output.file(), "{line}"))?;
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        let output = OutputFile::create(&directory.join(RECEIPT))?;
+        output.file().write_all(&serde_json::to_vec(self)?)?;
         output.commit()
     }
 
-    /// Lists the present version of an RDB file or an AOF. The hash recognizes it in a copy of the volume.
-    pub fn add(&mut self, source: &Path) {
-        self.lines.push(stamp(source));
-        // The server may lack access to a file that Redis would not load.
-        self.lines.extend(self.hash(source).ok());
+    /// Lists the present versions of these files, and no others.
+    pub fn list(&mut self, sources: &[&Path], rdb: &Path) {
+        self.versions = sources.iter().map(|source| self.version(source)).collect();
+        self.rdb = rdb.exists().then(|| name(rdb));
     }
 
-    /// Lists the manifest of an import without a WAL. Any write that the node persists later changes the manifest.
-    pub fn add_manifest(&mut self) {
-        self.lines.extend(content_hash(&self.directory.join(layout::MANIFEST)).ok());
+    /// Adds the version of a file that is about to replace one of Redis's files, so that a crash finds either.
+    pub fn announce(&mut self, source: &Path, hash: &str) {
+        self.versions.push(format!("{} {hash}", stamp(source)));
+        self.rdb = None;
     }
 
-    /// Whether the node's files have only what a start without persistence has imported.
-    pub fn is_data_unchanged(&self) -> bool {
-        content_hash(&self.directory.join(layout::MANIFEST)).is_ok_and(|hash| self.lines.contains(&hash))
+    /// Notes that the announced file is in place, so that it need not be read.
+    pub fn replace_rdb(&mut self, rdb: &Path) {
+        self.written = changed(rdb).map(|time| time + Duration::from_nanos(1));
     }
 
-    /// As `content_hash`, but reads each version of a file only once.
-    fn hash(&self, source: &Path) -> io::Result<String> {
-        Ok(match self.hashes.borrow_mut().entry((source.to_owned(), stamp(source))) {
-            Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(unknown) => unknown.insert(content_hash(source)?).clone(),
-        })
-    }
-
-    /// Lists a file that is about to replace one of Redis's files.
-    pub fn add_export(&mut self, hash: &str) {
-        self.lines.push(format!("{EXPORTED}{hash}"));
-    }
-
-    /// Whether `source` has the content that going back has written.
-    pub fn is_export(&self, source: &Path) -> bool {
-        self.hash(source).is_ok_and(|hash| self.lines.contains(&format!("{EXPORTED}{hash}")))
-    }
-
-    /// Lists a `SAVE` file that is about to replace the RDB file. `is_ahead` means that the data directory lacks the
-    /// file's data.
-    pub fn add_save(&mut self, stamp: &str, hash: &str, is_ahead: bool) {
-        self.lines.extend([format!("{SAVED}{stamp}"), format!("{SAVED}{hash}")]);
-        let ahead = is_ahead.then(|| self.ahead_line(hash));
-        self.lines.extend(ahead);
-    }
-
-    pub fn remove_saves(&mut self) {
-        self.lines.retain(|line| !line.starts_with(SAVED) && !line.starts_with(AHEAD));
-    }
-
-    fn ahead_line(&self, hash: &str) -> String {
-        format!("{AHEAD}{hash} {}", content_hash(&self.directory.join(layout::MANIFEST)).unwrap_or_default())
-    }
-
-    /// Whether `source` has the content that this node has last saved.
-    pub fn is_saved(&self, source: &Path) -> bool {
-        self.hash(source).is_ok_and(|hash| self.lines.contains(&format!("{SAVED}{hash}")))
-    }
-
-    /// Whether the node saved `source` while it had no persistence, and has persisted nothing since.
-    pub fn is_ahead(&self, source: &Path) -> bool {
-        self.lines.iter().any(|line| line.starts_with(AHEAD))
-            && self.hash(source).is_ok_and(|hash| self.lines.contains(&self.ahead_line(&hash)))
-    }
-
-    fn has(&self, fingerprint: &str) -> bool {
-        self.lines
-            .iter()
-            .any(|line| line.trim_start_matches(EXPORTED).trim_start_matches(SAVED) == fingerprint)
-    }
-
-    /// Whether the receipt lists the current size and modification time of `source`. This check is quick, but no proof.
-    pub fn lists_stamp(&self, source: &Path) -> bool {
-        self.has(&stamp(source))
-    }
-
-    /// Whether the present version of `source` is listed. Its size and time count only where no hash can be compared.
-    pub fn lists(&self, source: &Path) -> bool {
-        if self.is_empty() {
-            return false;
-        }
-        let Ok(hash) = self.hash(source) else {
-            return self.lists_stamp(source) || released_stamp(source).is_ok_and(|it| self.has(&it));
-        };
+    /// Reads the file only if it may have changed since the receipt was written.
+    fn version(&self, source: &Path) -> String {
         let stamp = stamp(source);
-        let has_hash_at = |at: usize| self.lines.get(at).is_some_and(|line| line.starts_with(HASH));
-        self.has(&hash)
-            || released_stamp(source).is_ok_and(|it| self.has(&it))
-            || self.lines.iter().enumerate().any(|(at, line)| *line == stamp && !has_hash_at(at + 1))
+        let is_untouched = changed(source) < self.written;
+        let listed = self.versions.iter().rfind(|version| is_untouched && version.starts_with(&stamp)).cloned();
+        listed.or_else(|| Some(format!("{stamp} {}", content_hash(source).ok()?))).unwrap_or(stamp)
     }
 
-    /// The first of `sources` that Redis has written since the node last ran. `sources[0]` is the file that Redis
-    /// loads. Later sources count only if they are readable: a Redis that runs as root saves a private RDB file beside
-    /// its AOF.
-    pub fn newer<'a>(&self, sources: &[&'a Path]) -> Option<&'a Path> {
-        // Ignore modification times in a copied volume. Also ignore them after going back, because the receipt then
-        // lists all of Redis's files.
-        let has_times = !self.has_gone_back() && !is_copy(&self.directory);
-        let since = if has_times { last_write(&self.directory) } else { None };
-        let may_be_newer = |source: &Path| modified(source).is_some_and(|time| Some(time) >= since);
-        let counted =
-            sources.iter().enumerate().filter(|(at, source)| *at == 0 || File::open(source).is_ok());
-        counted.map(|(_, source)| *source).find(|source| may_be_newer(source) && !self.lists(source))
+    /// Whether the present content of `source` is listed. Its size and time count only where no hash can be compared.
+    pub fn lists(&self, source: &Path) -> bool {
+        let (stamp, version) = (stamp(source), self.version(source));
+        let hash = version.strip_prefix(&stamp).filter(|hash| !hash.is_empty()).unwrap_or(&stamp);
+        self.versions.iter().any(|listed| *listed == stamp || listed.contains(hash))
     }
 
-    /// When the receipt was written, since the Unix epoch.
-    pub fn written(&self) -> Duration {
-        unix_time(modified(&self.directory.join(RECEIPT)))
+    /// Whether `source` has a listed size and modification time.
+    pub fn lists_stamp(&self, source: &Path) -> bool {
+        let stamp = stamp(source);
+        self.versions.iter().any(|listed| listed.starts_with(&stamp))
     }
 
-    /// Whether all of the node's data was written to Redis's files, and the node has not run since.
-    pub fn has_gone_back(&self) -> bool {
-        self.directory.join(GONE_BACK).exists()
+    /// Whether the data in `directory` may have changes that the RDB file lacks.
+    pub fn is_ahead(&self, directory: &Path) -> bool {
+        self.changes > 0 || last_write(directory) > Some(UNIX_EPOCH + Duration::from_millis(self.noted_at + 1))
     }
 
-    /// Persists what `has_gone_back` returns.
-    pub fn set_gone_back(&self, has_gone_back: bool) -> io::Result<()> {
-        let path = self.directory.join(GONE_BACK);
-        match (self.has_gone_back(), has_gone_back) {
-            (false, true) => File::create(path)?.sync_all()?,
-            (true, false) => fs::remove_file(path)?,
-            _ => return Ok(()),
-        }
-        File::open(&self.directory)?.sync_all()
+    /// When the node last wrote to its data directory, started or stopped.
+    pub fn last_run(&self, directory: &Path) -> Option<SystemTime> {
+        last_write(directory).max(last_write_below(&directory.join(layout::POSITIONS))).max(self.written)
     }
+}
+
+/// Whether all of the node's data was written to Redis's files, and the node has not run since.
+pub fn has_gone_back(directory: &Path) -> bool {
+    directory.join(GONE_BACK).exists()
+}
+
+/// Persists what `has_gone_back` returns.
+pub fn set_gone_back(directory: &Path, is_set: bool) -> io::Result<()> {
+    let path = directory.join(GONE_BACK);
+    match (has_gone_back(directory), is_set) {
+        (false, true) => File::create(path)?.sync_all()?,
+        (true, false) => fs::remove_file(path)?,
+        _ => return Ok(()),
+    }
+    File::open(directory)?.sync_all()
 }
 
 /// Records which files Redis would load in place of a node that has started, and the memory limit that it would have.
@@ -224,9 +176,14 @@ fn write_last_start(directory: &Path) -> io::Result<()> {
 }
 
 /// Whether the files have got new modification times since the last start, as after `cp -r`.
-fn is_copy(directory: &Path) -> bool {
-    let modified = fs::metadata(directory.join(LAST_START)).and_then(|metadata| metadata.modified());
-    modified.is_ok_and(|time| time != UNIX_EPOCH + UNCOPIED)
+pub fn is_copy(directory: &Path) -> bool {
+    last_write_below(&directory.join(LAST_START)).is_some_and(|time| time != UNIX_EPOCH + UNCOPIED)
+}
+
+/// Whether the data directory is as the node left it at `last_run`. Any kind of copy, and `chown -R`, touch all files,
+/// so that it means nothing that Redis's were touched.
+pub fn is_undisturbed(directory: &Path, last_run: Option<SystemTime>) -> bool {
+    !is_copy(directory) && changed_entry(&directory.join(LAST_START)).is_some_and(|time| Some(time) <= last_run)
 }
 
 /// The memory limit of the container in which the node last started, if it had one.
@@ -240,7 +197,6 @@ pub fn other_directives(directory: &Path, files: &DataFiles) -> Option<String> {
 }
 
 fn directives(files: &DataFiles) -> String {
-    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     if files.has_aof {
         format!(
             "--appendonly yes --appendfilename {} --appenddirname {}",
@@ -252,12 +208,8 @@ fn directives(files: &DataFiles) -> String {
     }
 }
 
-/// Records that the node has run until now. A file that appeared meanwhile, such as a backup made with
-/// `redis-cli --rdb`, is then not taken for newer data.
-pub fn note_stop(directory: &Path) {
-    let manifest = File::open(directory.join(layout::MANIFEST));
-    // A node without persistence has no manifest.
-    drop(manifest.and_then(|file| file.set_modified(SystemTime::now())));
+pub fn name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// The files that hold the data of an RDB file or an AOF. The import reports a damaged manifest.
@@ -268,6 +220,17 @@ pub fn data_files(source: &Path) -> Vec<PathBuf> {
 /// When an RDB file or an AOF was last written.
 pub fn modified(source: &Path) -> Option<SystemTime> {
     data_files(source).iter().filter_map(|file| fs::metadata(file).ok()?.modified().ok()).max()
+}
+
+/// When an RDB file or an AOF was last written, renamed or otherwise touched. No copy can preserve this time.
+pub fn changed(source: &Path) -> Option<SystemTime> {
+    data_files(source).iter().filter_map(|file| changed_entry(file)).max()
+}
+
+/// As `changed`, for one file or directory.
+pub fn changed_entry(path: &Path) -> Option<SystemTime> {
+    let metadata = fs::metadata(path).ok()?;
+    UNIX_EPOCH.checked_add(Duration::new(metadata.ctime().try_into().ok()?, metadata.ctime_nsec().try_into().ok()?))
 }
 
 /// Identifies the content of an RDB file or an AOF, however it is split into files.
@@ -284,12 +247,13 @@ pub fn content_hash(source: &Path) -> io::Result<String> {
 
 /// The content hash of the bytes that `hasher` has received.
 pub fn hash_text(hasher: &Xxh3) -> String {
-    format!("{HASH}{:032x}", hasher.digest128())
+    format!("xxh3 {:032x}", hasher.digest128())
 }
 
 /// The size and the modification time.
-pub fn stamp(source: &Path) -> String {
-    format!("{} bytes, modified at {} ns", size(source), unix_time(modified(source)).as_nanos())
+fn stamp(source: &Path) -> String {
+    let modified = modified(source).map(since_epoch).unwrap_or_default();
+    format!("{} bytes, modified at {} ns", size(source), modified.as_nanos())
 }
 
 /// The bytes of an RDB file or an AOF.
@@ -297,27 +261,8 @@ pub fn size(source: &Path) -> u64 {
     data_files(source).iter().filter_map(|file| fs::metadata(file).ok()).map(|file| file.len()).sum()
 }
 
-/// The only fingerprint in the receipts of earlier releases.
-fn released_stamp(path: &Path) -> io::Result<String> {
-    let is_manifest = path.extension().is_some_and(|extension| extension == "manifest");
-    let parent = path.parent().filter(|parent| is_manifest && !parent.as_os_str().is_empty());
-    let files = match parent.or(path.is_dir().then_some(path)) {
-        Some(directory) => {
-            fs::read_dir(directory)?.map(|entry| entry?.metadata()).collect::<io::Result<_>>()?
-        }
-        None => vec![fs::metadata(path)?],
-    };
-    let bytes: u64 = files.iter().map(fs::Metadata::len).sum();
-    let modified = unix_time(files.iter().filter_map(|file| file.modified().ok()).max());
-    Ok(format!("{bytes} bytes, modified at {}", modified.as_secs()))
-}
-
-fn unix_time(time: Option<SystemTime>) -> Duration {
-    time.map(since_epoch).unwrap_or_default()
-}
-
-/// When the node last changed its data or stopped.
-fn last_write(directory: &Path) -> Option<SystemTime> {
+/// When the node last changed its data.
+pub fn last_write(directory: &Path) -> Option<SystemTime> {
     layout::DATA.iter().filter_map(|name| last_write_below(&directory.join(name))).max()
 }
 

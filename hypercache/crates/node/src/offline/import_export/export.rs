@@ -15,6 +15,7 @@ use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
 
+use crate::offline::first_import::header;
 use crate::offline::import_export::stopped::StoppedNode;
 use crate::offline::import_export::{Transfer, TransferError};
 
@@ -23,6 +24,8 @@ type Selector<'a> = &'a mut dyn FnMut(Seen<'_>, ValueRef<'_>) -> bool;
 /// The server that a file is written for.
 pub(super) struct Target<'a> {
     pub(super) format: Format,
+    /// The value of `header::SAVED_FOR`, if the file replaces one of Redis's.
+    pub(super) saved_for: Option<&'a str>,
     /// The number of the database that gets a store's keys.
     pub(super) database: &'a dyn Fn(&Store) -> usize,
     /// Why the server cannot load a key, apart from the limits of the format.
@@ -45,6 +48,7 @@ pub fn export(
     let written = OutputFile::create(to).and_then(|output| {
         let target = Target {
             format,
+            saved_for: None,
             database: &Store::index,
             refuses: &|_, _| None,
             selects: None,
@@ -65,8 +69,9 @@ pub fn export(
 }
 
 pub(super) fn write(node: &StoppedNode, output: impl io::Write, target: Target<'_>) -> io::Result<Transfer> {
-    let Target { format, database, refuses, mut selects, written } = target;
+    let Target { format, saved_for, database, refuses, mut selects, written } = target;
     let mut file = FileWriter::new(output, format);
+    saved_for.into_iter().try_for_each(|name| file.aux(header::SAVED_FOR, name.as_bytes()))?;
     let (mut transfer, now) = (Transfer::default(), unix_millis());
     for code in &node.libraries {
         if let Some(reason) = format.refuses_functions() {

@@ -33,15 +33,17 @@ use hypercache_store::clock::unix_millis;
 use hypercache_telemetry::Telemetry;
 use thiserror::Error;
 
-use crate::offline::first_import;
+use crate::offline::first_import::plan::Volume;
 use crate::offline::first_import::receipt::Receipt;
-use crate::offline::first_import::{FirstImportError, header, receipt};
+use crate::offline::first_import::{aof, header, receipt};
 use crate::offline::import_export::export::Target;
 use crate::offline::import_export::go_back::room::{Room, Selection, TooLarge};
 use crate::offline::import_export::go_back::staged::Staged;
 use crate::offline::import_export::stopped::StoppedNode;
 use crate::offline::import_export::{Transfer, TransferError, export};
 use crate::persistence;
+
+const NO_DATA: &str = "this service persists no data";
 
 /// Why Redis's files do not have the node's data.
 #[derive(Debug, Error)]
@@ -73,6 +75,8 @@ pub enum GoBackError {
          away and repeat this command. Nothing was changed"
     )]
     Diverged(PathBuf),
+    #[error("the data directory is older than Redis's files; start and stop the server once. Nothing was changed")]
+    Unloaded,
     /// Redis cannot load some of the data.
     #[error(
         "a server that reads the format {format} cannot load these items:\n{items}\nRemove them, or set \
@@ -83,9 +87,6 @@ pub enum GoBackError {
     LeftOut(Format, Vec<String>),
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// The node's last save cannot be loaded.
-    #[error(transparent)]
-    Import(Box<FirstImportError>),
     #[error(transparent)]
     Load(#[from] TransferError),
     #[error(
@@ -147,20 +148,20 @@ pub fn go_back(
     let directory = &config.node.data_dir;
     let unchanged =
         |reason: &str| Ok(GoneBack { transfer: None, summary: format!("{reason}. Nothing was changed") });
-    import_last_save(config, files)?;
     let _lock = directory.is_dir().then(|| lock(directory)).transpose()?;
     let manifest = persistence::find(config, directory).map_err(|error| TransferError::Node(error.into()))?;
-    let (receipt, sources) = (Receipt::read(directory)?, files.existing());
-    let is_persistent = persistence::is_persistent(config);
-    let has_only_redis_data = receipt.is_data_unchanged() && !header::is_saved_by_node(&files.rdb);
-    if manifest.is_none_or(|it| it.stores.is_empty()) || !is_persistent && has_only_redis_data {
-        if is_persistent {
-            return Err(GoBackError::Empty(directory.clone()));
-        }
-        return unchanged("this service persists no data");
+    let (receipt, is_persistent) = (Receipt::read(directory)?, persistence::is_persistent(config));
+    let Some(manifest) = manifest.filter(|it| !it.stores.is_empty()) else {
+        return if is_persistent { Err(GoBackError::Empty(directory.clone())) } else { unchanged(NO_DATA) };
+    };
+    let (volume, has_gone_back) =
+        (Volume { config, files, receipt: &receipt, manifest: &manifest }, receipt::has_gone_back(directory));
+    let has_only_redis_data = receipt.earlier.is_none() && files.rdb.exists() && !header::is_saved_by_node(&files.rdb);
+    if !is_persistent && (has_only_redis_data && !volume.prefers_wal() || volume.superseding().is_some()) {
+        return unchanged(NO_DATA);
     }
-    match receipt.newer(&sources) {
-        Some(file) if receipt.has_gone_back() => {
+    match volume.foreign().first().copied() {
+        Some(file) if has_gone_back => {
             return unchanged(&format!(
                 "it has already taken over, and has written {}. If it lacks the node's data, stop it, move that file \
                  away and repeat this command",
@@ -168,25 +169,13 @@ pub fn go_back(
             ));
         }
         Some(file) => return Err(GoBackError::Diverged(file.to_owned())),
+        None if volume.superseding().is_some() => return Err(GoBackError::Unloaded),
         None => {}
     }
-    if let Some(last) = receipt::other_directives(directory, files).filter(|_| !receipt.has_gone_back()) {
+    if let Some(last) = receipt::other_directives(directory, files).filter(|_| !has_gone_back) {
         return Err(GoBackError::OtherFiles(last));
     }
     replace_files(StoppedNode::load_locked(config, telemetry)?, config, files, &request, receipt)
-}
-
-/// The last save of a node without persistence is newer than its data directory, so it is imported as at a start.
-fn import_last_save(config: &Config, files: &DataFiles) -> Result<(), GoBackError> {
-    let directory = &config.node.data_dir;
-    if !Receipt::read(directory)?.is_ahead(&files.rdb) {
-        return Ok(());
-    }
-    drop(lock(directory)?);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    runtime
-        .block_on(first_import::run(config, Some(files)))
-        .map_err(|error| GoBackError::Import(error.into()))
 }
 
 /// Replaces Redis's files, if Redis can load the data and has the memory for it.
@@ -197,14 +186,15 @@ fn replace_files(
     request: &Request,
     mut receipt: Receipt,
 ) -> Result<GoneBack, GoBackError> {
-    let format = request.format.unwrap_or_else(|| server::format(files, &receipt, &node));
+    let (directory, known) = (&config.node.data_dir, server::known_format(files));
+    let format = request.format.or(known).unwrap_or_else(|| server::oldest_format(&node));
     let has_json = LazyCell::new(|| request.has_json || server::has_json(files));
     let room = Room::measure(&node, config, format);
     let (need, mut selection) =
         (room.need, if request.ignores_memory { None } else { room.check(request.may_evict)? });
     let mut staged = Staged::begin(files, format)?;
     let (transfer, written, now) =
-        write(&node, &staged, format, config.cache.databases, &|| *has_json, selection.as_mut())?;
+        write(&node, &staged, (format, known), config.cache.databases, &|| *has_json, selection.as_mut())?;
     drop(node);
     if !transfer.left_out.is_empty() && !request.allow_partial {
         return Err(GoBackError::LeftOut(format, transfer.left_out));
@@ -213,13 +203,18 @@ fn replace_files(
         return Err(io::Error::other("the new file does not have the data that was written to it").into());
     }
     let hash = receipt::content_hash(staged.rdb.path())?;
+    aof::retire(files)?;
     staged.complete(&hash)?;
-    // After an interruption, neither the old nor the new files may count as newer data of Redis.
-    files.existing().iter().for_each(|source| receipt.add(source));
-    receipt.add_export(&hash);
-    receipt.write()?;
-    let loaded = staged.commit(&receipt, &config.node.data_dir)?;
-    receipt.set_gone_back(true)?;
+    // After an interruption, neither the old nor the new files may count as somebody else's.
+    receipt.list(&files.existing(), &files.rdb);
+    // The next start replaces the file, which may lack keys.
+    receipt.changes = 1;
+    receipt.announce(staged.rdb.path(), &hash);
+    receipt.write(directory)?;
+    let loaded = staged.commit(directory)?;
+    receipt.list(&files.existing(), &files.rdb);
+    receipt.write(directory)?;
+    receipt::set_gone_back(directory, true)?;
     let mut summary =
         format!("{} has {} keys, in the format {}", loaded.display(), transfer.keys, format.name());
     summary += &match selection {
@@ -242,7 +237,7 @@ fn lock(directory: &Path) -> Result<DataDir, GoBackError> {
 fn write(
     node: &StoppedNode,
     staged: &Staged<'_>,
-    format: Format,
+    (format, known): (Format, Option<Format>),
     databases: usize,
     has_json: &dyn Fn() -> bool,
     selection: Option<&mut Selection>,
@@ -261,6 +256,7 @@ fn write(
     let (mut digest, now) = (Digest::default(), unix_millis());
     let target = Target {
         format,
+        saved_for: Some(known.map_or("", Format::name)),
         database: &|store| high_number(store).unwrap_or(store.index()),
         refuses: &refuses,
         selects: selects.as_mut().map(|selects| selects as _),

@@ -1,22 +1,21 @@
-//! Writes the RDB file of a running node that has replaced Redis.
+//! Keeps the RDB file of a running node that has replaced Redis.
 //!
 //! The steps are ordered so that a crash between any two is harmless: the temporary file, the node's own snapshot, the
 //! receipt, and the rename. The node's data is therefore never older than the file, and the receipt lists both versions
-//! of the file.
+//! of the file. The file cannot replace the snapshot, because it lacks what Redis cannot load.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 use std::{fs, io};
 
 use hypercache_admin::NodeState;
-use hypercache_admin::rdb_file::{RdbWriter, Skipped};
+use hypercache_admin::rdb_file::{self, RdbWriter, Saved, Skipped};
 use hypercache_backup::{Batch, ImageError, KeyReader, Source};
-use hypercache_config::PlacementGroup;
 use hypercache_config::redis_conf::DataFiles;
+use hypercache_config::{PersistenceMode, PlacementGroup};
 use hypercache_data::keyspace::capture::Captured;
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::rdb::Format;
@@ -24,7 +23,8 @@ use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key}
 use hypercache_data::value::frozen::Frozen;
 use hypercache_persistence::Reason;
 use hypercache_persistence_files::scratch::Writeback;
-use hypercache_store::captures::{Scope, Work};
+use hypercache_store::Store;
+use hypercache_store::captures::Scope;
 use hypercache_store::clock::unix_millis;
 use hypercache_store::streams::Partition;
 use hypercache_telemetry::Event;
@@ -33,7 +33,7 @@ use thiserror::Error;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::offline::first_import::receipt::Receipt;
-use crate::offline::first_import::{header, receipt};
+use crate::offline::first_import::{aof, header, receipt};
 use crate::offline::import_export::go_back::estimate::Estimator;
 use crate::offline::import_export::go_back::staged::Staged;
 use crate::offline::import_export::go_back::{room, server};
@@ -52,17 +52,16 @@ enum SaveError {
     Capture(#[from] ImageError),
     #[error("{0}")]
     Refused(String),
-    #[error("the node is stopping")]
+    #[error("FLUSHALL or a stop has cancelled it")]
     Cancelled,
 }
 
-/// Writes the file for `SAVE`, `BGSAVE` and `SHUTDOWN SAVE`.
+/// Writes the file, and the receipt by which the next start recognizes it.
 pub struct Saver {
     files: DataFiles,
     path: PathBuf,
     /// The format of the replaced Redis, if its files show it.
     format: OnceLock<Option<Format>>,
-    has_json: OnceLock<bool>,
 }
 
 /// A complete file that has a temporary name.
@@ -77,42 +76,120 @@ impl RdbWriter for Saver {
         &self.path
     }
 
-    fn save(&self, node: &NodeState, is_cancelled: &AtomicBool) -> Result<Skipped, String> {
-        let mut written = self.write(node, is_cancelled);
+    fn start(&self, node: &NodeState) -> (Option<u64>, u64) {
+        let (directory, rdb) = (&node.config.node.data_dir, &self.files.rdb);
+        receipt::note_start(directory, &self.files);
+        let Some(storage) = node.durability.storage().filter(|_| node.cluster.is_none()) else { return (None, 0) };
+        if !rdb.exists() && node.durability.storage_in_use().is_none() {
+            // Redis would not load its AOF, so keys that are deleted from now on must not return at each start.
+            storage.unload_wal();
+        }
+        let known = Receipt::read(directory).ok().filter(|it| it.earlier.is_none() && rdb.exists() && it.lists(rdb));
+        let mut receipt = known.unwrap_or_else(|| {
+            let has_keys = node.registry.all().any(|store| store.census().keys > 0);
+            let mut receipt = Receipt::of_loaded(rdb, u64::from(rdb.exists() || has_keys));
+            receipt.record = storage.log.appended();
+            receipt
+        });
+        if let Err(error) = self.note(node, &mut receipt).and_then(|()| receipt::set_gone_back(directory, false)) {
+            warn(&format!("cannot write to {}: {error}", directory.display()));
+        }
+        (receipt.saved_at, receipt.changes.max(storage.changes_since(receipt.record, receipt.noted_at)))
+    }
+
+    fn save(&self, node: &NodeState, reason: Reason, is_cancelled: &dyn Fn() -> bool) -> Result<Saved, String> {
+        let (changes, record) = (rdb_file::changes(node), node.durability.log().map_or(0, |log| log.appended()));
+        // No client writes at a stop, and a supervisor may kill the node before the file is complete.
+        if reason == Reason::Stop {
+            take_snapshots(node, reason)?;
+        }
+        let mut written = self.write(node, reason, is_cancelled);
         for _ in 1..ATTEMPTS_MAX {
             if matches!(written, Err(SaveError::Capture(_))) {
-                written = self.write(node, is_cancelled);
+                written = self.write(node, reason, is_cancelled);
             }
         }
-        let storage = node.durability.storage_in_use();
-        match storage {
-            // The node is stopping, and takes this snapshot during shutdown.
-            Some(storage) if matches!(written, Err(SaveError::Cancelled)) => {
-                storage.schedule(Reason::Command)
-            }
-            Some(storage) => storage
-                .take_snapshots(&storage.persistent_stores(), Reason::Command)
-                .map_err(|error| format!("the node's own snapshot has failed: {error}"))?,
-            None => {}
+        let Written { staged, hash, skipped } = written.map_err(|error| error.to_string())?;
+        let written = Instant::now();
+        if reason != Reason::Stop {
+            take_snapshots(node, reason)?;
         }
-        let written = written.map_err(|error| error.to_string())?;
-        self.commit(written, &node.config.node.data_dir, storage.is_none()).map_err(|error| error.to_string())
+        let (directory, now) = (&node.config.node.data_dir, unix_millis());
+        let commit = || -> io::Result<Option<u64>> {
+            // Some file systems have no modes.
+            drop(apply_umask(staged.rdb.file(), &self.path));
+            let mut receipt = Receipt::read(directory)?;
+            receipt.announce(staged.rdb.path(), &hash);
+            receipt.write(directory)?;
+            staged.commit(directory)?;
+            // An earlier file that reappears was put there by somebody.
+            receipt.replace_rdb(&self.files.rdb);
+            receipt.saved_at = if skipped.count == 0 { Some(now / 1000) } else { receipt.saved_at };
+            receipt.changes = rdb_file::changes(node).saturating_sub(changes) + skipped.count;
+            (receipt.noted_at, receipt.record) = (now, record);
+            self.note(node, &mut receipt).map(|()| receipt.saved_at)
+        };
+        let saved_at = commit().map_err(|error| error.to_string())?;
+        Ok(Saved { skipped, saved_at, written })
     }
+}
+
+/// Whether a save includes a store. Without persistence, it includes all of Redis's databases.
+fn is_saved(node: &NodeState, store: &Store) -> bool {
+    let is_volatile = |store: &Store| store.persistence_mode() == PersistenceMode::Disabled;
+    !is_volatile(store) || store.index() < node.config.cache.databases && node.registry.get(0).is_some_and(is_volatile)
+}
+
+/// Brings the node's own files up to date, even without persistence, so that a start never needs the RDB file.
+fn take_snapshots(node: &NodeState, reason: Reason) -> Result<(), String> {
+    if node.durability.storage().is_none() && node.config.persistence.enabled {
+        node.open_storage(None).map_err(|error| error.to_string())?;
+    }
+    let storage = node.durability.storage().ok_or("the data directory is not writable")?;
+    let unsaved = matches!(reason, Reason::Stop | Reason::Flush).then(|| storage.unsaved_stores());
+    let is_needed = |store: &Store| store.disk_id() == 0 || unsaved.as_ref().is_none_or(|it| it.contains(&store.index()));
+    let stores = Vec::from_iter(node.registry.all().filter(|it| is_saved(node, it) && is_needed(it)).map(Store::index));
+    if stores.is_empty() {
+        return Ok(());
+    }
+    let taken = storage.give_files(&stores).map_err(Into::into).and_then(|()| storage.take_snapshots(&stores, reason));
+    taken.map_err(|error| format!("the node's own snapshot has failed: {error}"))
+}
+
+fn warn(message: &str) {
+    ConfigWarned { name: "dbfilename", message }.emit();
 }
 
 impl Saver {
     /// The writer for a node with these arguments.
     pub fn boxed(files: DataFiles) -> Box<dyn RdbWriter> {
         let path = std::path::absolute(&files.rdb).unwrap_or_else(|_| files.rdb.clone());
-        Box::new(Self { files, path, format: OnceLock::new(), has_json: OnceLock::new() })
+        Box::new(Self { files, path, format: OnceLock::new() })
+    }
+
+    /// Renames the AOF, which is outdated by the node's own files, and writes the receipt for what remains. Without
+    /// persistence the AOF stays for a start with `appendonly yes`, as in Redis.
+    fn note(&self, node: &NodeState, receipt: &mut Receipt) -> io::Result<()> {
+        let is_persistent = node.durability.storage_in_use().is_some();
+        if is_persistent && let Err(error) = aof::retire(&self.files) {
+            warn(&format!("Redis's AOF is not updated, and cannot be renamed: {error}"));
+        }
+        let mut sources = self.files.existing();
+        sources.retain(|source| is_persistent || *source == self.files.rdb);
+        receipt.list(&sources, &self.files.rdb);
+        receipt.write(&node.config.node.data_dir)
     }
 
     /// Captures all stores at one point in time.
-    fn write(&self, node: &NodeState, is_cancelled: &AtomicBool) -> Result<Written<'_>, SaveError> {
-        let receipt = Receipt::read(&node.config.node.data_dir)?;
-        let known = *self.format.get_or_init(|| server::known_format(&self.files, &receipt));
-        let claim = node.registry.captures.claim(Work::Snapshot, Scope::Node, || !is_cancelled.load(Relaxed));
-        let claim = claim.ok_or(SaveError::Cancelled)?;
+    fn write(
+        &self,
+        node: &NodeState,
+        reason: Reason,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Written<'_>, SaveError> {
+        let known = *self.format.get_or_init(|| server::known_format(&self.files));
+        let claim = node.registry.captures.claim(reason.work(), Scope::Node, || !is_cancelled());
+        let claim = claim.filter(|_| !is_cancelled()).ok_or(SaveError::Cancelled)?;
         let libraries = node.scripting.libraries().map_err(|error| SaveError::Refused(error.to_string()))?;
         let format = known.unwrap_or_else(|| self.format_for(node, &libraries));
         let staged = Staged::begin(&self.files, format)?;
@@ -128,11 +205,11 @@ impl Saver {
         if is_partial {
             return Err(SaveError::Refused("the full sync from the primary is incomplete".to_owned()));
         }
-        let has_json = || known.is_none() || *self.has_json.get_or_init(|| server::has_json(&self.files));
-        let mut encoder = Encoder::begin(node, staged.rdb.file(), (format, known), &has_json)?;
+        let mut encoder = Encoder::begin(node, staged.rdb.file(), format, known)?;
         libraries.iter().try_for_each(|code| encoder.library(code))?;
         encoder.keys(reader, is_cancelled)?;
-        let (hash, skipped) = encoder.finish()?;
+        // Save points would repeat the warnings all day.
+        let (hash, skipped) = encoder.finish(matches!(reason, Reason::Command | Reason::Stop))?;
         Ok(Written { staged, hash, skipped })
     }
 
@@ -140,27 +217,11 @@ impl Saver {
     fn format_for(&self, node: &NodeState, libraries: &[Vec<u8>]) -> Format {
         if node.registry.all().any(|store| store.census().expiring_in_part > 0) {
             Format::Redis7_4
-        } else if self.files.single_aof.exists() && libraries.is_empty() {
+        } else if aof::previous(&self.files.single_aof).exists() && libraries.is_empty() {
             Format::Redis5
         } else {
             Format::Redis7_0
         }
-    }
-
-    /// With `is_ahead`, the node persists nothing itself, so its next start must load this file.
-    fn commit(&self, written: Written<'_>, data_dir: &Path, is_ahead: bool) -> io::Result<Skipped> {
-        let Written { staged, hash, skipped } = written;
-        // Some file systems have no modes.
-        drop(apply_umask(staged.rdb.file(), &self.path));
-        let (mut receipt, stamp) = (Receipt::read(data_dir)?, receipt::stamp(staged.rdb.path()));
-        receipt.add_save(&stamp, &hash, is_ahead);
-        receipt.write()?;
-        staged.commit(&receipt, data_dir)?;
-        // An earlier file that reappears was put there by the operator, and must not be ignored.
-        receipt.remove_saves();
-        receipt.add_save(&stamp, &hash, is_ahead);
-        receipt.write()?;
-        Ok(skipped)
     }
 }
 
@@ -198,9 +259,6 @@ struct Encoder<'a> {
     node: &'a NodeState,
     file: FileWriter<Output<'a>>,
     format: Format,
-    has_json: &'a dyn Fn() -> bool,
-    /// Whether the format is that of the user's Redis, and not a guess.
-    is_format_known: bool,
     now: u64,
     selected: Option<u32>,
     skipped: Skipped,
@@ -211,24 +269,17 @@ struct Encoder<'a> {
 }
 
 impl<'a> Encoder<'a> {
-    fn begin(
-        node: &'a NodeState,
-        file: &'a File,
-        (format, known): (Format, Option<Format>),
-        has_json: &'a dyn Fn() -> bool,
-    ) -> io::Result<Self> {
+    fn begin(node: &'a NodeState, file: &'a File, format: Format, known: Option<Format>) -> io::Result<Self> {
         let output = Output { file, writeback: Writeback::every(WRITEBACK_BYTES), hasher: Xxh3::new() };
         let (mut file, now) = (FileWriter::new(output, format), unix_millis());
         file.aux(header::CREATED, (now / 1000).to_string().as_bytes())?;
         file.aux(header::SAVED_FOR, known.map_or("", Format::name).as_bytes())?;
-        let (skipped, warnings, is_format_known) = (Skipped::default(), BTreeSet::new(), known.is_some());
+        let (skipped, warnings) = (Skipped::default(), BTreeSet::new());
         let estimator = Estimator::new(format, &node.config.cache.parameters);
         Ok(Self {
             node,
             file,
             format,
-            has_json,
-            is_format_known,
             now,
             selected: None,
             skipped,
@@ -245,13 +296,14 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    fn keys(&mut self, mut reader: KeyReader, is_cancelled: &AtomicBool) -> Result<(), SaveError> {
+    fn keys(&mut self, mut reader: KeyReader, is_cancelled: &dyn Fn() -> bool) -> Result<(), SaveError> {
         let databases = self.node.config.cache.databases;
         while let Some((index, batch)) = reader.next_batch()? {
-            if is_cancelled.load(Relaxed) {
+            if is_cancelled() {
                 return Err(SaveError::Cancelled);
             }
-            let high_number = self.node.registry.get(index).and_then(|it| server::high_number(it, databases));
+            let Some(store) = self.node.registry.get(index).filter(|it| is_saved(self.node, it)) else { continue };
+            let high_number = server::high_number(store, databases);
             let place = (index, u32::try_from(high_number.unwrap_or(index)).unwrap_or(u32::MAX));
             match batch {
                 Batch::Entries(entries) => {
@@ -274,8 +326,6 @@ impl<'a> Encoder<'a> {
             (captured.entry.key(), frozen.map_or_else(|| captured.entry.value(), Frozen::outline));
         let refusal = if index >= self.node.config.cache.databases {
             Some("the store is not one of Redis's databases")
-        } else if value.as_json().is_some() && !(self.has_json)() {
-            Some("JSON requires a module, of which Redis's files have no data")
         } else {
             self.format.refuses(value)
         };
@@ -284,7 +334,7 @@ impl<'a> Encoder<'a> {
             return Ok(());
         }
         self.warnings.extend(self.format.loses(value));
-        if value.as_json().is_some() && !self.is_format_known {
+        if value.as_json().is_some() {
             self.warnings.insert("only a server with the JSON module can load the file");
         }
         if self.selected.replace(database) != Some(database) {
@@ -305,18 +355,15 @@ impl<'a> Encoder<'a> {
     }
 
     /// Returns the content hash of the file.
-    fn finish(mut self) -> io::Result<(String, Skipped)> {
+    fn finish(mut self, warns: bool) -> io::Result<(String, Skipped)> {
         let output = self.file.finish()?;
         output.file.sync_all()?;
         if self.node.registry.all().any(|store| !store.indexes().is_empty()) {
             self.warnings.insert("search indexes are not saved; create them again after loading the file");
         }
-        for warning in self.warnings {
-            ConfigWarned { name: "dbfilename", message: &format!("in the RDB file, {warning}") }.emit();
-        }
-        if let Some(message) = room::excess(&self.node.config, self.redis_bytes) {
-            ConfigWarned { name: "dbfilename", message: &message }.emit();
-        }
+        let messages = self.warnings.iter().map(|warning| format!("in the RDB file, {warning}"));
+        let excess = warns.then(|| room::excess(&self.node.config, self.redis_bytes)).flatten();
+        messages.chain(excess).filter(|_| warns).for_each(|message| warn(&message));
         Ok((receipt::hash_text(&output.hasher), self.skipped))
     }
 }

@@ -13,34 +13,24 @@ use hypercache_persistence_files::redis_files::{Record, RedisFiles};
 use hypercache_store::Store;
 
 use crate::offline::first_import::header::Header;
-use crate::offline::first_import::receipt;
-use crate::offline::first_import::receipt::Receipt;
-use crate::offline::import_export::go_back::staged::previous;
+use crate::offline::first_import::{aof, header, receipt};
 use crate::offline::import_export::stopped::StoppedNode;
 
-/// As `known_format`, or else the oldest format that suits the data.
-pub fn format(files: &DataFiles, receipt: &Receipt, node: &StoppedNode) -> Format {
-    known_format(files, receipt).unwrap_or_else(|| {
-        if node.libraries.is_empty() && !has_streams(node) { Format::Redis5 } else { Format::Redis7_0 }
-    })
+/// The oldest format that suits the data.
+pub fn oldest_format(node: &StoppedNode) -> Format {
+    if node.libraries.is_empty() && !has_streams(node) { Format::Redis5 } else { Format::Redis7_0 }
 }
 
 /// The format of the server that wrote the latest RDB file. Of two files with the same time, the older format counts.
-pub fn known_format(files: &DataFiles, receipt: &Receipt) -> Option<Format> {
-    // An earlier attempt to go back may have written the wrong format, so read the file that the attempt replaced.
-    let base = |source: &Path| {
-        if receipt.is_export(source) {
-            Some(previous(source))
-        } else {
-            receipt::data_files(source).into_iter().next()
-        }
-    };
-    let versions = files.existing().into_iter().filter_map(base).filter_map(|base| {
+pub fn known_format(files: &DataFiles) -> Option<Format> {
+    let previous = aof::previous_files(files);
+    let base = |source: &Path| receipt::data_files(source).into_iter().next();
+    let versions = files.existing().into_iter().chain(previous.existing()).filter_map(base).filter_map(|base| {
         let header = Header::read(&base)?;
         Some((header.created.or_else(|| receipt::modified(&base)), Reverse(header.redis_version?)))
     });
-    // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have a manifest.
-    let least = files.manifest.exists().then_some(version::REDIS_7_0);
+    // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have one.
+    let least = (files.aof_directory.is_dir() || previous.manifest.exists()).then_some(version::REDIS_7_0);
     versions.max().map(|(_, Reverse(version))| version).max(least).map(Format::readable_by)
 }
 
@@ -60,15 +50,15 @@ fn has_streams(node: &StoppedNode) -> bool {
     found
 }
 
-/// Whether the files have JSON documents, or data of the search module, which is distributed with the JSON module.
+/// Whether Redis loads the JSON module, or its files have JSON documents or data of the search module, which is
+/// distributed with the JSON module.
 pub fn has_json(files: &DataFiles) -> bool {
-    let previous = previous(&files.rdb);
-    // A node that knows nothing about Redis saves every document.
-    let is_evidence =
-        |source: &&Path| Header::read(source).is_none_or(|header| header.redis_version.is_some());
-    let sources = files.existing().into_iter().chain([previous.as_path()]).filter(is_evidence);
+    let previous = aof::previous_files(files);
+    // A node saves every document.
+    let is_evidence = |source: &&Path| !receipt::data_files(source).iter().any(|it| header::is_saved_by_node(it));
+    let sources = files.existing().into_iter().chain(previous.existing()).filter(is_evidence);
     let opened = sources.filter_map(|source| RedisFiles::open(&RealDisk, source, &Limits::default()).ok());
-    opened.flatten().flatten().any(|record| match record {
+    files.has_json || opened.flatten().flatten().any(|record| match record {
         Record::Rdb(Item::Entry(entry)) => entry.value.view().as_json().is_some(),
         Record::Rdb(Item::Loss { loss, .. }) => loss == Loss::SearchIndex,
         Record::Command(command) => {

@@ -10,18 +10,8 @@ use hypercache_config::redis_conf::DataFiles;
 use hypercache_data::rdb::Format;
 use hypercache_persistence_files::backup::OutputFile;
 
-use crate::offline::first_import::receipt::Receipt;
+use crate::offline::first_import::aof::previous;
 use crate::offline::first_import::{header, receipt};
-
-/// The suffix under which a replaced file of Redis is preserved.
-const PREVIOUS: &str = ".previous";
-
-/// Where a replaced file of Redis is preserved.
-pub fn previous(path: &Path) -> PathBuf {
-    let mut previous = path.as_os_str().to_owned();
-    previous.push(PREVIOUS);
-    previous.into()
-}
 
 /// The new files. Dropping this value removes the temporary files.
 pub struct Staged<'a> {
@@ -50,7 +40,7 @@ impl<'a> Staged<'a> {
     /// file.
     pub fn complete(&mut self, hash: &str) -> io::Result<()> {
         let DataFiles { has_aof, single_aof, aof_directory, manifest, aof_name, .. } = self.files;
-        // The AOF directory may be a mount, so it is reused. Without that directory, Redis 7.0 converts the single
+        // An AOF directory that could not be renamed may be a mount, so it is reused. Without that directory, Redis 7.0 converts the single
         // file.
         let is_multi_part = aof_directory.is_dir();
         if *has_aof && (!is_multi_part || self.format == Format::Redis5) {
@@ -94,7 +84,7 @@ impl<'a> Staged<'a> {
     }
 
     /// Replaces Redis's files, and preserves those that Redis itself has written. Returns the file that Redis loads.
-    pub fn commit(self, receipt: &Receipt, data_dir: &Path) -> io::Result<PathBuf> {
+    pub fn commit(self, data_dir: &Path) -> io::Result<PathBuf> {
         let Self { files, rdb, aof, .. } = self;
         let model = files.existing().first().map(fs::metadata).transpose()?;
         let owner = model.clone().map_or_else(|| fs::metadata(data_dir), Ok)?;
@@ -106,24 +96,19 @@ impl<'a> Staged<'a> {
                 // Some file systems have no modes.
                 drop(output.file().set_permissions(Permissions::from_mode(model.mode() & 0o777 | 0o600)));
             }
-            replace(&destination, output, receipt).map_err(about(&destination))?;
+            replace(&destination, output).map_err(about(&destination))?;
             loaded = destination;
         }
         Ok(loaded)
     }
 }
 
-fn replace(destination: &Path, output: OutputFile, receipt: &Receipt) -> io::Result<()> {
+fn replace(destination: &Path, output: OutputFile) -> io::Result<()> {
     if !destination.exists() || header::is_saved_by_node(destination) {
         return output.commit();
     }
-    if receipt.is_export(destination) {
-        let parts = receipt::data_files(destination);
-        output.commit()?;
-        return parts.iter().filter(|part| *part != destination).try_for_each(fs::remove_file);
-    }
     let previous = previous(destination);
-    // The file exists only if going back is being repeated.
+    // The file exists only if an earlier one of Redis was replaced.
     drop(fs::remove_file(&previous));
     let original = fs::canonicalize(destination)?;
     // Not every file system has hard links, and the server may be unable to read a file that Redis would not load.
