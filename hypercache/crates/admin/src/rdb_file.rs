@@ -30,7 +30,12 @@ pub trait RdbWriter: Send + Sync {
     fn start(&self, node: &NodeState) -> (Option<u64>, u64);
 
     /// Replaces the file, and takes the node's own snapshots.
-    fn save(&self, node: &NodeState, reason: Reason, is_cancelled: &dyn Fn() -> bool) -> Result<Saved, String>;
+    fn save(
+        &self,
+        node: &NodeState,
+        reason: Reason,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Saved, String>;
 }
 
 /// A file that has replaced the previous one.
@@ -115,7 +120,8 @@ pub struct RdbFile {
 /// The rules of `save`. A cluster member has only a part of the data, so it writes the file only on request.
 fn save_points(node: &NodeState) -> Option<SavePoints> {
     let points = node.registry.get(0)?.rules().persistence.save();
-    (!points.0.is_empty() && node.cluster.is_none() && !node.registry.following.is_loading()).then_some(points)
+    (!points.0.is_empty() && node.cluster.is_none() && !node.registry.following.is_loading())
+        .then_some(points)
 }
 
 /// The node's change counter.
@@ -193,7 +199,8 @@ impl RdbFile {
         let Some(points) = save_points(node) else { return };
         let changes = self.unsaved_changes();
         let mut status = self.status.lock();
-        let is_due = status.is_overdue || status.written.is_some_and(|at| points.is_met(at.elapsed(), changes));
+        let is_due =
+            status.is_overdue || status.written.is_some_and(|at| points.is_met(at.elapsed(), changes));
         if is_due && status.pending == 0 && status.failed.is_none_or(|at| at.elapsed() >= RETRY) {
             let save = self.begin(&mut status, Reason::Interval);
             drop(status);

@@ -23,7 +23,11 @@ impl SavePoints {
 
     /// The seconds after which a single change is saved.
     fn interval(&self) -> u64 {
-        self.0.iter().filter(|[_, changes]| *changes <= 1).map(|[it, _]| *it).fold(INTERVAL_SECONDS_MAX, u64::min)
+        self.0
+            .iter()
+            .filter(|[_, changes]| *changes <= 1)
+            .map(|[it, _]| *it)
+            .fold(INTERVAL_SECONDS_MAX, u64::min)
     }
 }
 

@@ -68,9 +68,12 @@ impl Storage {
         let incomplete = self.incomplete_stores();
         let is_behind = |index: &usize| {
             incomplete.contains(index)
-                || self.registry.get(*index).zip(snapshot_statuses.get(index)).is_some_and(|(store, status)| {
-                    store.wal_policy().is_none() && (status.changes > 0 || status.keys != store.census().keys as u64)
-                })
+                || self.registry.get(*index).zip(snapshot_statuses.get(index)).is_some_and(
+                    |(store, status)| {
+                        store.wal_policy().is_none()
+                            && (status.changes > 0 || status.keys != store.census().keys as u64)
+                    },
+                )
         };
         self.persistent_stores().into_iter().filter(is_behind).collect()
     }

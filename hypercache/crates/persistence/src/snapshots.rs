@@ -55,7 +55,11 @@ named_enum! {
 impl Reason {
     /// Writes or the shutdown depend on an urgent snapshot, so it is not paced.
     pub fn work(self) -> Work {
-        if matches!(self, Self::Incomplete | Self::Stop | Self::Flush) { Work::UrgentSnapshot } else { Work::Snapshot }
+        if matches!(self, Self::Incomplete | Self::Stop | Self::Flush) {
+            Work::UrgentSnapshot
+        } else {
+            Work::Snapshot
+        }
     }
 
     /// The number of snapshots retained per store. The previous snapshot is a fallback in case the new one is

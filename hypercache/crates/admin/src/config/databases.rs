@@ -65,8 +65,11 @@ pub fn add_to(
         if config::database::is_numbered(*index, &rules.name) {
             let before = complete(node, &metadata.shared.settings, rules)?;
             let after = changed(node, &before, change)?;
-            if !after.persistence.save_points.0.is_empty() && metadata.feature_level < features::SAFE_DEFAULTS {
-                return Err("until every node is upgraded, specify one rule with 1 change, such as \"300 1\"".into());
+            if !after.persistence.save_points.0.is_empty() && metadata.feature_level < features::SAFE_DEFAULTS
+            {
+                return Err(
+                    "until every node is upgraded, specify one rule with 1 change, such as \"300 1\"".into(),
+                );
             }
             databases.push((rules, Rules::of(&after)));
         }

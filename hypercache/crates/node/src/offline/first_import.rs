@@ -156,7 +156,8 @@ async fn import_locked(config: &Config, redis: Option<&DataFiles>) -> Result<(),
             // The next attempt removes what remains.
             drop(fs::remove_dir_all(&staging));
             imported?;
-            RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }.emit();
+            RedisDataImported { file: &from.to_string_lossy(), duration_ns: nanoseconds(began.elapsed()) }
+                .emit();
         }
     }
     Ok(())
@@ -192,7 +193,11 @@ async fn import_through(
     if before != (receipt::size(from), receipt::modified(from)) {
         return Err(FirstImportError::Changing(from.to_owned()));
     }
-    receipt.write(&data).and_then(|()| set_aside(directory)).and_then(|()| commit(directory, &data)).map_err(failed)
+    receipt
+        .write(&data)
+        .and_then(|()| set_aside(directory))
+        .and_then(|()| commit(directory, &data))
+        .map_err(failed)
 }
 
 /// Redis starts with an empty AOF, but not with an empty RDB file.

@@ -44,7 +44,8 @@ pub fn decide<'a>(
     let volume = redis.map(|files| Volume { config, files, receipt: &receipt, manifest: &manifest });
     let plan = volume.map_or(Ok(Plan::Keep), |volume| volume.plan())?;
     let mut warnings = Vec::from_iter(misplaced.map(|error| error.to_string()));
-    if let Some(from) = configured.filter(|from| plan == Plan::Keep && from.exists() && !receipt.lists(from)) {
+    if let Some(from) = configured.filter(|from| plan == Plan::Keep && from.exists() && !receipt.lists(from))
+    {
         warnings.push(format!(
             "{} is not imported, because this is not the first start; to replace all data with it, stop the node \
              and remove {}",
@@ -66,7 +67,8 @@ pub struct Volume<'a, 'b> {
 impl<'a> Volume<'a, '_> {
     fn plan(&self) -> Result<Plan<'a>, FirstImportError> {
         let (directory, files, rdb) = (&self.config.node.data_dir, self.files, self.files.rdb.as_path());
-        let unclear = |file: &Path| FirstImportError::Unclear { file: file.to_owned(), directory: directory.clone() };
+        let unclear =
+            |file: &Path| FirstImportError::Unclear { file: file.to_owned(), directory: directory.clone() };
         if let Some(plan) = self.superseding() {
             return Ok(plan);
         }
@@ -79,8 +81,10 @@ impl<'a> Volume<'a, '_> {
         if let Some(file) = loaded {
             // Redis may have run on stale files of an earlier release, or have started empty for lack of an AOF.
             let base = files.aof_directory.join(format!("{}.1.base.rdb", files.aof_name));
-            let is_new_aof = file == files.manifest && Header::read(&base).and_then(|it| it.created) > last_run;
-            let is_unclear = (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory);
+            let is_new_aof =
+                file == files.manifest && Header::read(&base).and_then(|it| it.created) > last_run;
+            let is_unclear =
+                (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory);
             return if is_unclear { Err(unclear(file)) } else { Ok(Plan::Import(file)) };
         }
         if self.receipt.rdb != Some(receipt::name(rdb)) {
@@ -118,7 +122,8 @@ impl<'a> Volume<'a, '_> {
             // For example, `redis-cli --rdb` has written it while the node was running.
             None => self.prefers_wal() && receipt::changed(source) < self.receipt.last_run(directory),
         };
-        let is_accounted_for = |source: &Path| has_times && predates_data(source) || self.receipt.lists(source);
+        let is_accounted_for =
+            |source: &Path| has_times && predates_data(source) || self.receipt.lists(source);
         let sources = self.files.existing().into_iter().enumerate();
         let readable = sources.filter(|(at, source)| *at == 0 || File::open(source).is_ok());
         readable.map(|(_, source)| source).filter(|source| !is_accounted_for(source)).collect()
@@ -166,7 +171,10 @@ fn check_saved_beside(chosen: Option<&Path>, files: &DataFiles) -> Result<(), Fi
     let is_saved = || Header::read(&files.rdb).is_some_and(|it| it.is_saved_by_node && it.created.is_some());
     let Some(aof) = chosen.filter(|chosen| *chosen != files.rdb && is_saved()) else { return Ok(()) };
     let outdated = if aof == files.manifest { files.aof_directory.as_path() } else { aof };
-    Err(FirstImportError::Ignored { file: files.rdb.clone(), fix: format!("move {} away", outdated.display()) })
+    Err(FirstImportError::Ignored {
+        file: files.rdb.clone(),
+        fix: format!("move {} away", outdated.display()),
+    })
 }
 
 /// Fails unless the `chosen` data is known to be newer than each AOF that `counts` and that the arguments ignore. A
@@ -182,8 +190,9 @@ fn check_newest(
     let written = chosen.and_then(receipt::modified).into_iter().chain(created).min();
     let hash = |path: &Path| receipt::content_hash(path).ok();
     let is_duplicate = |aof: &Path| chosen.and_then(hash).is_some_and(|chosen| Some(chosen) == hash(aof));
-    let ignored =
-        [&files.manifest, &files.single_aof].into_iter().filter(|aof| chosen != Some(aof.as_path()) && counts(aof));
+    let ignored = [&files.manifest, &files.single_aof]
+        .into_iter()
+        .filter(|aof| chosen != Some(aof.as_path()) && counts(aof));
     let mut newer = ignored
         .filter(|aof| receipt::size(aof) > 0 && receipt::modified(aof) >= written && !is_duplicate(aof));
     let Some(file) = newer.next() else { return Ok(()) };

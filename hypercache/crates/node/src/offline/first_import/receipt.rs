@@ -73,7 +73,8 @@ impl Receipt {
             return Ok(Self { written: last_write_below(&path), ..receipt });
         }
         // There, a hash is on the line after its stamp.
-        let versions = text.replace("saved ", "").replace("\nxxh3", " xxh3").lines().map(str::to_owned).collect();
+        let versions =
+            text.replace("saved ", "").replace("\nxxh3", " xxh3").lines().map(str::to_owned).collect();
         Ok(Self { versions, earlier: Some(text), ..Self::default() })
     }
 
@@ -104,7 +105,8 @@ impl Receipt {
     fn version(&self, source: &Path) -> String {
         let stamp = stamp(source);
         let is_untouched = changed(source) < self.written;
-        let listed = self.versions.iter().rfind(|version| is_untouched && version.starts_with(&stamp)).cloned();
+        let listed =
+            self.versions.iter().rfind(|version| is_untouched && version.starts_with(&stamp)).cloned();
         listed.or_else(|| Some(format!("{stamp} {}", content_hash(source).ok()?))).unwrap_or(stamp)
     }
 
@@ -123,7 +125,8 @@ impl Receipt {
 
     /// Whether the data in `directory` may have changes that the RDB file lacks.
     pub fn is_ahead(&self, directory: &Path) -> bool {
-        self.changes > 0 || last_write(directory) > Some(UNIX_EPOCH + Duration::from_millis(self.noted_at + 1))
+        self.changes > 0
+            || last_write(directory) > Some(UNIX_EPOCH + Duration::from_millis(self.noted_at + 1))
     }
 
     /// When the node last wrote to its data directory, started or stopped.
@@ -183,7 +186,8 @@ pub fn is_copy(directory: &Path) -> bool {
 /// Whether the data directory is as the node left it at `last_run`. Any kind of copy, and `chown -R`, touch all files,
 /// so that it means nothing that Redis's were touched.
 pub fn is_undisturbed(directory: &Path, last_run: Option<SystemTime>) -> bool {
-    !is_copy(directory) && changed_entry(&directory.join(LAST_START)).is_some_and(|time| Some(time) <= last_run)
+    !is_copy(directory)
+        && changed_entry(&directory.join(LAST_START)).is_some_and(|time| Some(time) <= last_run)
 }
 
 /// The memory limit of the container in which the node last started, if it had one.
@@ -230,7 +234,8 @@ pub fn changed(source: &Path) -> Option<SystemTime> {
 /// As `changed`, for one file or directory.
 pub fn changed_entry(path: &Path) -> Option<SystemTime> {
     let metadata = fs::metadata(path).ok()?;
-    UNIX_EPOCH.checked_add(Duration::new(metadata.ctime().try_into().ok()?, metadata.ctime_nsec().try_into().ok()?))
+    UNIX_EPOCH
+        .checked_add(Duration::new(metadata.ctime().try_into().ok()?, metadata.ctime_nsec().try_into().ok()?))
 }
 
 /// Identifies the content of an RDB file or an AOF, however it is split into files.

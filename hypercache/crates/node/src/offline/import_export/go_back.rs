@@ -75,7 +75,9 @@ pub enum GoBackError {
          away and repeat this command. Nothing was changed"
     )]
     Diverged(PathBuf),
-    #[error("the data directory is older than Redis's files; start and stop the server once. Nothing was changed")]
+    #[error(
+        "the data directory is older than Redis's files; start and stop the server once. Nothing was changed"
+    )]
     Unloaded,
     /// Redis cannot load some of the data.
     #[error(
@@ -156,7 +158,8 @@ pub fn go_back(
     };
     let (volume, has_gone_back) =
         (Volume { config, files, receipt: &receipt, manifest: &manifest }, receipt::has_gone_back(directory));
-    let has_only_redis_data = receipt.earlier.is_none() && files.rdb.exists() && !header::is_saved_by_node(&files.rdb);
+    let has_only_redis_data =
+        receipt.earlier.is_none() && files.rdb.exists() && !header::is_saved_by_node(&files.rdb);
     if !is_persistent && (has_only_redis_data && !volume.prefers_wal() || volume.superseding().is_some()) {
         return unchanged(NO_DATA);
     }

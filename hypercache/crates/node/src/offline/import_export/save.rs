@@ -79,26 +79,37 @@ impl RdbWriter for Saver {
     fn start(&self, node: &NodeState) -> (Option<u64>, u64) {
         let (directory, rdb) = (&node.config.node.data_dir, &self.files.rdb);
         receipt::note_start(directory, &self.files);
-        let Some(storage) = node.durability.storage().filter(|_| node.cluster.is_none()) else { return (None, 0) };
+        let Some(storage) = node.durability.storage().filter(|_| node.cluster.is_none()) else {
+            return (None, 0);
+        };
         if !rdb.exists() && node.durability.storage_in_use().is_none() {
             // Redis would not load its AOF, so keys that are deleted from now on must not return at each start.
             storage.unload_wal();
         }
-        let known = Receipt::read(directory).ok().filter(|it| it.earlier.is_none() && rdb.exists() && it.lists(rdb));
+        let known =
+            Receipt::read(directory).ok().filter(|it| it.earlier.is_none() && rdb.exists() && it.lists(rdb));
         let mut receipt = known.unwrap_or_else(|| {
             let has_keys = node.registry.all().any(|store| store.census().keys > 0);
             let mut receipt = Receipt::of_loaded(rdb, u64::from(rdb.exists() || has_keys));
             receipt.record = storage.log.appended();
             receipt
         });
-        if let Err(error) = self.note(node, &mut receipt).and_then(|()| receipt::set_gone_back(directory, false)) {
+        if let Err(error) =
+            self.note(node, &mut receipt).and_then(|()| receipt::set_gone_back(directory, false))
+        {
             warn(&format!("cannot write to {}: {error}", directory.display()));
         }
         (receipt.saved_at, receipt.changes.max(storage.changes_since(receipt.record, receipt.noted_at)))
     }
 
-    fn save(&self, node: &NodeState, reason: Reason, is_cancelled: &dyn Fn() -> bool) -> Result<Saved, String> {
-        let (changes, record) = (rdb_file::changes(node), node.durability.log().map_or(0, |log| log.appended()));
+    fn save(
+        &self,
+        node: &NodeState,
+        reason: Reason,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Saved, String> {
+        let (changes, record) =
+            (rdb_file::changes(node), node.durability.log().map_or(0, |log| log.appended()));
         // No client writes at a stop, and a supervisor may kill the node before the file is complete.
         if reason == Reason::Stop {
             take_snapshots(node, reason)?;
@@ -137,7 +148,8 @@ impl RdbWriter for Saver {
 /// Whether a save includes a store. Without persistence, it includes all of Redis's databases.
 fn is_saved(node: &NodeState, store: &Store) -> bool {
     let is_volatile = |store: &Store| store.persistence_mode() == PersistenceMode::Disabled;
-    !is_volatile(store) || store.index() < node.config.cache.databases && node.registry.get(0).is_some_and(is_volatile)
+    !is_volatile(store)
+        || store.index() < node.config.cache.databases && node.registry.get(0).is_some_and(is_volatile)
 }
 
 /// Brings the node's own files up to date, even without persistence, so that a start never needs the RDB file.
@@ -147,12 +159,18 @@ fn take_snapshots(node: &NodeState, reason: Reason) -> Result<(), String> {
     }
     let storage = node.durability.storage().ok_or("the data directory is not writable")?;
     let unsaved = matches!(reason, Reason::Stop | Reason::Flush).then(|| storage.unsaved_stores());
-    let is_needed = |store: &Store| store.disk_id() == 0 || unsaved.as_ref().is_none_or(|it| it.contains(&store.index()));
-    let stores = Vec::from_iter(node.registry.all().filter(|it| is_saved(node, it) && is_needed(it)).map(Store::index));
+    let is_needed =
+        |store: &Store| store.disk_id() == 0 || unsaved.as_ref().is_none_or(|it| it.contains(&store.index()));
+    let stores = Vec::from_iter(
+        node.registry.all().filter(|it| is_saved(node, it) && is_needed(it)).map(Store::index),
+    );
     if stores.is_empty() {
         return Ok(());
     }
-    let taken = storage.give_files(&stores).map_err(Into::into).and_then(|()| storage.take_snapshots(&stores, reason));
+    let taken = storage
+        .give_files(&stores)
+        .map_err(Into::into)
+        .and_then(|()| storage.take_snapshots(&stores, reason));
     taken.map_err(|error| format!("the node's own snapshot has failed: {error}"))
 }
 
@@ -276,17 +294,7 @@ impl<'a> Encoder<'a> {
         file.aux(header::SAVED_FOR, known.map_or("", Format::name).as_bytes())?;
         let (skipped, warnings) = (Skipped::default(), BTreeSet::new());
         let estimator = Estimator::new(format, &node.config.cache.parameters);
-        Ok(Self {
-            node,
-            file,
-            format,
-            now,
-            selected: None,
-            skipped,
-            warnings,
-            estimator,
-            redis_bytes: 0,
-        })
+        Ok(Self { node, file, format, now, selected: None, skipped, warnings, estimator, redis_bytes: 0 })
     }
 
     fn library(&mut self, code: &[u8]) -> io::Result<()> {
@@ -302,7 +310,9 @@ impl<'a> Encoder<'a> {
             if is_cancelled() {
                 return Err(SaveError::Cancelled);
             }
-            let Some(store) = self.node.registry.get(index).filter(|it| is_saved(self.node, it)) else { continue };
+            let Some(store) = self.node.registry.get(index).filter(|it| is_saved(self.node, it)) else {
+                continue;
+            };
             let high_number = server::high_number(store, databases);
             let place = (index, u32::try_from(high_number.unwrap_or(index)).unwrap_or(u32::MAX));
             match batch {

@@ -25,10 +25,11 @@ pub fn oldest_format(node: &StoppedNode) -> Format {
 pub fn known_format(files: &DataFiles) -> Option<Format> {
     let previous = aof::previous_files(files);
     let base = |source: &Path| receipt::data_files(source).into_iter().next();
-    let versions = files.existing().into_iter().chain(previous.existing()).filter_map(base).filter_map(|base| {
-        let header = Header::read(&base)?;
-        Some((header.created.or_else(|| receipt::modified(&base)), Reverse(header.redis_version?)))
-    });
+    let versions =
+        files.existing().into_iter().chain(previous.existing()).filter_map(base).filter_map(|base| {
+            let header = Header::read(&base)?;
+            Some((header.created.or_else(|| receipt::modified(&base)), Reverse(header.redis_version?)))
+        });
     // The base of a multi-part AOF may be older than the server, but only Redis 7.0 and later have one.
     let least = (files.aof_directory.is_dir() || previous.manifest.exists()).then_some(version::REDIS_7_0);
     versions.max().map(|(_, Reverse(version))| version).max(least).map(Format::readable_by)
@@ -55,15 +56,17 @@ fn has_streams(node: &StoppedNode) -> bool {
 pub fn has_json(files: &DataFiles) -> bool {
     let previous = aof::previous_files(files);
     // A node saves every document.
-    let is_evidence = |source: &&Path| !receipt::data_files(source).iter().any(|it| header::is_saved_by_node(it));
+    let is_evidence =
+        |source: &&Path| !receipt::data_files(source).iter().any(|it| header::is_saved_by_node(it));
     let sources = files.existing().into_iter().chain(previous.existing()).filter(is_evidence);
     let opened = sources.filter_map(|source| RedisFiles::open(&RealDisk, source, &Limits::default()).ok());
-    files.has_json || opened.flatten().flatten().any(|record| match record {
-        Record::Rdb(Item::Entry(entry)) => entry.value.view().as_json().is_some(),
-        Record::Rdb(Item::Loss { loss, .. }) => loss == Loss::SearchIndex,
-        Record::Command(command) => {
-            command.args.view().get(0).is_some_and(|name| name.eq_ignore_ascii_case(b"JSON.SET"))
-        }
-        _ => false,
-    })
+    files.has_json
+        || opened.flatten().flatten().any(|record| match record {
+            Record::Rdb(Item::Entry(entry)) => entry.value.view().as_json().is_some(),
+            Record::Rdb(Item::Loss { loss, .. }) => loss == Loss::SearchIndex,
+            Record::Command(command) => {
+                command.args.view().get(0).is_some_and(|name| name.eq_ignore_ascii_case(b"JSON.SET"))
+            }
+            _ => false,
+        })
 }
