@@ -201,10 +201,12 @@ bitnami_access() {
   directive PORT_NUMBER port "$port"
 }
 
-# Bitnami's image writes only an AOF by default. The other images ignore its variables, and write dump.rdb.
+# Bitnami's image writes only an AOF by default. The other images ignore its variables, and write dump.rdb. The node
+# writes that file in either case, so the choice of an earlier start stays.
 bitnami_persistence() {
   local rule rules
   if "$is_bitnami" || [[ ${given[EXTRA_FLAGS]:-} == *--dir* ]] ||
+    grep -qs "appendonly yes" hypercache-data/redis-files ||
     [[ ! -e dump.rdb || ($PWD != "$root/data" && (-e appendonlydir || -e appendonly.aof)) ]]; then
     directive AOF_ENABLED appendonly "${given[AOF_ENABLED]:-yes}"
   else

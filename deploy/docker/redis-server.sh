@@ -101,7 +101,7 @@ imported=(${import:+"$import"})
 has_only_redis_files() {
   [ -z "$(find -H "$directory" -mindepth 1 -maxdepth 1 ! -name "*.rdb" ! -name "*.aof" ! -name "*.conf" \
     ! -name "*.acl" ! -name "*.previous" ! -name appendonlydir ! -name hypercache-data ! -name lost+found \
-    -print -quit)" ]
+    ! -name redisinsight -print -quit)" ]
 }
 
 # Changes the owner of as little as possible. It follows no symbolic link, and changes no mode.
@@ -123,10 +123,11 @@ if [[ -z ${SKIP_FIX_PERMS:-} && /$data == */hypercache-data ]]; then fix_owners 
 # Prints the first thing that the server could not use, if it ran under the command in the arguments.
 obstacle() {
   local file name written=("$directory") read=("${imported[@]}")
-  [ ! -e "$data" ] || written=("$data")
-  if [ -n "${HYPERCACHE_GO_BACK:-}" ]; then
-    for file in "$directory" "$directory"/*/*.manifest; do [ ! -e "$file" ] || written+=("${file%/*.manifest}"); done
-  fi
+  [ ! -e "$data" ] || written+=("$data")
+  # An AOF directory that is a mount keeps its name, so its files are renamed, or written when going back.
+  for file in "$directory"/*/*.manifest{,.previous}; do
+    if [ -e "$file" ] && mountpoint -q "${file%/*}"; then written+=("${file%/*}"); fi
+  done
   [ -z "$socket" ] || written+=("$(dirname -- "$socket")")
   [ ! -d "$backups" ] || written+=("$backups")
   for name in "${!HYPERCACHE_@}"; do

@@ -169,11 +169,9 @@ class Others(Service):
         with self.up():
             self.assertIn("still running", self.go_back(status=1))
 
-    def test_data_that_redis_wrote_without_going_back_is_refused(self) -> None:
-        keys = self.in_redis({}, 0, aof=False)
-        self.in_image(keys, 1)
-        self.in_redis(keys, 2, aof=False)
-        self.assertIn("dump.rdb was written after this node last ran", self.refusal())
+    def test_redis_and_the_image_take_turns_with_an_rdb_file(self) -> None:
+        keys = self.in_image(self.in_redis({}, 0, aof=False), 1)
+        self.in_image(self.in_redis(keys, 2, aof=False), 3)
 
     def test_an_eviction_policy_evicts_nothing_that_fits(self) -> None:
         keys = self.fill(34)

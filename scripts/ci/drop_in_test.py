@@ -79,7 +79,7 @@ SERVICES = {
     "shell-entrypoint": Service(owner=0),
     "config-file": Service(owner=1001, mode=0o700, has_password=True, mount="/var/lib/redis"),
     "lost-and-found": Service(aof=True, owner=0, mode=0o700, other="lost+found"),
-    "project-directory": Service(owner=1000, other="src"),
+    "project-directory": Service(owner=1000, other="src", capabilities=DAC_OVERRIDE),
     "other-user": Service("valkey-9.1", owner=1000, user=1000, keeps_owners=True),
     "hardened": Service("redis-8.8", aof=True),
     "few-capabilities": Service("valkey-9.1", owner=0, capabilities=DAC_OVERRIDE),
@@ -382,15 +382,11 @@ class Services(unittest.TestCase):
         self.test_1_every_key_is_imported()
         self.test_2_the_server_has_no_privileges_that_it_does_not_need()
 
-    def test_6_the_files_of_redis_are_unchanged(self) -> None:
+    def test_6_no_stale_aof_keeps_its_name(self) -> None:
         compose("stop", "--timeout", "60")
         for name in self.names:
-            service = SERVICES[name]
-            if service.is_empty:
-                continue
-            original = contents(self.written_by(service.source, service.aof, service.flags)[0])
-            changed = [path for path, data in original.items() if (self.volume(name) / path).read_bytes() != data]
-            self.assertEqual(changed, [], name)
+            manifests = self.volume(name).glob("*/*.manifest")
+            self.assertEqual([path for path in manifests if path.parent.suffix != ".previous"], [], name)
 
     def test_7_the_original_server_has_every_key_after_going_back(self) -> None:
         for name in self.goes_back or (name for name in self.names if SERVICES[name].can_go_back):

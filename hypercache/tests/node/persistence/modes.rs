@@ -48,6 +48,26 @@ fn a_node_without_settings_keeps_its_keys() {
 }
 
 #[test]
+fn deleted_keys_stay_deleted() {
+    let home = temp_dir();
+    for (commands, is_clean) in [
+        ("FLUSHALL", false),
+        ("DEL k; FLUSHALL ASYNC", false),
+        ("MULTI; FLUSHALL; EXEC", false),
+        ("EVAL return(redis.call('FLUSHALL')) 0", false),
+        ("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", true),
+    ] {
+        let node = start(home.path(), "");
+        assert_eq!(node.query("SET k 1; SAVE"), "OK");
+        node.query(commands);
+        wait_until("the key is gone", || node.query("DBSIZE") == "0");
+        node.query("CONFIG SET maxmemory 0");
+        end(node, is_clean);
+        assert_eq!(start(home.path(), "").query("DBSIZE"), "0", "{commands}");
+    }
+}
+
+#[test]
 fn each_start_loads_what_any_other_mode_has_saved() {
     // The flags, and whether they persist writes.
     const MODES: [(&str, bool); 5] = [

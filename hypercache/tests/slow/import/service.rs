@@ -1,5 +1,6 @@
 //! A service that changes from Redis to a node with the same arguments, and back.
 
+mod restoring;
 mod room;
 mod saving;
 
@@ -8,7 +9,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use hypercache_data::rdb::payload;
 use hypercache_persistence_files::Manifest;
@@ -52,45 +52,6 @@ fn an_older_aof_is_ignored_and_a_lone_rdb_file_is_imported() {
     let service = Service::new("--appendonly|yes");
     service.write("dump.rdb", &old_rdb('3'), -10);
     assert_eq!(service.query("GET k"), "3");
-}
-
-#[test]
-fn data_that_redis_wrote_without_going_back_stops_the_start() {
-    let service = Service::new("");
-    service.write("dump.rdb", &old_rdb('1'), -10);
-    service.query("SET k 2");
-    // A copy of the volume has other times.
-    service.write("dump.rdb", &old_rdb('1'), 100);
-    assert_eq!(service.query("GET k"), "2");
-    service.write("dump.rdb", &old_rdb('3'), 100);
-    assert!(service.refusal().contains("dump.rdb was written after this node last ran"));
-    service.assert_stays("yes", 1, "would be replaced by older data");
-    fs::rename(service.path("hypercache-data"), service.path("old")).unwrap();
-    assert_eq!(service.query("GET k"), "3");
-}
-
-#[test]
-fn a_file_that_appears_while_the_node_runs_is_only_reported() {
-    let service = Service::new("");
-    let mut node = service.start();
-    assert_eq!(node.query("SET k 1; SAVE"), "OK");
-    fs::write(service.path("dump.rdb"), old_rdb('2')).unwrap();
-    node.stop();
-    let mut node = service.start();
-    assert_eq!(node.query("GET k"), "1");
-    assert!(node.stop().stdout.contains("dump.rdb is not imported, because this is not the first start"));
-}
-
-#[test]
-fn the_receipt_of_an_earlier_release_is_recognized() {
-    let service = Service::new("");
-    service.write("dump.rdb", &old_rdb('1'), 100);
-    service.query("SET k 2");
-    let file = fs::metadata(service.path("dump.rdb")).unwrap();
-    let seconds = file.modified().unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
-    let receipt = format!("{} bytes, modified at {seconds}\n", file.len());
-    fs::write(service.path("hypercache-data/imported"), receipt).unwrap();
-    assert_eq!(service.query("GET k"), "2");
 }
 
 #[cfg(target_os = "linux")]
@@ -147,8 +108,9 @@ fn the_rdb_file_is_imported_again_if_the_node_has_no_saved_store() {
 
 #[test]
 fn saved_data_outlasts_a_period_without_persistence() {
-    for (arguments, [name, on, off]) in
-        [("", ["save", "60 1", ""]), ("--appendonly|yes|--save|", ["appendonly", "yes", "no"])]
+    // As in Redis, a start without persistence has the data of the RDB file, but not that of an AOF.
+    for (arguments, [name, on, off], without) in
+        [("", ["save", "60 1", ""], "2"), ("--appendonly|yes|--save|", ["appendonly", "yes", "no"], "1")]
     {
         let service = Service::new(arguments);
         let volatile = Service { volume: Arc::clone(&service.volume), ..Service::new("--save|") };
@@ -161,13 +123,11 @@ fn saved_data_outlasts_a_period_without_persistence() {
             counts
         };
         assert_eq!(increment(&service, on), ["1", "1"]);
-        for service in [&volatile, &volatile, &service] {
-            assert_eq!(increment(service, off), ["2", "2"], "{name}");
+        for (service, expected) in [(&volatile, without), (&volatile, without), (&service, "2")] {
+            assert_eq!(increment(service, off), [expected; 2], "{name}");
         }
-        assert_eq!(increment(&volatile, on), ["2", "2"], "{name}");
-        assert_eq!(increment(&service, on), ["3", "3"], "{name}");
-        volatile.query("FLUSHALL");
-        assert_exit(&volatile.go_back("yes"), 0, "dump.rdb has 2 keys");
+        assert_eq!(increment(&volatile, on), [without; 2], "{name}");
+        assert_eq!(service.query("GET k"), without, "{name}");
     }
 }
 
@@ -301,13 +261,13 @@ fn going_back_reports_named_stores() {
 #[test]
 fn a_failed_write_replaces_nothing() {
     let service = Service::new("--appendonly|yes");
-    service.write("appendonly.aof", &aof(&["SET k 1"]), -10);
     service.query("SETRANGE large 50000000 x");
+    let saved = service.read("dump.rdb");
     let script = "trap '' XFSZ; ulimit -f 50; HYPERCACHE_GO_BACK=yes exec \"$0\" --appendonly yes";
     let mut command = Command::new("/bin/sh");
     command.env_clear().current_dir(service.volume.path()).args(["-c", script]).arg(program());
     assert_exit(&Outcome::of(&mut command), 1, "File too large");
-    assert_eq!(fs::read(service.path("appendonly.aof")).unwrap(), aof(&["SET k 1"]));
+    assert_eq!(service.read("dump.rdb"), saved);
     assert_eq!(fs::read_dir(service.volume.path()).unwrap().count(), 2);
 }
 

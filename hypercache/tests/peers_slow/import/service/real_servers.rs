@@ -6,7 +6,7 @@ use hypercache_test_support::{REDIS_7, REDIS_8, RedisKind, VALKEY};
 
 use crate::support::import::image::{Image, assert_same, image};
 use crate::support::import::service::real_servers::{Left, write_keys};
-use crate::support::import::service::{MANIFEST, Service, files};
+use crate::support::import::service::{Service, files};
 use crate::support::import::{assert_exit, run_all};
 
 pub const RDB: &str = "--save|900|1";
@@ -78,17 +78,14 @@ mod against_redis {
     fn an_interrupted_or_abandoned_way_back_loses_nothing() {
         let service = Service::new(AOF);
         let mut keys = serve(&service, "imported", &service.fill(REDIS_7, Left::Files), 2);
-        let original = fs::read(service.path(MANIFEST)).unwrap();
-        // The rounds simulate a crash before the manifest is replaced, a crash before going back has ended, and no
-        // crash.
+        // The rounds simulate a crash before the AOF is in place, a crash before going back has ended, and no crash.
         for (round, steps) in [(3, 0), (4, 1), (5, 2)] {
             assert_exit(&service.go_back("yes"), 0, "Redis can start");
             if steps < 2 {
                 fs::remove_file(service.path("hypercache-data/gone-back")).unwrap();
             }
             if steps < 1 {
-                fs::write(service.path(MANIFEST), &original).unwrap();
-                fs::write(service.path(&format!("{MANIFEST}.0123abcd.partial")), "file").unwrap();
+                fs::rename(service.path("appendonly.aof"), service.path("appendonly.aof.0123abcd.partial")).unwrap();
             }
             keys = serve(&service, "continued", &keys, round);
         }
@@ -98,7 +95,7 @@ mod against_redis {
         assert!(
             files(service.volume.path()).keys().all(|path| path.extension().is_none_or(|it| it != "partial"))
         );
-        assert_eq!(fs::read(service.path(&format!("{MANIFEST}.previous"))).unwrap(), original);
+        assert!(service.path("appendonlydir.previous/appendonly.aof.manifest").exists());
         serve_with(REDIS_7, &service, "gone back", &keys, 6);
     }
 

@@ -63,17 +63,17 @@ mod against_redis {
         let mut client = node.client();
         run_all(
             &mut client,
-            &["HSETEX timed EX 86400 FIELDS 1 f v", "JSON.SET document $ 1", "BF.ADD filter a"],
+            &["HSETEX timed EX 86400 FIELDS 1 f v", "BF.ADD filter a"],
         );
         let reply = client.text("SAVE");
-        for expected in ["without 3 items", "\"timed\"", "\"document\"", "\"filter\""] {
+        for expected in ["without 2 items", "\"timed\"", "\"filter\""] {
             assert!(reply.contains(expected), "{reply}");
         }
         assert_eq!(background_save(&mut client), "err");
-        assert_eq!(info(&mut client, "rdb_last_save_skipped_keys"), "3");
+        assert_eq!(info(&mut client, "rdb_last_save_skipped_keys"), "2");
         assert_same("backup", &mut load_backup(REDIS_7, &mut client).client(), &keys);
         node.kill();
-        assert_eq!(service.query("EXISTS timed document filter"), "3");
+        assert_eq!(service.query("EXISTS timed filter"), "2");
     }
 
     #[test]
@@ -97,13 +97,13 @@ mod against_redis {
     }
 
     #[test]
-    fn a_file_that_redis_writes_after_a_save_is_noticed() {
+    fn a_file_that_redis_writes_after_a_save_is_loaded() {
         let service = Service::new(RDB);
         service.query("SET k 1; SAVE");
         let mut redis = service.redis(REDIS_7);
         assert_eq!(redis.client().query("INCR k"), "2");
         redis.stop();
-        assert!(service.copy().refusal().contains("dump.rdb was written after this node last ran"));
+        assert_eq!(service.copy().query("GET k"), "2");
     }
 }
 

@@ -1,38 +1,70 @@
-//! `SAVE`, `BGSAVE` and `SHUTDOWN SAVE` write the RDB file, and later starts recognize it.
+//! The node keeps the RDB file as fresh as Redis would.
 
 use std::fs;
 use std::process::Command;
 
-use hypercache_test_support::{FREE_PORTS, TestNode, program, wait_until, wire};
+use hypercache_test_support::{Client, FREE_PORTS, TestNode, program, wait_until, wire};
 
 use super::old_rdb;
+use crate::support::import::service::room::with_arguments;
 use crate::support::import::service::saving::background_save;
 use crate::support::import::service::{Service, info};
 use crate::support::import::{aof, assert_exit};
 
 #[test]
-fn lastsave_and_info_follow_the_file() {
-    let service = Service::new("--save|1|1");
-    let node = service.start();
+fn the_file_follows_save_points_flushes_and_stops() {
+    for arguments in ["--save|3600|1|1|3", "--save|3600|1|1|3|--appendonly|yes"] {
+        let service = Service::new(arguments);
+        let in_file = |commands: &str| {
+            let copy = Service::new("");
+            copy.write("dump.rdb", &service.read("dump.rdb"), 0);
+            copy.query(commands)
+        };
+        let mut node = service.start();
+        let mut client = node.client();
+        let started = client.text("LASTSAVE");
+        client.query("SET k 1; SELECT 1; SET k 2");
+        let now = |client: &mut Client| client.query("TIME").lines().next().unwrap().parse::<u64>().unwrap();
+        wait_until("a save point has passed", || now(&mut client) > started.parse::<u64>().unwrap() + 2);
+        assert!(!service.path("dump.rdb").exists(), "two changes are too few");
+        client.query("JSON.SET document $ 1");
+        wait_until("the third change is saved", || info(&mut client, "rdb_saves") == "1");
+        assert_eq!(info(&mut client, "rdb_changes_since_last_save"), "0");
+        assert_ne!(client.text("LASTSAVE"), started);
+        assert_eq!(in_file("SELECT 1; EXISTS k document"), "2");
+        assert_eq!(client.query("FLUSHALL; SET k 3"), "OK");
+        assert_eq!(in_file("SELECT 1; DBSIZE"), "0");
+        let flushed = client.text("LASTSAVE");
+        client.send(wire(&["SHUTDOWN", "NOSAVE"]));
+        assert!(node.wait_for_exit().success());
+        // The WAL has a write that the file lacks.
+        let without_rules = with_arguments(&service, "--save||--appendonly|yes");
+        let mut node = without_rules.start();
+        let lacks = if arguments.ends_with("yes") { "1" } else { "0" };
+        assert_eq!(info(&mut node.client(), "rdb_changes_since_last_save"), lacks);
+        assert_eq!(node.query("SET k 4; LASTSAVE"), flushed);
+        node.stop();
+        assert_eq!(in_file("DBSIZE"), "0");
+        service.query("INCR k");
+        assert_eq!(in_file("GET k"), "5");
+    }
+}
+
+#[test]
+fn data_that_redis_cannot_load_is_kept_and_reported() {
+    let service = Service::new("");
+    service.write("dump.rdb", &old_rdb('1'), -100);
+    let mut node = service.start();
     let mut client = node.client();
-    let started = client.text("LASTSAVE");
-    client.query("SET k 1");
-    wait_until("the save point has passed", || {
-        service.path("hypercache-data/snapshots").read_dir().is_ok_and(|mut it| it.next().is_some())
-    });
-    assert!(!service.path("dump.rdb").exists());
-    assert_eq!(
-        [client.text("LASTSAVE"), info(&mut client, "rdb_changes_since_last_save")],
-        [started.as_str(), "1"]
-    );
-    wait_until("a second has passed", || client.query("TIME").split('\n').next() != Some(started.as_str()));
-    assert_eq!(background_save(&mut client), "ok");
-    assert!(service.read("dump.rdb").starts_with(b"REDIS0010"));
-    assert_ne!(client.text("LASTSAVE"), started);
-    assert_eq!(client.text("LASTSAVE"), info(&mut client, "rdb_last_save_time"));
-    assert_eq!(["rdb_changes_since_last_save", "rdb_saves"].map(|it| info(&mut client, it)), ["0", "1"]);
-    assert_eq!(client.text("CONFIG SET dbfilename dump.rdb"), "OK");
-    assert!(client.text("CONFIG SET dbfilename other.rdb").contains("restart the server"));
+    let saved_at = client.query("BF.ADD filter a; STORE CREATE pages; SELECT pages; SET k 2; LASTSAVE");
+    assert_eq!(background_save(&mut client), "err");
+    wait_until("there is a finding", || client.text("DIAGNOSE").contains("snapshot-failing"));
+    assert_eq!(client.query("SET more 3"), "OK");
+    node.stop();
+    assert_ne!(service.read("dump.rdb"), old_rdb('1'));
+    assert_eq!(service.query("LASTSAVE"), saved_at);
+    assert_eq!(service.query("BF.EXISTS filter a"), "1");
+    assert_eq!(service.query("SELECT pages; MGET k more"), "2\n3");
 }
 
 #[test]
@@ -60,45 +92,6 @@ fn a_failed_save_is_an_error_and_keeps_the_previous_file() {
 }
 
 #[test]
-fn no_start_takes_the_saved_file_for_newer_data() {
-    for arguments in ["", "--appendonly|yes"] {
-        let service = Service::new(arguments);
-        service.write("dump.rdb", &old_rdb('1'), -10);
-        let mut node = service.start();
-        assert_eq!(node.query("SET k 2; SAVE"), "OK");
-        let (first, receipt) = (service.read("dump.rdb"), service.read("hypercache-data/imported"));
-        assert_eq!(node.query("SET k 3; SAVE"), "OK");
-        node.kill();
-        assert_eq!(service.read("dump.rdb.previous"), old_rdb('1'));
-        let second = service.read("dump.rdb");
-        // The states after a kill just before and just after the rename.
-        let both = [receipt, service.read("hypercache-data/imported")].concat();
-        for file in [&first, &second] {
-            let killed = service.copy();
-            killed.write("hypercache-data/imported", &both, 0);
-            killed.write("dump.rdb", file, 100);
-            killed.write("dump.rdb.0123abcd.partial", b"REDIS", 100);
-            assert_eq!(killed.query("GETSET k 4"), "3");
-            assert_eq!(killed.query("SAVE; GET k"), "4");
-            assert!(!killed.path("dump.rdb.0123abcd.partial").exists());
-        }
-        assert_eq!(service.query("GETSET k 4"), "3");
-        let copy = service.copy();
-        let mut node = copy.start();
-        assert_eq!(node.query("GET k"), "4");
-        assert!(!node.stop().stdout.contains("is not imported"));
-        // A file of Redis, and an earlier backup that the operator has put back.
-        for file in [&old_rdb('5'), &first] {
-            service.write("dump.rdb", file, 100);
-            assert!(service.refusal().contains("dump.rdb was written after this node last ran"));
-            let copy = service.copy();
-            copy.write("dump.rdb", file, -100);
-            assert!(copy.refusal().contains("dump.rdb was written after this node last ran"));
-        }
-    }
-}
-
-#[test]
 fn a_service_without_persistence_restarts_with_its_last_save() {
     let service = Service::new("--save|");
     service.write("dump.rdb", &old_rdb('1'), -10);
@@ -116,7 +109,7 @@ fn a_service_without_persistence_restarts_with_its_last_save() {
     assert_eq!(service.copy().query("GET k"), "5");
     assert_exit(&service.go_back("yes"), 0, "dump.rdb has 1 keys");
     assert_eq!(service.query("GET k"), "5");
-    assert_eq!(fs::read_dir(service.path("hypercache-data/set-aside")).unwrap().count(), 0);
+    assert!(!service.path("hypercache-data/set-aside").exists());
 }
 
 #[test]
@@ -141,6 +134,8 @@ fn a_backup_is_not_restored_from_the_aof_that_the_node_has_outdated() {
     let service = Service::new("--appendonly|yes");
     service.write("appendonly.aof", &aof(&["SET k 1"]), -10);
     assert_eq!(service.query("SET k 2; SAVE"), "OK");
+    // Earlier releases left the AOF in place.
+    fs::rename(service.path("appendonly.aof.previous"), service.path("appendonly.aof")).unwrap();
     fs::remove_dir_all(service.path("hypercache-data")).unwrap();
     assert!(service.refusal().contains("To import it, move appendonly.aof away"));
     fs::remove_file(service.path("appendonly.aof")).unwrap();
@@ -160,12 +155,4 @@ fn modification_times_of_a_copy_prove_nothing() {
         0,
     );
     assert!(service.refusal().contains("add `--appendonly yes`"));
-
-    let service = Service::new("");
-    service.write("dump.rdb", &old_rdb('1'), 100);
-    service.query("SET k 2");
-    let time = fs::metadata(service.path("dump.rdb")).unwrap().modified().unwrap();
-    service.write("dump.rdb", &old_rdb('3'), 0);
-    fs::File::open(service.path("dump.rdb")).unwrap().set_modified(time).unwrap();
-    assert!(service.refusal().contains("dump.rdb was written after this node last ran"));
 }
