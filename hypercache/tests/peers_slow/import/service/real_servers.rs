@@ -85,7 +85,8 @@ mod against_redis {
                 fs::remove_file(service.path("hypercache-data/gone-back")).unwrap();
             }
             if steps < 1 {
-                fs::rename(service.path("appendonly.aof"), service.path("appendonly.aof.0123abcd.partial")).unwrap();
+                fs::rename(service.path("appendonly.aof"), service.path("appendonly.aof.0123abcd.partial"))
+                    .unwrap();
             }
             keys = serve(&service, "continued", &keys, round);
         }

@@ -61,10 +61,7 @@ mod against_redis {
         let keys = service.fill(REDIS_7, Left::Files);
         let mut node = service.start();
         let mut client = node.client();
-        run_all(
-            &mut client,
-            &["HSETEX timed EX 86400 FIELDS 1 f v", "BF.ADD filter a"],
-        );
+        run_all(&mut client, &["HSETEX timed EX 86400 FIELDS 1 f v", "BF.ADD filter a"]);
         let reply = client.text("SAVE");
         for expected in ["without 2 items", "\"timed\"", "\"filter\""] {
             assert!(reply.contains(expected), "{reply}");

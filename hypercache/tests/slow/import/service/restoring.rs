@@ -12,7 +12,8 @@ use crate::support::import::service::{MANIFEST, Service};
 const UNCLEAR: &str = "has been changed or removed, but hypercache-data may have newer data";
 
 fn shell(service: &Service, script: &str) {
-    let outcome = Outcome::of(Command::new("/bin/sh").current_dir(service.volume.path()).args(["-ec", script]));
+    let outcome =
+        Outcome::of(Command::new("/bin/sh").current_dir(service.volume.path()).args(["-ec", script]));
     assert!(outcome.stderr.is_empty(), "{script}: {}", outcome.stderr);
 }
 
@@ -102,7 +103,8 @@ fn a_crash_around_the_rename_of_a_save_loses_nothing() {
     let mut node = service.start();
     let saves = ["1", "2"].map(|value| {
         assert_eq!(node.query(&format!("SET k {value}; SAVE; SET k 3")), "OK");
-        let receipt: serde_json::Value = serde_json::from_slice(&service.read("hypercache-data/imported")).unwrap();
+        let receipt: serde_json::Value =
+            serde_json::from_slice(&service.read("hypercache-data/imported")).unwrap();
         (service.read("dump.rdb"), receipt["versions"][0].clone())
     });
     node.kill();
@@ -120,7 +122,8 @@ fn a_crash_around_the_rename_of_a_save_loses_nothing() {
 fn the_stale_files_of_an_earlier_release_are_replaced() {
     let service = Service::new("--appendonly|yes");
     service.query("SET k 2");
-    let (mut lines, stale) = (String::new(), [("dump.rdb", old_rdb('1')), ("appendonly.aof", aof(&["SET k 1"]))]);
+    let (mut lines, stale) =
+        (String::new(), [("dump.rdb", old_rdb('1')), ("appendonly.aof", aof(&["SET k 1"]))]);
     for (name, content) in &stale {
         service.write(name, content, -100);
         lines += &format!("9 bytes, modified at 9 ns\nxxh3 {:032x}\n", xxhash_rust::xxh3::xxh3_128(content));
