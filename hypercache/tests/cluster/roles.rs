@@ -161,6 +161,8 @@ fn the_roles_describe_the_selected_store_and_config_set_changes_all_nodes() {
     assert_eq!(roles(), ["master"; 3]);
     assert_eq!(cluster[0].query("CONFIG SET report-roles yes"), "OK");
     let leader = reported_leader(&cluster, "default");
+    let promoted = cluster.running().filter(|node| node.query("REPLICAOF NO ONE") == "OK");
+    assert_eq!(promoted.count(), 1);
 
     let create = |name: &str, options: &str| {
         let reply = cluster[0].query(&format!("STORE CREATE {name} {options}"));

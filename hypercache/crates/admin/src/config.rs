@@ -63,7 +63,7 @@ const CONFIG: &[Spec] = &[
         .with(Flags::ADMIN.and(Flags::NOSCRIPT))
         .tips(&[Tip::AllNodes, Tip::AllSucceeded])
         .with(Flags::WRITES_FILES)
-        .doc("2.8.0", "Does nothing, because the node has already stored each change.", "", "O(1)"),
+        .doc("2.8.0", "Makes the role that REPLICAOF has set survive restarts. The node has already stored all other changes.", "", "O(1)"),
     Spec::node("SET", -4, &change::SET)
         .with(Flags::ADMIN.and(Flags::NOSCRIPT))
         .secrets(Secrets::At(secret_values))
@@ -210,6 +210,10 @@ fn rewrite(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     }
     if !cx.node.overrides.are_stored() {
         return Err(ReplyError::err("Rewriting config file: the data directory is not writable"));
+    }
+    // A transaction may hold shard locks, and its `REPLICAOF` lasts anyway.
+    if !cx.session.in_transaction {
+        cx.node.redis_replication.follower.rewrite()?;
     }
     reply.ok();
     Ok(Flow::Continue)

@@ -6,15 +6,15 @@ use hypercache_command::args::integer;
 use hypercache_command::spec::{Flags, NodeCommand, Spec};
 use hypercache_command::{Flow, ReplyError, error};
 use hypercache_config::ServerAddress;
-use hypercache_redis_link::primary::{Options, Registration, Request};
+use hypercache_redis_link::primary::{NODE_CAPABILITY, Options, Registration, Request};
 use hypercache_resp::{Args, ReplyWriter};
 use hypercache_session::session::ReplyMode;
 use hypercache_store::feed::Position;
 
 use crate::handler::{admin, admin_after_load, ok};
-use crate::{Context, Handler, Outcome, background, source_sentinel};
+use crate::{Context, Handler, Outcome, background, role, source_sentinel};
 
-const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary and follows it, or stops following and accepts writes. With GUARD, the link is held if the primary later loses its data.";
+const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary and follows it, or stops following and accepts writes. With GUARD, the link survives restarts, and is held if the primary later loses its data. FORCE stops following although data may be missing.";
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
@@ -36,10 +36,10 @@ pub const COMMANDS: &[Spec] = &[
     entry("REPLICAOF", -3, &Handler::new(replica_of))
         .node_tag(NodeCommand::ReplicaOf)
         .with(Flags::STALE)
-        .doc("5.0.0", REPLICA_OF, "<host port [GUARD] | NO ONE>", "O(1)"),
+        .doc("5.0.0", REPLICA_OF, "<host port [GUARD] | NO ONE [FORCE]>", "O(1)"),
     entry("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
         "1.0.0",
-        "An alias of REPLICAOF, without GUARD.",
+        "An alias of REPLICAOF, without GUARD and FORCE.",
         "<host port | NO ONE>",
         "O(1)",
     ),
@@ -62,6 +62,8 @@ const INVALID_PORT: ReplyError = ReplyError::err("Invalid master port");
 const INVALID_HOST: ReplyError = ReplyError::err("Invalid master host");
 const NOT_A_REPLICA: ReplyError =
     ReplyError::err("SYNC and PSYNC need a connection that receives no other messages");
+const MEMBER: ReplyError =
+    ReplyError::err("this node is a replica within its cluster, which chooses the leader by itself");
 const NO_FAILOVER: ReplyError = ReplyError::err("PSYNC FAILOVER is not supported");
 
 /// The content of `Session::replica`.
@@ -73,12 +75,15 @@ struct Handshake {
 
 fn replica_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let is_release = args[1].eq_ignore_ascii_case(b"NO") && args[2].eq_ignore_ascii_case(b"ONE");
-    let guard = args.len() == 4 && args[3].eq_ignore_ascii_case(b"GUARD") && !is_release;
-    if args.len() > 3 && !guard {
+    let has_option = args.len() == 4 && args[3].eq_ignore_ascii_case(if is_release { b"FORCE" } else { b"GUARD" });
+    if args.len() > 3 && !has_option {
         return Err(ReplyError::arity("REPLICAOF"));
     }
+    if is_release && !cx.node.registry.following.is_active() && role::is_replica(cx.session, cx.node) {
+        return Err(MEMBER);
+    }
     let primary = if is_release { None } else { Some(address(args)?) };
-    if cx.session.in_transaction && !guard {
+    if cx.session.in_transaction && !has_option {
         source_sentinel::reconfigure(cx, primary)?;
         return ok(reply);
     }
@@ -87,10 +92,10 @@ fn replica_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         if !follower.cancel_orders() {
             return ok(reply);
         }
-        return background::run(cx, move |_, reply| follower.release().map(|()| reply.ok()));
+        return background::run(cx, move |_, reply| follower.release(has_option).map(|()| reply.ok()));
     };
     background::run(cx, move |_, reply| {
-        reply.simple(if follower.follow(&primary, guard)? {
+        reply.simple(if follower.follow(&primary, has_option)? {
             "OK"
         } else {
             "OK Already connected to specified master"
@@ -132,7 +137,7 @@ fn configure(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> O
             }
             // Only Valkey announces its version.
             b"version" => options.valkey_major = text.split('.').next().and_then(|major| major.parse().ok()),
-            b"capa" => {}
+            b"capa" => options.is_node |= text == NODE_CAPABILITY,
             _ => {
                 let name: String = name.escape_ascii().take(64).map(char::from).collect();
                 return Err(ReplyError::text(format!("Unrecognized REPLCONF option: {name}")));

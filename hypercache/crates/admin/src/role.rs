@@ -52,6 +52,7 @@ pub(super) struct Role {
 
 impl Role {
     pub fn shown_to(session: &Session, node: &NodeState) -> Self {
+        node.redis_replication.primary.send_definitions();
         let mut role = reported::role(session, node).unwrap_or_else(|| Self {
             link: None,
             // A Sentinel would try to make the other members follow this node.

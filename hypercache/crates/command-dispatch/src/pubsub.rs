@@ -226,10 +226,9 @@ fn publish<const SHARD: bool>(cx: &mut Context<'_>, args: Args<'_>, reply: &mut 
         // Hold the publisher's reply until every counted subscriber has the message.
         cx.session.await_commit(PendingCommit { has_messages: all > local, ..PendingCommit::default() });
         all
-    } else if SHARD {
-        cx.node.broker.publish_to_shard(channel, payload)
     } else {
-        cx.node.broker.publish(channel, payload)
+        cx.node.registry.feed.append_global(args.iter());
+        if SHARD { cx.node.broker.publish_to_shard(channel, payload) } else { cx.node.broker.publish(channel, payload) }
     };
     reply.count(receivers);
     Ok(Flow::Continue)

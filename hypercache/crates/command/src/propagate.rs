@@ -18,7 +18,7 @@ use hypercache_store::{Registry, Store};
 pub use stream::group_position;
 
 use crate::context::{Locks, Place};
-use crate::spec::{Group, Spec, has_option};
+use crate::spec::{Group, NodeCommand, Run, Spec, has_option};
 use crate::table::table;
 
 const DAMAGED: &str = "a compressed value is damaged";
@@ -77,8 +77,13 @@ impl<'l, 'a> Propagation<'l, 'a> {
         if is_verbatim(spec) {
             self.out().push(args.iter())
         } else {
-            spec.propagate.unwrap_or(values)(self, spec, args)
+            spec.propagate.unwrap_or(if is_module(spec) { module } else { values })(self, spec, args)
         }
+    }
+
+    /// Adds a command that only HyperCache nodes run, instead of the last `replaced` ones.
+    pub fn for_nodes<'w>(&mut self, replaced: usize, args: impl IntoIterator<Item = &'w [u8], IntoIter: Clone>) {
+        self.batch.push_for_nodes((Some(self.store.index()), replaced), args);
     }
 
     fn out(&mut self) -> Out<'_> {
@@ -102,8 +107,6 @@ impl<'l, 'a> Propagation<'l, 'a> {
         let need = Need::of(value);
         need.into_iter().for_each(|need| out.batch.require(need, out.database, key));
         match value {
-            // No replica gets this far. The command advances the offset, so that `WAIT` counts none.
-            _ if matches!(need, Some(Need::Native(_))) => out.push([b"DEL", key]),
             ValueRef::Str(text) => {
                 let ttl = deadline.map(|_| [b"PXAT", time.as_bytes()]);
                 out.push([b"SET", key, &text.bytes()].into_iter().chain(ttl.into_iter().flatten()));
@@ -115,8 +118,13 @@ impl<'l, 'a> Propagation<'l, 'a> {
                 deadline.into_iter().for_each(|_| out.push([b"PEXPIREAT", key, time.as_bytes()]));
             }
             _ => {
-                let payload = payload::of_value_for(Format::Redis7_0, value);
-                out.push([b"RESTORE", key, time.as_bytes(), &payload, b"REPLACE", b"ABSTTL"]);
+                let restore = |payload| [b"RESTORE", key, time.as_bytes(), payload, b"REPLACE", b"ABSTTL"];
+                let plain = payload::of_value_for(Format::Redis7_0, value);
+                let exact = Format::Redis7_0.loses(value).map(|_| payload::of_value(value));
+                out.push(restore(&plain[..]));
+                if let Some(exact) = &exact {
+                    out.batch.push_for_nodes((Some(out.database), 1), restore(&exact[..]));
+                }
             }
         }
     }
@@ -169,12 +177,42 @@ impl Out<'_> {
     }
 }
 
-/// Whether replicas receive a command as it is. That is the default for the commands of Redis 7.0. For later ones and
-/// for those of modules, the default is `values`.
+/// Whether replicas receive a command as it is. That is the default for the commands of Redis 7.0. For later ones it
+/// is `values`, and for those of modules it is `module`.
 pub fn is_verbatim(spec: &Spec) -> bool {
+    spec.propagate.is_none() && spec.since <= OLDEST_REPLICA && !is_module(spec)
+}
+
+fn is_module(spec: &Spec) -> bool {
     use Group::{Bloom, Cms, Cuckoo, Json, TDigest, TopK};
-    let is_module = matches!(spec.group, Bloom | Cms | Cuckoo | Json | TDigest | TopK);
-    spec.propagate.is_none() && spec.since <= OLDEST_REPLICA && !is_module
+    matches!(spec.group, Bloom | Cms | Cuckoo | Json | TDigest | TopK)
+}
+
+/// Adds a `PUBLISH` or `SPUBLISH` of a transaction or a script, in order with its writes. Ignores other commands.
+#[inline]
+pub fn message<'a>(registry: &'a Registry, locks: &mut Locks<'a>, spec: &Spec, args: Args<'_>) {
+    if registry.feed.is_active() && matches!(spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish)) {
+        let mut batch = locks.writes.take_batch();
+        batch.push(None, args.iter());
+        locks.writes.put_batch(&registry.feed, batch);
+    }
+}
+
+/// The command itself, which only HyperCache nodes can apply. A replica with the JSON module needs the documents.
+fn module(to: &mut Propagation<'_, '_>, spec: &Spec, args: Args<'_>) {
+    let need = to.find(&args[1]).1.and_then(Seen::plain).and_then(Need::of);
+    let Some(need) = need.filter(|need| *need != Need::Json || !to.registry.feed.sends_documents()) else {
+        return values(to, spec, args);
+    };
+    for need in [need, Need::Native(need.reason())] {
+        to.batch.require(need, to.store.index(), &args[1]);
+    }
+    to.for_nodes(0, args.iter());
+}
+
+/// The command itself for HyperCache nodes, and nothing for other replicas, because Redis 7.0 has no such state.
+pub fn only_nodes(to: &mut Propagation<'_, '_>, _: &Spec, args: Args<'_>) {
+    to.for_nodes(0, args.iter());
 }
 
 /// The whole value of each key that the command writes. This is correct for any command.
@@ -203,7 +241,7 @@ pub fn fields<const WIDTH: usize>(to: &mut Propagation<'_, '_>, _: &Spec, args: 
     to.fields(&args[1], rest.step_by(WIDTH).take(count.unwrap_or(0)));
 }
 
-/// Nothing, because the handler has added the result, or because Redis 7.0 has no such state.
+/// Nothing, because the handler has added the result.
 pub fn nothing(_: &mut Propagation<'_, '_>, _: &Spec, _: Args<'_>) {}
 
 /// The command without its options.

@@ -38,7 +38,7 @@ pub struct Life {
 
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Author {
-    /// `resp`, `http`, `script` or `bulk`.
+    /// `resp`, `http`, `script`, `bulk` or `replication`.
     pub via: String,
     /// The id of the bulk job.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -191,6 +191,10 @@ impl Event {
     fn origin(&self) -> String {
         let via = match self.by.as_ref().map(|by| (by.via.as_str(), or_empty(&by.job))) {
             Some(("http", _)) => " over HTTP".to_owned(),
+            Some(("replication", _)) => {
+                let primary = self.by.as_ref().and_then(|by| by.identity.as_ref());
+                return format!(" (copied from {})", primary.map_or("the primary", |it| &it.address));
+            }
             Some(("script", _)) => " in a script".to_owned(),
             Some(("bulk", job)) => format!(" in bulk job {}", name(job)),
             _ => String::new(),

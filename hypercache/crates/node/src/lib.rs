@@ -256,9 +256,10 @@ impl Opened {
         if persistence::must_load(&parts.state, manifest.as_ref()) {
             // This must precede the first client: the data is not loaded, and writes would not be persisted yet.
             parts.state.durability.loading.begin(unix_millis() / 1000, 0);
-            if parts.state.cluster.is_none() && manifest.is_some() {
-                parts.state.redis_replication.follower.open_file().map_err(NodeError::ReplicaState)?;
-            }
+        }
+        if parts.state.cluster.is_none() && (manifest.is_some() || parts.state.overrides.are_stored()) {
+            let follower = &parts.state.redis_replication.follower;
+            follower.open_file(manifest.is_some()).map_err(NodeError::ReplicaState)?;
         }
         Ok(Self {
             stopping,

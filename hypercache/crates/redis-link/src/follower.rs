@@ -34,7 +34,6 @@ use hypercache_telemetry::events::redis_replication::LinkReleased;
 use hypercache_tls::client::Credentials;
 use parking_lot::{Condvar, Mutex};
 pub use sentinel::Order;
-pub use state::record_imported_replica;
 pub use status::{Phase, Status, StatusQuery};
 pub use supervisor::Supervisor;
 
@@ -58,9 +57,9 @@ pub struct Follower {
     /// The state that this node has applied.
     state: Mutex<State>,
     changed: Condvar,
-    /// Held while a standalone node changes the state. Contains the directory of the state file, if the node persists
-    /// data.
-    file: Mutex<Option<PathBuf>>,
+    /// Held while a standalone node changes the state. Says whether the node persists data, or is none if it cannot
+    /// write the state file.
+    file: Mutex<Option<bool>>,
     status: Mutex<Status>,
     /// Mirrors `State::cut_over_from`, for `PING`.
     is_cut_over: AtomicBool,
@@ -187,9 +186,38 @@ impl Follower {
     /// Applies the commands that the link has received, ends the link, and accepts writes again. Blocks.
     ///
     /// # Errors
-    /// The change cannot be committed, or it is committed but the data is known to be incomplete.
-    pub fn release(&self) -> Result<(), ReplyError> {
-        self.end_link(None)
+    /// Data may be missing and `is_forced` is false, or the change cannot be committed.
+    pub fn release(&self, is_forced: bool) -> Result<(), ReplyError> {
+        let state = self.state.lock().clone();
+        let is_down = self.report().is_some_and(|report| report.status.phase != Phase::Connected);
+        let reason = match () {
+            () if is_forced || state.primary.is_none() => None,
+            () if state.is_loading => Some("the full sync has not finished"),
+            () if state.is_held => None,
+            () if state.error.is_some() => Some("the link has stopped"),
+            () => (is_down && state.is_migration() && state.history.is_some()).then_some("the link is down"),
+        };
+        match reason {
+            Some(reason) => Err(ReplyError::text(format!(
+                "{reason}, so data may be missing; see INFO replication. To accept writes anyway, send REPLICAOF NO \
+                 ONE FORCE"
+            ))),
+            None => self.end_link(None, is_forced),
+        }
+    }
+
+    /// Makes the present role of a standalone node outlast restarts, until `replicaof.address` changes. Blocks.
+    ///
+    /// # Errors
+    /// The state file cannot be written.
+    pub fn rewrite(&self) -> Result<(), ReplyError> {
+        let is_standalone = self.node.cluster.is_none();
+        let keep = |state: &State| {
+            let primary = state.primary().map(|it| it.to_string());
+            let rewritten = (primary != state.configured).then(|| primary.unwrap_or_default());
+            Some(State { rewritten, ..state.clone() }).filter(|new| new != state)
+        };
+        if is_standalone { self.update(keep).map(drop) } else { Ok(()) }
     }
 
     /// Cancels a Sentinel's pending order. Returns whether `release` has anything to do.
@@ -200,7 +228,7 @@ impl Follower {
     }
 
     /// `promoted` is the node that a Sentinel has chosen, or none for a cut-over.
-    fn end_link(&self, promoted: Option<NodeId>) -> Result<(), ReplyError> {
+    fn end_link(&self, promoted: Option<NodeId>, is_forced: bool) -> Result<(), ReplyError> {
         let mut was_following = false;
         let state = self.update(|state| {
             was_following = state.primary.is_some();
@@ -223,7 +251,7 @@ impl Follower {
         }
         let error = state.error.filter(|_| !state.is_held);
         let reason = error.or_else(|| state.is_loading.then(|| "the full sync had not finished".to_owned()));
-        reason.map_or(Ok(()), |reason| {
+        reason.filter(|_| !is_forced).map_or(Ok(()), |reason| {
             Err(ReplyError::text(format!(
                 "replication has ended and writes are accepted, but data is missing: {reason}"
             )))
@@ -247,7 +275,7 @@ impl Follower {
                     .primary()
                     .filter(|_| is_cut_over && !is_forgotten)
                     .map(|it| it.to_string()),
-                configured: state.configured.clone().filter(|_| !is_forgotten),
+                rewritten: state.rewritten.clone().or_else(|| state.configured.clone().filter(|_| is_forgotten)),
                 ..state.clone()
             })
         })?;

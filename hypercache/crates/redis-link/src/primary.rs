@@ -16,10 +16,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 pub use attempts::Refused;
+pub(crate) use coverage::Indexes;
 use hypercache_command::ReplyError;
 use hypercache_config::Config;
 use hypercache_session::Client;
-use hypercache_store::feed::{Batch, Position};
+use hypercache_store::feed::Position;
 use hypercache_telemetry::events::redis_replication::RedisReplicaRefused;
 use hypercache_telemetry::{Event, catalogue};
 use parking_lot::Mutex;
@@ -32,6 +33,9 @@ use crate::primary::sender::Sender;
 
 /// The most connected replicas. Each replica takes a thread.
 const REPLICAS_MAX: usize = 16;
+
+/// The `REPLCONF capa` of a HyperCache node, and the auxiliary field of an RDB file that has a command for one.
+pub const NODE_CAPABILITY: &str = "hypercache";
 
 /// A node's role as a primary.
 pub struct Primary {
@@ -70,6 +74,8 @@ pub struct Options {
     pub omits_keys: bool,
     /// The client wants no function libraries in the file.
     pub omits_functions: bool,
+    /// The client is a HyperCache node.
+    pub is_node: bool,
     /// The client's major version. Only Valkey announces its version.
     pub valkey_major: Option<u32>,
 }
@@ -230,7 +236,7 @@ impl Primary {
     pub fn request_acknowledgements(&self) -> Option<Position> {
         self.maintain_stream();
         let position = self.node.registry.feed.position()?;
-        self.append(&["REPLCONF", "GETACK", "*"]);
+        self.node.registry.feed.append_global(["REPLCONF", "GETACK", "*"].map(str::as_bytes));
         Some(position)
     }
 
@@ -240,12 +246,6 @@ impl Primary {
         let has_it =
             |replica: &&Replica| is_current && replica.state == "online" && replica.offset >= position.offset;
         self.replicas.lock().values().filter(has_it).count()
-    }
-
-    fn append(&self, command: &[&str]) {
-        let mut batch = Batch::default();
-        batch.push(None, command.iter().map(|word| word.as_bytes()));
-        self.node.registry.feed.append(&batch);
     }
 }
 

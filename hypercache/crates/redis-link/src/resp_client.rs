@@ -75,6 +75,14 @@ impl Server {
 }
 
 impl Connection {
+    /// The server's address.
+    ///
+    /// # Errors
+    /// The connection has ended.
+    pub fn peer(&self) -> io::Result<std::net::SocketAddr> {
+        self.socket.peer_addr()
+    }
+
     /// Changes how long a read waits.
     ///
     /// # Errors

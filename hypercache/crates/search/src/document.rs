@@ -87,12 +87,8 @@ impl Definition {
     }
 }
 
-pub fn is_live(pair: &Pair<'_>, now: UnixMillis) -> bool {
-    pair.deadline.is_none_or(|deadline| deadline > now)
-}
-
 fn read_hash(field: &Field, hash: &Hash, now: UnixMillis) -> Option<Content> {
-    let Some(Pair { value, .. }) = hash.pair(&field.identifier).filter(|pair| is_live(pair, now)) else {
+    let Some(Pair { value, .. }) = hash.pair(&field.identifier).filter(|pair| pair.is_live(now)) else {
         return Some(Content::Missing);
     };
     let value = &*value.bytes();

@@ -8,7 +8,6 @@ use hypercache_data::value::view::ValueRef;
 use hypercache_resp::{Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
-use crate::document::is_live;
 use crate::index::ranking::Hit;
 use crate::request::{Request, Returned, Source};
 
@@ -120,14 +119,14 @@ impl Request {
         let mut fields: Vec<_> = distances.flatten().collect();
         fields.extend(self.sort_field.as_ref().and_then(|Returned { name, source }| {
             // The alias of a field must not hide a hash field of that name.
-            let own = value.as_hash().and_then(|hash| hash.pair(name)).filter(|pair| is_live(pair, now));
+            let own = value.as_hash().and_then(|hash| hash.pair(name)).filter(|pair| pair.is_live(now));
             let shown =
                 own.map(|pair| Shown::Bytes(pair.value)).or_else(|| self.show(source, hit, value, now))?;
             (!matches!(shown, Shown::Node(Node::Null))).then_some((Element::Bytes(name), shown))
         }));
         let leading = fields.len();
         for pair in value.as_hash().into_iter().flat_map(|hash| hash.iter()) {
-            if is_live(&pair, now) && fields[..leading].iter().all(|(name, _)| *name != pair.field) {
+            if pair.is_live(now) && fields[..leading].iter().all(|(name, _)| *name != pair.field) {
                 fields.push((pair.field, Shown::Bytes(pair.value)));
             }
         }
@@ -152,7 +151,7 @@ impl Request {
             Source::HashField(name) => value
                 .as_hash()?
                 .pair(name)
-                .filter(|pair| is_live(pair, now))
+                .filter(|pair| pair.is_live(now))
                 .map(|pair| Shown::Bytes(pair.value)),
             Source::Path(selector) => match selector.select(value.as_json()?) {
                 Ok(nodes) if self.returns_arrays() && !nodes.is_empty() => Some(Shown::Nodes(nodes)),

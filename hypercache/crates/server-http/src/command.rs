@@ -119,7 +119,7 @@ fn runs_over_http(command: &Command) -> bool {
 fn is_promotion(command: &Command, args: &OwnedArgs) -> bool {
     let args = args.view();
     matches!(command.spec.run, Run::Node(NodeCommand::ReplicaOf))
-        && args.len() == 3
+        && args.len() >= 3
         && args[1].eq_ignore_ascii_case(b"NO")
         && args[2].eq_ignore_ascii_case(b"ONE")
 }

@@ -36,7 +36,7 @@ impl Identity {
 
     /// The identity of the link to a Redis primary, which no ACL rule restricts. No user can have its name.
     pub fn of_primary() -> Arc<Self> {
-        let identity = Self::new("(Redis primary)");
+        let identity = Self::new(hypercache_command::families::why::PRIMARY_USER);
         identity.set_status(UserStatus::Unrestricted);
         Arc::new(identity)
     }

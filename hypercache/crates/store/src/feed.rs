@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-pub use batch::Batch;
+pub use batch::{Batch, for_nodes};
 use hypercache_config::PlacementGroup;
 pub use need::{Capabilities, Example, Need};
 use parking_lot::{Condvar, Mutex};
@@ -59,6 +59,15 @@ struct Stream {
     needed_until: BTreeMap<Need, u64>,
     /// The last end of the stream at which it had a reader.
     last_read: u64,
+    /// A reader has had the JSON module, and is no HyperCache node.
+    sends_documents: bool,
+}
+
+impl Stream {
+    fn add_reader(&mut self, id: u64, offset: u64, capabilities: Capabilities) {
+        self.sends_documents |= capabilities.json && !capabilities.is_node;
+        self.readers.insert(id, Reader { offset, capabilities });
+    }
 }
 
 #[derive(Debug)]
@@ -96,13 +105,17 @@ impl Feed {
     /// Whether the writes to a store belong in the stream.
     #[inline]
     pub fn covers(&self, store: &Store) -> bool {
-        self.is_active() && self.covers_group(store)
+        self.is_active() && !store.is_shadow() && self.covers_group(store.group())
     }
 
     #[cold]
-    fn covers_group(&self, store: &Store) -> bool {
-        let includes = |stream: &Stream| stream.setup.group.is_none_or(|group| group == store.group());
-        !store.is_shadow() && self.state.lock().stream.as_ref().is_some_and(includes)
+    pub(super) fn covers_group(&self, group: PlacementGroup) -> bool {
+        self.state.lock().stream.as_ref().is_some_and(|it| it.setup.group.is_none_or(|own| own == group))
+    }
+
+    /// Whether a replica needs the whole document after each JSON write.
+    pub fn sends_documents(&self) -> bool {
+        self.state.lock().stream.as_ref().is_some_and(|stream| stream.sends_documents)
     }
 
     /// Adds a reader at the end of the stream, which is created if there is none. All covered shards must be locked.
@@ -110,7 +123,7 @@ impl Feed {
         let mut state = self.state.lock();
         let stream = state.stream.get_or_insert_with(|| Stream { setup, ..Stream::default() });
         stream.selected = None;
-        stream.readers.insert(reader, Reader { offset: stream.backlog.end, capabilities });
+        stream.add_reader(reader, stream.backlog.end, capabilities);
         self.is_active.store(true, Relaxed);
         Position { id: stream.setup.id.clone(), offset: stream.backlog.end }
     }
@@ -128,7 +141,7 @@ impl Feed {
                 .iter()
                 .all(|(need, end)| *end <= position.offset || capabilities.meet(*need));
         if can_resume {
-            stream.readers.insert(reader, Reader { offset: position.offset, capabilities });
+            stream.add_reader(reader, position.offset, capabilities);
         }
         can_resume
     }
@@ -211,6 +224,23 @@ impl Feed {
             batch.push(Some(store.index()), args);
             self.append(&batch);
         }
+    }
+
+    /// Appends a command that concerns no database, if there is a stream.
+    #[inline]
+    pub fn append_global<'a>(&self, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) {
+        if self.is_active() {
+            let mut batch = Batch::default();
+            batch.push(None, args);
+            self.append(&batch);
+        }
+    }
+
+    /// As `append_global`, for a command that only HyperCache nodes run.
+    pub fn append_for_nodes<'a>(&self, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) {
+        let mut batch = Batch::default();
+        batch.push_for_nodes((None, 0), args);
+        self.append(&batch);
     }
 
     /// Appends the deletion of hash fields that have expired.

@@ -79,7 +79,13 @@ impl Registry {
         }
         let index = index.or_else(|| self.vacancy_for_named()).ok_or(Refusal::Full)?;
         let slot = self.vacancy_at(index).ok_or(Refusal::IndexTaken)?;
-        self.occupy(slot, shared_as, rules, named)?;
+        let group = rules.group(index);
+        self.occupy(slot, shared_as, rules, |index, name| {
+            named(index, name);
+            if !config::database::is_numbered(index, name) && self.feed.covers_group(group) {
+                self.feed.append_for_nodes([b"CREATESTORE", name.as_bytes(), index.to_string().as_bytes()]);
+            }
+        })?;
         Ok(slot.index())
     }
 
@@ -210,6 +216,9 @@ impl Registry {
         };
         let shards = held.iter_mut().map(take).collect();
         self.feed.append_to(store, [&b"FLUSHDB"[..]]);
+        if !store.is_database() && self.feed.covers(store) {
+            self.feed.append_for_nodes([&b"DROPSTORE"[..], store.name().as_bytes()]);
+        }
         self.empty(store);
         on_removed(store);
         Ok(Dropped { index: store.index(), rules: store.rules(), census, shards })

@@ -58,12 +58,8 @@ fn an_unsupported_type_stops_the_link_and_loses_nothing() {
     let (code, output) =
         crate::support::redis_replication::migrate_tool::migrate(source.address, TestNode::start().resp, &[]);
     assert!(code == 1 && output.contains("1 keys have the unsupported type array"), "{output}");
-    assert!(
-        client
-            .text("REPLICAOF NO ONE")
-            .starts_with("ERR replication has ended and writes are accepted, but data is missing")
-    );
-    assert_eq!([client.text("REPLICAOF NO ONE"), client.text("SET k v")], ["OK", "OK"]);
+    assert!(client.text("REPLICAOF NO ONE").contains("so data may be missing"));
+    assert_eq!([client.text("REPLICAOF NO ONE FORCE"), client.text("SET k v")], ["OK", "OK"]);
     let stops =
         || node.lines("node").iter().filter(|line| line["event.action"] == "primary-link-stopped").count();
     wait_until("both stops are logged", || stops() == 2);

@@ -27,8 +27,9 @@ fn an_interrupted_transfer_keeps_the_old_data_or_is_reported() {
     let (mut link, _) = mock.accept();
     link.write_all(&sync[..sync.len() - 3]).unwrap();
     wait_until("reads are refused", || client.text("GET synced").starts_with("LOADING"));
-    assert!(client.text("REPLICAOF NO ONE").ends_with("data is missing: the full sync had not finished"));
-    assert_eq!(client.text("SET own 1"), "OK");
+    assert!(client.text("REPLICAOF NO ONE").starts_with("ERR the full sync has not finished"));
+    assert!(client.text("SET own 1").starts_with("READONLY"));
+    run_all(&mut client, &["REPLICAOF NO ONE FORCE", "SET own 1"]);
 }
 
 #[test]
@@ -140,7 +141,7 @@ fn damaged_input_never_crashes_the_node_or_leaves_it_stuck() {
             Some(info(&mut client, "master_link_error")).filter(|it| !it.is_empty())
         });
         drop(mock);
-        client.run("REPLICAOF NO ONE");
+        client.run("REPLICAOF NO ONE FORCE");
         assert_eq!(client.text("SET own 1"), "OK");
     }
     assert!(

@@ -45,7 +45,7 @@ pub fn image(client: &mut Client) -> Image {
 }
 
 /// None for a hash whose fields have all expired, which a server may list until it removes them.
-fn content(client: &mut Client, key: &str) -> Option<String> {
+pub fn content(client: &mut Client, key: &str) -> Option<String> {
     let type_name = client.text(&format!("TYPE {key}"));
     let parts = match type_name.as_str() {
         "none" => return None,
@@ -66,7 +66,7 @@ fn content(client: &mut Client, key: &str) -> Option<String> {
         }
         "hash" => hash(client, key),
         "stream" => stream(client, key),
-        other => panic!("{key} has the type {other}"),
+        _ => vec![format!("{:?}", client.run(&format!("DUMP {key}")))],
     };
     (!parts.is_empty()).then(|| format!("{type_name} {parts:?}"))
 }

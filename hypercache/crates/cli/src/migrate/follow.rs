@@ -223,8 +223,7 @@ impl Migration<'_> {
 
     fn stop_full_syncs<T>(&mut self) -> Result<T> {
         if self.progress.has_attached {
-            // The target may reply with an error because its data is incomplete. That error is ignored.
-            self.target.try_call(["REPLICAOF", "NO", "ONE"])?;
+            self.target.call(["REPLICAOF", "NO", "ONE", "FORCE"])?;
             self.progress.stage.set(Stage::Detached);
             self.unset_link_settings()?;
         }
@@ -262,6 +261,7 @@ impl Migration<'_> {
         }
         // An error reply means that a full sync has begun between two polls.
         let is_intact = self.target.try_call(["REPLICAOF", "NO", "ONE"])?.is_some();
+        self.target.call(["REPLICAOF", "NO", "ONE", "FORCE"])?;
         self.progress.stage.set(if is_intact { Stage::Unchanged } else { Stage::Detached });
         self.unset_link_settings()?;
         match psync_error.filter(|_| !is_temporary(error)) {

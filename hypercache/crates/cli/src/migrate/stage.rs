@@ -31,7 +31,7 @@ impl State {
             }
             Stage::Unchanged => "Nothing was changed",
             Stage::Following => {
-                "The target keeps following the source and is read-only; to detach it, send it REPLICAOF NO ONE"
+                "The target keeps following the source and is read-only; to detach it, send it REPLICAOF NO ONE FORCE"
             }
             Stage::Detached => "The target is not a replica, and its data may be incomplete",
             Stage::Copying => {

@@ -32,6 +32,11 @@ pub fn receive(body: &[u8], limits: &Limits, broker: &Broker, router: &Router) -
     while parser.advance(body, limits).map_err(|error| error.to_string())? {
         let args = parser.args(body);
         let is = |name: &[u8]| args.len() == 3 && args[0].eq_ignore_ascii_case(name);
+        // A Redis replica emits its own keyspace notifications.
+        let is_notification = || args[1].starts_with(b"__key") || args[1].starts_with(b"__subkey");
+        if is(b"PUBLISH") && !is_notification() || is(b"SPUBLISH") {
+            router.registry.feed.append_global(args.iter());
+        }
         let receivers = if is(b"PUBLISH") {
             broker.publish(&args[1], &args[2])
         } else if is(b"SPUBLISH") {

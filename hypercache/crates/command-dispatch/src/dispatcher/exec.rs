@@ -4,7 +4,7 @@ use hypercache_base::budget::Reservation;
 use hypercache_command::context::{Effects, Locks, Places, Swap};
 use hypercache_command::error::Cause;
 use hypercache_command::spec::{Flags, Run, SessionCommand};
-use hypercache_command::{Call, Execution, Flow, ReplyError};
+use hypercache_command::{Call, Execution, Flow, ReplyError, propagate};
 use hypercache_command_engine::transaction;
 use hypercache_command_script::Interpreters;
 use hypercache_resp::ReplyWriter;
@@ -125,7 +125,9 @@ impl Dispatch {
                     *locks = held;
                     outcome
                 }
-                _ => self.answer_queued(&inner, session, reply),
+                _ => self
+                    .answer_queued(&inner, session, reply)
+                    .inspect(|_| propagate::message(&self.engine.registry, locks, spec, inner.args)),
             };
             self.measure(&inner, session, (began, reply.len().saturating_sub(mark)), &outcome);
             self.show(&inner, store, || session.origin());

@@ -14,7 +14,7 @@ use hypercache_command::error::{Cause, NotRun};
 use hypercache_command::families::database::unused_databases;
 use hypercache_command::names::with_own_name;
 use hypercache_command::spec::{Flags, Run, ScriptCommand};
-use hypercache_command::{Call, Execution, Flow, Outcome, ReplyError, error};
+use hypercache_command::{Call, Execution, Flow, Outcome, ReplyError, error, propagate};
 use hypercache_command_engine::reserve::WriteSize;
 use hypercache_command_engine::{Engine, Reach, transaction};
 use hypercache_command_script as script;
@@ -372,7 +372,10 @@ impl Host for ScriptHost<'_, '_, '_> {
         let (mark, store) = (reply.len(), self.session.store);
         let outcome = self.create_databases(&inner).and_then(|()| match command.spec.run {
             Run::Data(_) => self.run_data_with_retries(&inner, reply),
-            _ => self.dispatch.answer(&inner, self.session, reply),
+            _ => self.dispatch.answer(&inner, self.session, reply).inspect(|_| {
+                let locks = self.locks.as_mut().expect("each command returns the locks");
+                propagate::message(&self.dispatch.engine.registry, locks, command.spec, inner.args);
+            }),
         });
         if let Err(refusal) = &outcome
             && refusal.not_run() == Some(NotRun::LeaderChanging)

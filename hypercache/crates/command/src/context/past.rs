@@ -7,6 +7,7 @@ use hypercache_data::keyspace::key::HashedKey;
 use hypercache_data::keyspace::seen::Seen;
 
 use crate::Context;
+use crate::translate::Clock;
 
 /// The maximum number of journal facts returned for a key.
 const FACTS_MAX: usize = 64;
@@ -27,9 +28,11 @@ impl Context<'_> {
     pub fn past(&mut self, key: &[u8]) -> Past {
         let (hashed, at) = self.locate(self.store.index(), key);
         let present = self.is_live(hashed, at);
-        let data = &mut self.locks[at].data;
-        let facts: Vec<KeyEvent> = data.journal().about(hashed.hash).take(FACTS_MAX).collect();
-        let flush = data.journal().flush();
+        let (data, clock) = (&mut self.locks[at].data, Clock::at(self.stamp.now));
+        let mut facts: Vec<KeyEvent> = data.journal().about(hashed.hash).take(FACTS_MAX).collect();
+        // The commands of a Redis primary have run with a clock that is set back.
+        facts.iter_mut().for_each(|fact| fact.at = clock.thaw(fact.at));
+        let flush = data.journal().flush().map(|flush| Flush { at: clock.thaw(flush.at), ..flush });
         let departure = if present { None } else { data.departure(hashed.hash) };
         Past { departure: departure.or_else(|| (!present).then(|| recorded(&facts, flush))?), facts, flush }
     }

@@ -119,30 +119,36 @@ fn hdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 }
 
 fn hexists(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let found = cx.read_collection(&args[1])?.is_some_and(|hash: &Hash| hash.get(&args[2]).is_some());
-    reply.integer(found.into());
+    reply.integer(read_field(cx, args)?.is_some().into());
     Ok(())
 }
 
 fn hget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.optional(hash.and_then(|hash| hash.get(&args[2])), write_element);
+    reply.optional(read_field(cx, args)?, write_element);
     Ok(())
 }
 
+/// The value of the field that follows the key.
+#[inline(always)]
+fn read_field<'c>(cx: &'c mut Context<'_>, args: Args<'_>) -> Result<Option<Element<'c>>, ReplyError> {
+    let now = cx.now();
+    Ok(cx.read_collection::<Hash>(&args[1])?.and_then(|hash| hash.get_live(&args[2], now)))
+}
+
 fn hmget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let hash: Option<&Hash> = cx.read_collection(&args[1])?;
+    let (now, hash) = (cx.now(), cx.read_collection::<Hash>(&args[1])?);
     reply.array(args.len() - 2);
     for field in args.from(2).iter() {
-        reply.optional(hash.and_then(|hash| hash.get(field)), write_element);
+        reply.optional(hash.and_then(|hash| hash.get_live(field, now)), write_element);
     }
     Ok(())
 }
 
 fn hgetall(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.map(hash.map_or(0, Hash::len));
-    for pair in hash.into_iter().flat_map(Hash::iter) {
+    let (now, hash) = (cx.now(), cx.read_collection::<Hash>(&args[1])?);
+    let (count, pairs) = hash.map(|hash| hash.live(now)).unzip();
+    reply.map(count.unwrap_or(0));
+    for pair in pairs.into_iter().flatten() {
         write_element(reply, pair.field);
         write_element(reply, pair.value);
     }
@@ -155,9 +161,10 @@ fn write_parts(
     reply: &mut ReplyWriter,
     part: impl for<'p> Fn(Pair<'p>) -> Element<'p>,
 ) -> Outcome {
-    let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.array(hash.map_or(0, Hash::len));
-    hash.into_iter().flat_map(Hash::iter).for_each(|pair| write_element(reply, part(pair)));
+    let (now, hash) = (cx.now(), cx.read_collection::<Hash>(&args[1])?);
+    let (count, pairs) = hash.map(|hash| hash.live(now)).unzip();
+    reply.array(count.unwrap_or(0));
+    pairs.into_iter().flatten().for_each(|pair| write_element(reply, part(pair)));
     Ok(())
 }
 
@@ -167,8 +174,7 @@ fn hlen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 }
 
 fn hstrlen(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    reply.count(hash.and_then(|hash| hash.get(&args[2])).map_or(0, Element::text_len));
+    reply.count(read_field(cx, args)?.map_or(0, Element::text_len));
     Ok(())
 }
 
@@ -246,8 +252,13 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
 }
 
 fn hscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let now = cx.now();
     element_scan::scan(cx, args, reply, Group::Hash, |hash: &Hash, from, count, page| {
-        hash.scan(from, count, |pair| page.offer(pair.field, |found| write_element(found, pair.value)))
+        hash.scan(from, count, |pair| {
+            if pair.is_live(now) {
+                page.offer(pair.field, |found| write_element(found, pair.value));
+            }
+        })
     })
 }
 

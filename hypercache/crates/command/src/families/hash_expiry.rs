@@ -184,13 +184,14 @@ fn each_field(
 }
 
 fn reply_deadlines(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, unit: Ttl) -> Outcome {
-    let base = unit.base(cx.now());
+    let (now, base) = (cx.now(), unit.base(cx.now()));
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
     let fields = named_fields(args)?;
     let hash = hash.map(|hash| hash.for_lookups(fields.len()));
     reply.array(fields.len());
     for field in fields.iter() {
-        reply.integer(match hash.as_ref().and_then(|hash| hash.pair(field)).map(|pair| pair.deadline) {
+        let pair = hash.as_ref().and_then(|hash| hash.pair(field)).filter(|pair| pair.is_live(now));
+        reply.integer(match pair.map(|pair| pair.deadline) {
             None => NO_FIELD,
             Some(None) => NO_DEADLINE,
             Some(Some(deadline)) => deadline.saturating_sub(base).div_ceil(unit.unit_ms).cast_signed(),

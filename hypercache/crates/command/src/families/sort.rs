@@ -242,7 +242,8 @@ fn look_up<'a>(
     let Some((key, field)) = resolve(pattern, element) else {
         return Ok((pattern == b"#").then_some(element.into()));
     };
-    Ok(cx.read(&key).map(|entry| entry.value()).transpose()?.and_then(|value| part_of(value, field)))
+    let now = cx.now();
+    Ok(cx.read(&key).map(|entry| entry.value()).transpose()?.and_then(|value| part_of(value, field, now)))
 }
 
 /// The length of what `look_up` returns. Does not count as an access.
@@ -250,7 +251,7 @@ fn length_of(cx: &Context<'_>, pattern: &[u8], element: &[u8]) -> usize {
     let Some((key, field)) = resolve(pattern, element) else {
         return if pattern == b"#" { element.len() } else { 0 };
     };
-    let length = |value: ValueRef<'_>| part_of(value, field).map_or(0, |found| found.len());
+    let length = |value: ValueRef<'_>| part_of(value, field, cx.now()).map_or(0, |found| found.len());
     cx.seen(&key).and_then(|entry| entry.with_value(length).ok()).unwrap_or(0)
 }
 
@@ -297,9 +298,9 @@ fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(DerivedKey, Option<
     Some((key, field))
 }
 
-fn part_of<'a>(value: ValueRef<'a>, field: Option<&[u8]>) -> Option<Cow<'a, [u8]>> {
+fn part_of<'a>(value: ValueRef<'a>, field: Option<&[u8]>, now: u64) -> Option<Cow<'a, [u8]>> {
     match field {
-        Some(field) => value.as_hash()?.get(field).map(Cow::from),
+        Some(field) => value.as_hash()?.get_live(field, now).map(Cow::from),
         None => value.as_str().map(|string| string.bytes()),
     }
 }

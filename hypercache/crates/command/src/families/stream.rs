@@ -32,7 +32,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::write("XCFGSET", -2, Group::Stream, idempotent::xcfgset)
         .with(Flags::FAST)
         .access(Access::UPDATE)
-        .propagate(propagate::nothing)
+        .propagate(propagate::only_nodes)
         .doc(
             "8.6.0",
             "Sets how long and how many idempotency records a stream retains. A change drops its records.",
@@ -52,7 +52,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::write("XIDMPRECORD", 5, Group::Stream, idempotent::xidmprecord)
         .with(Flags::DENYOOM.and(Flags::FAST).and(Flags::RECORDS_TIME))
         .access(Access::UPDATE)
-        .propagate(propagate::nothing)
+        .propagate(propagate::only_nodes)
         .doc(
             "8.6.2",
             "Internal: adds an idempotency record for an existing stream entry.",

@@ -22,6 +22,9 @@ pub const COMMANDS: &[Spec] =
         "O(N) where N is the number of history records in the key's shard",
     )];
 
+/// The user of the link to a Redis primary. No other user's name can contain a space.
+pub const PRIMARY_USER: &str = "(Redis primary)";
+
 /// The name of the client that runs a bulk job. The name carries the job ID and the job's initiator to the keys'
 /// leaders. No other client's name can contain a space.
 pub fn job_client_name(job: &str, client: u64, name: Option<&str>) -> String {
@@ -100,10 +103,11 @@ fn report(cx: &mut Context<'_>, key: &[u8]) -> Life {
 }
 
 fn author(author: journal::Author, shows_identity: bool) -> Author {
-    let name = CLIENTS.name(author.name);
+    let (name, user) = (CLIENTS.name(author.name), USERS.name(author.user));
     let job = name.as_deref().and_then(job_of);
     let (via, client, name) = match job {
         Some((_, client, name)) => ("bulk", client, name),
+        None if user.as_deref() == Some(PRIMARY_USER) => ("replication", author.client, None),
         None => (author.via.word(), author.client, name.as_deref()),
     };
     Author {
@@ -114,7 +118,7 @@ fn author(author: journal::Author, shows_identity: bool) -> Author {
             client,
             name: name.map(str::to_owned),
             address: author.address().to_string(),
-            user: USERS.name(author.user).map(|user| user.to_string()),
+            user: user.map(|user| user.to_string()),
         }),
     }
 }

@@ -70,9 +70,16 @@ impl Propagation<'_, '_> {
         self.position(key, group);
     }
 
+    /// Adds an `XNACK` that has released these entries.
+    pub fn released(&mut self, xnack: Args<'_>, ids: &[Id]) {
+        let before = self.batch.commands();
+        self.pending(&xnack[1], &xnack[2], ids);
+        self.for_nodes(self.batch.commands() - before, xnack.iter());
+    }
+
     /// Adds commands that recreate the current state of these pending entries. A released one goes to the
     /// consumer with an empty name.
-    pub fn pending(&mut self, key: &[u8], group: &[u8], ids: &[Id]) {
+    fn pending(&mut self, key: &[u8], group: &[u8], ids: &[Id]) {
         let Some((mut out, stream)) = self.find_stream(key) else { return };
         let Some(state) = stream.group(group) else { return };
         for id in ids {

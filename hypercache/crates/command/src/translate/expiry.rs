@@ -29,6 +29,11 @@ impl Clock {
         Self { now, frozen: now.min(now % TICKS_PERIOD_MS + TICKS_PERIOD_MS) }
     }
 
+    /// The real time of something that happened at `time` on either clock, less than a period ago.
+    pub fn thaw(self, time: UnixMillis) -> UnixMillis {
+        time + self.now.saturating_sub(time) / TICKS_PERIOD_MS * TICKS_PERIOD_MS
+    }
+
     /// The expiration time to store during the replay.
     pub fn deadline(self, deadline: UnixMillis) -> UnixMillis {
         deadline.max(self.frozen + 1)

@@ -13,10 +13,10 @@ settings! {
     /// The `replicaof` section.
     #[derive(Eq)]
     ReplicaOf, ReplicaOfSection {
-        /// The primary, as HOST:PORT. It is followed only if the stores are empty, or have its data. Empty
-        /// means none.
+        /// The primary, as HOST:PORT. Its data replaces a standalone node's. A cluster begins to follow it only
+        /// while it is empty. Empty means none.
         address: Option<ServerAddress> as Unparsed, env("HYPERCACHE_REPLICAOF"),
-            flag("HOST:PORT", "Follow a Redis or Valkey primary, unless the node has other data [default: none]");
+            flag("HOST:PORT", "Follow a Redis or Valkey primary, whose data replaces the node's [default: none]");
         /// The user on the primary. Empty means the default user.
         user: String, env("HYPERCACHE_REPLICAOF_USER"),
             flag("NAME", "User on that primary [default: its default user]"),
@@ -56,9 +56,8 @@ settings! {
         empty_primary: EmptyPrimary, env("HYPERCACHE_REPLICAOF_EMPTY_PRIMARY"),
             flag("ACTION", "When the primary comes back without its data: auto, hold or follow"),
             redis(&["replica-empty-primary"]), changeable_by_hook();
-        /// Whether data is protected from a primary that the configuration or a Sentinel names. With false, a
-        /// standalone node behaves like a Redis replica: each start applies `address`, whatever data the node
-        /// has, and `auto` follows an empty primary. `priority` then defaults to 100, and `announced` to
+        /// Whether a cut-over outlasts a leftover `address`, and a primary's data is protected from Sentinels. With
+        /// false, a standalone node behaves as in Redis, and `auto` follows an empty primary. `priority` then defaults to 100, and `announced` to
         /// true.
         guard as bool, env("HYPERCACHE_REPLICAOF_GUARD"),
             print(|config| (!config.replicaof.is_unguarded).printed());

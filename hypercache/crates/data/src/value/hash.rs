@@ -94,6 +94,21 @@ impl Hash {
         Some(Pair::take(Element::Bytes(&[]), &mut self.after_name(field)?).value)
     }
 
+    /// As `get`, unless the field has expired. A replica keeps such a field until its primary deletes it.
+    #[inline]
+    pub fn get_live(&self, field: &[u8], now: u64) -> Option<Element<'_>> {
+        let pair = Pair::take(Element::Bytes(&[]), &mut self.after_name(field)?);
+        pair.is_live(now).then_some(pair.value)
+    }
+
+    /// The fields that have not expired, and their number.
+    #[inline]
+    pub fn live(&self, now: u64) -> (usize, impl Iterator<Item = Pair<'_>>) {
+        let live = || self.iter().filter(move |pair| pair.is_live(now));
+        let has_due = self.earliest().is_some_and(|earliest| earliest <= now);
+        (if has_due { live().count() } else { self.len() }, live())
+    }
+
     fn after_name(&self, field: &[u8]) -> Option<&[u8]> {
         Some(self.fields().find(Encoded::of(field).raw())?.1)
     }

@@ -27,7 +27,6 @@ use hypercache_persistence_files::data_dir::{DataDirError, LOCK_FILE};
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::redis_files::RedisFiles;
 use hypercache_persistence_files::{DataDir, layout};
-use hypercache_redis_link::follower::record_imported_replica;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::lifecycle::NodeStartFailed;
 use hypercache_telemetry::events::persistence::{FilesSetAside, RedisDataImported};
@@ -183,9 +182,6 @@ async fn import_through(
             return Err(FirstImportError::Incomplete { from: from.to_owned(), to, has_data, status });
         }
         fs::remove_file(data.join(LOCK_FILE)).map_err(failed)?;
-        // The node replaces a Redis replica. Redis's files stay as they are, so following the primary loses nothing.
-        let record = |primary| record_imported_replica(&data, primary);
-        config.replicaof.address.iter().try_for_each(record).map_err(failed)?;
     }
     let rdb = redis.map_or(from, |files| &files.rdb);
     let mut receipt = Receipt::of_loaded(rdb, u64::from(from != rdb));

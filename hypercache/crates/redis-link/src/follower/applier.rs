@@ -1,5 +1,9 @@
 //! Applies the primary's keys and commands through a local client.
 
+mod node;
+
+use std::collections::BTreeSet;
+
 use hypercache_cluster_routing::local::{Failure, LocalClient};
 use hypercache_cluster_routing::merge;
 use hypercache_command::Command;
@@ -23,6 +27,7 @@ use hypercache_store::clock::unix_millis;
 use crate::follower::link::Link;
 use crate::follower::problem::{Problem, Remedy};
 use crate::follower::scratch::Scratch;
+use crate::primary::NODE_CAPABILITY;
 
 /// A larger transaction is applied command by command, because queuing it would need several copies.
 const ATOMIC_BYTES_MAX: usize = 64 << 20;
@@ -32,6 +37,8 @@ const ATOMIC_BYTES_MAX: usize = 64 << 20;
 pub(super) struct Source {
     dialect: Dialect,
     scripts: Verbatim,
+    /// The indexes of its named stores.
+    stores: BTreeSet<usize>,
 }
 
 pub(super) struct Applier<'a> {
@@ -40,6 +47,7 @@ pub(super) struct Applier<'a> {
     client: &'a mut LocalClient,
     clock: Clock,
     dialect: Dialect,
+    stores: BTreeSet<usize>,
     /// The selected database.
     pub database: usize,
     /// The commands since `MULTI`. They run at `EXEC`, so a dropped link leaves no transaction half applied.
@@ -52,12 +60,14 @@ pub(super) struct Applier<'a> {
 
 impl<'a> Applier<'a> {
     pub(super) fn new(link: &'a Link<'a>, client: &'a mut LocalClient) -> Self {
+        let source = link.source.lock();
         Self {
             link,
             registry: &link.follower.node.registry,
             client,
             clock: Clock::at(unix_millis()),
-            dialect: link.source.lock().dialect,
+            dialect: source.dialect,
+            stores: source.stores.clone(),
             database: 0,
             transaction: None,
             wants_ack: false,
@@ -86,9 +96,10 @@ impl<'a> Applier<'a> {
 
     /// Checks that this node can hold a database of the primary.
     pub(super) fn check_database(&self, database: usize) -> Result<(), Problem> {
+        let is_named = self.stores.contains(&database);
         let advice = match self.registry.get(database) {
-            None if database >= self.registry.database_count() => "raise cache.databases",
-            Some(store) if !store.is_database() => {
+            None if database >= self.registry.database_count() && !is_named => "raise cache.databases",
+            Some(store) if !store.is_database() && !is_named => {
                 "a named store has that index; drop it, or create it with another INDEX"
             }
             // A session's TTL depends on reads, which the primary does not see.
@@ -119,13 +130,13 @@ impl<'a> Applier<'a> {
     /// Removes all keys and function libraries.
     pub(super) fn clear(&mut self) -> Result<(), Problem> {
         *self.link.source.lock() = Source::default();
-        self.dialect = Dialect::default();
+        (self.dialect, self.stores) = Default::default();
         self.send(["FLUSHALL", "SYNC"])?;
         if self.link.follower.node.scripting.census().libraries > 0 {
             self.send(["FUNCTION", "FLUSH"])?;
         }
         self.flush()?;
-        self.check_database(self.database)
+        self.select(0)
     }
 
     pub(super) fn load_library(&mut self, code: &[u8]) -> Result<(), Problem> {
@@ -139,6 +150,8 @@ impl<'a> Applier<'a> {
         }
         if name == b"lua" {
             self.run(OwnedArgs::new([b"SCRIPT", &b"LOAD"[..], value]).view())
+        } else if name == NODE_CAPABILITY.as_bytes() {
+            self.run_from_node(value)
         } else {
             Ok(())
         }
@@ -189,7 +202,12 @@ impl<'a> Applier<'a> {
             Some(_) if is("MULTI") => {}
             None => self.run(args)?,
             Some(_) if is("EXEC") => self.exec()?,
-            Some(queued) => queued.push(args.to_owned()),
+            Some(queued) => {
+                if is("PING") && args.len() == 2 {
+                    queued.truncate(queued.len().saturating_sub(node::decode(&args[1])?.0));
+                }
+                queued.push(args.to_owned());
+            }
         }
         Ok(())
     }
@@ -234,6 +252,7 @@ impl<'a> Applier<'a> {
                 let database = args.get(1).and_then(number::decimal).and_then(|it| usize::try_from(it).ok());
                 return self.select(database.ok_or_else(|| stop("invalid database number"))?);
             }
+            Run::Session(SessionCommand::Ping) if args.len() == 2 => return self.run_from_node(&args[1]),
             Run::Node(NodeCommand::ReplConf) => {
                 self.wants_ack |= args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"GETACK"));
                 return Ok(());

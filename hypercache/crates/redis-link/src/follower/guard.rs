@@ -28,7 +28,7 @@ impl FollowRefusal {
         let reason = match self {
             Self::HasData => "this server has data that did not come from it",
             Self::CutOver => "this server was cut over with REPLICAOF NO ONE",
-            Self::AppliedBefore => "an address is applied only at the first start that has it",
+            Self::AppliedBefore => "this server has been a primary since a start with that address",
         };
         let message = format!(
             "{origin} names the primary {primary}, which is not followed because {reason}. To replace all data \
@@ -79,24 +79,22 @@ impl Follower {
         self.settings.lock().is_unguarded
     }
 
-    /// Applies `replicaof.address`. Under the guard, each configured address is applied only once. Returns false if the
-    /// cluster is not ready.
+    /// Applies `replicaof.address`. Returns false if the cluster is not ready.
     pub(super) fn apply_configured(&self) -> Result<bool, ReplyError> {
-        let is_unguarded = self.is_unguarded();
+        let (has_guard, cluster) = (!self.is_unguarded(), self.node.cluster.as_ref());
         let address = self.settings.lock().address.clone();
-        if address.is_none() && !is_unguarded {
-            return Ok(true);
-        }
-        let is_ready = self.node.cluster.as_ref().is_none_or(|it| it.view().may_serve_at(Instant::now()));
-        if !is_ready || self.check_ready().is_err() {
+        if cluster.is_some_and(|it| !it.view().may_serve_at(Instant::now())) || self.check_ready().is_err() {
             return Ok(false);
         }
-        let (has_data, mut objection) = (!is_unguarded && self.count_items()? > 0, None);
+        if address.is_none() && cluster.is_some_and(|it| State::of(&it.metadata()).configured_by.is_none()) {
+            return Ok(true);
+        }
+        let (has_data, mut objection) = (cluster.is_some() && address.is_some() && self.count_items()? > 0, None);
         self.update(|state| {
             let new;
-            (new, objection) = match &address {
-                Some(primary) if !is_unguarded => state.after_configuration(primary, has_data),
-                _ => state.after_unguarded_start(address.as_ref()),
+            (new, objection) = match cluster {
+                Some(cluster) => state.after_member_start(address.as_ref(), cluster.me(), has_data),
+                None => state.after_start(address.as_ref(), has_guard),
             };
             (new != *state).then_some(new)
         })?;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,6 +26,7 @@ use crate::follower::problem::{Problem, Remedy};
 use crate::follower::state::State;
 use crate::follower::wire::{Input, Start};
 use crate::follower::{Follower, Phase, Status, lag, snapshot, wire};
+use crate::primary::NODE_CAPABILITY;
 use crate::resp_client::{Connection, Server};
 
 /// The time limit of connecting, and of each step of the handshake.
@@ -41,7 +41,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most search indexes of the primary that the status names.
 const INDEXES_MAX: usize = 256;
 const CANCELLED: &str = "the link was cancelled";
-const STREAM_LIMITS: Limits =
+pub(super) const STREAM_LIMITS: Limits =
     Limits { bulk_bytes: 3 << 30, arguments: i32::MAX as usize, inline_bytes: 64 << 10, authenticated: true };
 
 /// One owner's link to one primary.
@@ -269,19 +269,13 @@ impl<'a> Link<'a> {
         self.follower.node.durability.admit_to_any(&self.follower.node.registry)?;
         let server = self.server()?;
         let mut socket = self.handshake(&server, position.as_ref())?;
+        let address = socket.connection.peer()?;
         let start = wire::start(&mut socket).map_err(Problem::from).map_err(|problem| {
             if server.password.is_none() { problem.without_password() } else { problem }
         })?;
         attempt.has_full_sync = matches!(start, Start::Full { .. });
-        let address = (
-            0,
-            self.address
-                .host
-                .parse()
-                .map_or(SocketAddr::from(([0; 4], 0)), |ip| SocketAddr::new(ip, self.address.port)),
-        );
         let identity = (Some(Identity::of_primary()), self.epoch);
-        self.follower.local.with_client(address, identity, |client| {
+        self.follower.local.with_client((0, address), identity, |client| {
             let mut applier = Applier::new(self, client);
             let position = match (start, position) {
                 (Start::Full { id, offset }, position) => {
@@ -298,7 +292,8 @@ impl<'a> Link<'a> {
                     return Err(io::Error::other("unexpected reply to PSYNC: +CONTINUE").into());
                 }
             };
-            applier.select(position.database)?;
+            applier.database = position.database;
+            applier.reselect()?;
             let mut status = self.follower.status.lock();
             (status.phase, status.error, status.id, status.offset) =
                 (Phase::Connected, None, Some(position.id.clone()), position.offset);
@@ -328,7 +323,7 @@ impl<'a> Link<'a> {
         if has_address {
             connection.send(["REPLCONF", "ip-address", &settings.announce_ip]);
         }
-        connection.send(["REPLCONF", "capa", "eof", "capa", "psync2"]);
+        connection.send(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", NODE_CAPABILITY]);
         // Valkey writes its newest RDB version, which can hold field TTLs, only if the replica announces a version that
         // supports the format.
         connection.send(["REPLCONF", "version", "9.1.0"]);

@@ -57,8 +57,8 @@ impl Follower {
             }
             let result = match order {
                 Order::Follow(primary) => self.follow_for_sentinel(primary),
-                Order::Promote => self.end_link(Some(self.me())),
-                Order::CutOver => self.end_link(None),
+                Order::Promote => self.end_link(Some(self.me()), false),
+                Order::CutOver => self.release(false),
             };
             drop(in_turn);
             // Any other error code means that the cluster or the disk is unavailable.

@@ -21,6 +21,7 @@ use crate::follower::link::{Link, Position, Socket};
 use crate::follower::problem::{Problem, Remedy};
 use crate::follower::wire::RdbTransfer;
 use crate::follower::{Phase, guard};
+use crate::primary::NODE_CAPABILITY;
 
 /// While a saved file loads, the primary gets a keepalive this often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,6 +95,7 @@ fn transfer(
         offered += u64::from(matches!(item, Item::Entry(_) | Item::Function(_)));
         match item {
             Item::Entry(entry) => applier.check_database(entry.database as usize),
+            Item::Aux { name, value } if name == NODE_CAPABILITY.as_bytes() => applier.expect_store(&value),
             _ => Ok(()),
         }
     })?;

@@ -1,5 +1,5 @@
 //! Which primary is followed, and by which link. A cluster stores this state in its metadata, and a standalone node
-//! that persists data stores it in a file.
+//! stores it in a file.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use hypercache_cluster::metadata::ClusterMetadata;
 use hypercache_cluster::{Cluster, NodeId};
 use hypercache_command::ReplyError;
 use hypercache_config::ServerAddress;
-use hypercache_persistence_files::disk::RealDisk;
+use hypercache_persistence_files::disk::{RealDisk, if_found};
 use hypercache_persistence_files::manifest;
 use serde::{Deserialize, Serialize};
 
@@ -54,9 +54,14 @@ pub(super) struct State {
     pub cut_over_from: Option<String>,
     /// The node that a Sentinel has made its primary.
     pub promoted: Option<NodeId>,
-    /// A Sentinel has named the primary of an unguarded link. Redis would have written that primary to its
-    /// configuration.
+    /// A Sentinel has named the primary. Redis would have written that primary to its configuration.
     pub is_from_sentinel: bool,
+    /// Whether `REPLICAOF ... GUARD` has made the link; see `is_migration`.
+    pub migration: Option<bool>,
+    /// The primary that `CONFIG REWRITE` has put in the place of `configured`; empty for none.
+    pub rewritten: Option<String>,
+    /// The member whose configuration has made the link of a cluster.
+    pub configured_by: Option<NodeId>,
     /// The `replicaof.address` that was last applied. A restart with the same value must not undo a cut-over.
     pub configured: Option<String>,
     /// The revision of the cluster's settings that this state comes from.
@@ -78,7 +83,18 @@ impl State {
         self.guard.unwrap_or(self.configured.is_some())
     }
 
-    fn of(metadata: &ClusterMetadata) -> Self {
+    /// Whether the link lasts until a cut-over, which needs current data.
+    pub(super) fn is_migration(&self) -> bool {
+        let is_configured = || self.primary().map(|it| it.to_string()) == self.configured;
+        self.primary.is_some() && self.migration.unwrap_or_else(|| self.is_guarded() && !is_configured())
+    }
+
+    /// Whether a node that starts without data needs the state.
+    fn outlasts_data(&self) -> bool {
+        self.is_migration() || self.rewritten.is_some()
+    }
+
+    pub(super) fn of(metadata: &ClusterMetadata) -> Self {
         let Some(entry) = metadata.shared.settings.entries.get(SETTING) else { return Self::default() };
         let state = entry.value.as_deref().and_then(|text| serde_json::from_str(text).ok());
         Self { revision: entry.revision, ..state.unwrap_or_default() }
@@ -93,14 +109,6 @@ impl State {
     }
 }
 
-/// Records that the data in a directory comes from a Redis replica of `primary`, so that the node follows it.
-///
-/// # Errors
-/// The file cannot be written.
-pub fn record_imported_replica(directory: &Path, primary: &ServerAddress) -> io::Result<()> {
-    State::of_imported_replica(primary).write(directory)
-}
-
 impl Follower {
     /// Whether the newest metadata has no primary, even if this node has not adopted it yet.
     pub fn has_ended_in(&self, cluster: &Cluster) -> bool {
@@ -112,24 +120,27 @@ impl Follower {
         self.apply(State::of(metadata));
     }
 
-    /// Reads the state of a standalone node that persists data, and writes each change from then on.
+    /// Reads the state of a standalone node, and writes each change from then on.
     ///
     /// # Errors
     /// The file exists and cannot be read.
-    pub fn open_file(&self) -> io::Result<()> {
+    pub fn open_file(&self, is_persistent: bool) -> io::Result<()> {
         let path = self.data_dir.join(FILE);
         let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-        match std::fs::read(&path) {
-            Ok(bytes) => self.apply(serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))?),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(explain(error)),
+        let state: State = match if_found(std::fs::read(&path)).map_err(explain)? {
+            Some(bytes) => serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))?,
+            None => State::default(),
+        };
+        if is_persistent {
+            self.apply(state);
+        } else if state.outlasts_data() {
+            self.apply(State { is_held: false, ..state });
         }
-        *self.file.lock() = Some(self.data_dir.clone());
+        *self.file.lock() = Some(is_persistent);
         Ok(())
     }
 
-    /// Writes the state of a standalone node that begins to persist data, and each change from then on. An existing
-    /// file is overwritten, because it belongs to data that no longer exists.
+    /// Writes the state of a standalone node that begins to persist data, and each change from then on.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -139,7 +150,7 @@ impl Follower {
         if state != State::default() || path.exists() {
             state.write(&self.data_dir)?;
         }
-        *file = Some(self.data_dir.clone());
+        *file = Some(true);
         Ok(())
     }
 
@@ -173,11 +184,12 @@ impl Follower {
         let file = self.file.lock();
         let old = self.state.lock().clone();
         let Some(new) = change(&old) else { return Ok(old) };
-        if let Some(directory) = &*file {
-            new.write(directory).map_err(|error| {
-                ReplyError::with_prefix("MISCONF", format!("cannot write {FILE}: {error}"))
-            })?;
-        }
+        let written = match *file {
+            Some(is_persistent) if is_persistent || new.outlasts_data() => new.write(&self.data_dir),
+            Some(_) => if_found(std::fs::remove_file(self.data_dir.join(FILE))).map(drop),
+            None => Ok(()),
+        };
+        written.map_err(|error| ReplyError::with_prefix("MISCONF", format!("cannot write {FILE}: {error}")))?;
         self.apply(new.clone());
         Ok(new)
     }

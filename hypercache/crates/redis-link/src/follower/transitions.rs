@@ -1,5 +1,5 @@
-//! How the operator, the configuration and a Sentinel change the state. Only the operator may have data replaced,
-//! unless `replicaof.guard` is false.
+//! How the operator, the configuration and a Sentinel change the state. A Sentinel, or one member's configuration,
+//! may not replace data that came from no primary, unless `replicaof.guard` is false.
 
 use hypercache_cluster::NodeId;
 use hypercache_config::ServerAddress;
@@ -29,6 +29,8 @@ impl State {
             is_loading: self.is_loading && was_following,
             guard: Some(true),
             history: self.history.clone().filter(|_| was_following),
+            migration: Some(false),
+            rewritten: self.rewritten.clone(),
             configured: self.configured.clone(),
             revision: self.revision,
             ..Self::default()
@@ -40,19 +42,26 @@ impl State {
     pub(super) fn after_command(&self, primary: &ServerAddress, guard: bool) -> Self {
         let is_same = self.follows(primary) && !self.needs_empty;
         let is_confirmed = self.is_confirmed || !(is_same && guard);
+        let migration = Some(guard || is_same && self.is_migration());
         let guard = Some(guard || is_same && self.is_guarded());
         if self.is_linked_to(primary) {
-            return Self { guard, ..self.clone() };
+            return Self { guard, migration, ..self.clone() };
         }
-        Self { guard, is_confirmed, ..self.following(primary) }
+        Self { guard, migration, is_confirmed, ..self.following(primary) }
     }
 
-    /// The state after a start with `replicaof.address`, and the reason if that primary is not followed.
-    pub(super) fn after_configuration(
+    /// The state of a cluster after the start of the member `me`, and the reason if its primary is not followed.
+    pub(super) fn after_member_start(
         &self,
-        primary: &ServerAddress,
+        address: Option<&ServerAddress>,
+        me: NodeId,
         has_data: bool,
     ) -> (Self, Option<FollowRefusal>) {
+        let maker = self.configured_by.filter(|_| self.primary.is_some());
+        if maker == Some(me) && self.configured != address.map(ToString::to_string) {
+            return (Self { configured_by: maker, ..self.after_start(address, true).0 }, None);
+        }
+        let Some(primary) = address.filter(|_| maker.is_none()) else { return (self.clone(), None) };
         let configured = Some(primary.to_string());
         let is_new = self.configured != configured;
         // Without an explicit guard, a link counts as guarded once an address is recorded.
@@ -64,7 +73,7 @@ impl State {
             () if is_cut_over => (unchanged, Some(FollowRefusal::CutOver)),
             () if has_data => (unchanged, Some(FollowRefusal::HasData)),
             () if !is_new => (unchanged, Some(FollowRefusal::AppliedBefore)),
-            () => (Self { configured, needs_empty: true, ..self.following(primary) }, None),
+            () => (Self { configured, configured_by: Some(me), needs_empty: true, ..self.following(primary) }, None),
         }
     }
 
@@ -75,46 +84,58 @@ impl State {
         me: NodeId,
         has_data: bool,
     ) -> Result<Self, FollowRefusal> {
+        let following = Self { is_from_sentinel: true, ..self.following(primary) };
         match () {
             () if self.follows(primary) => Ok(self.clone()),
             () if self.cut_over_from.is_some() || self.is_ending => Err(FollowRefusal::CutOver),
             () if self.primary.is_some() => Ok(Self {
                 guard: Some(self.is_guarded()),
                 is_confirmed: self.is_confirmed,
+                migration: Some(self.is_migration()),
                 needs_empty: self.needs_empty,
-                ..self.following(primary)
+                ..following
             }),
-            () if self.promoted == Some(me) => Ok(self.following(primary)),
+            () if self.promoted == Some(me) => Ok(following),
             // A Sentinel orders the other nodes of a cluster to follow the node that it has promoted.
             () if has_data || self.promoted.is_some() => Err(FollowRefusal::HasData),
-            () => Ok(Self { needs_empty: true, ..self.following(primary) }),
+            () => Ok(Self { needs_empty: true, ..following }),
         }
     }
 
-    /// As `after_configuration`, without the guard. As in Redis, the configuration replaces what `REPLICAOF` has set.
-    /// What a Sentinel has set lasts until the configuration changes, and so does a decision made under the guard.
-    pub(super) fn after_unguarded_start(
+    /// The state of a standalone node after a start, and the reason if its primary is not followed. As in Redis, the
+    /// configuration replaces what `REPLICAOF` has set. A migration, a cut-over, `CONFIG REWRITE` and a Sentinel's order
+    /// last until the configuration changes.
+    pub(super) fn after_start(
         &self,
         address: Option<&ServerAddress>,
+        has_guard: bool,
     ) -> (Self, Option<FollowRefusal>) {
         let configured = address.map(ToString::to_string);
         let is_new = self.configured != configured;
-        let is_resharding = self.configured.is_none() && self.guard == Some(true);
-        // A node with incomplete data must not become a primary.
-        let keeps_link =
-            !is_new && (self.is_from_sentinel || is_resharding) || address.is_none() && self.is_loading;
+        let rewritten = self.rewritten.clone().filter(|_| !is_new);
+        let wanted = rewritten.as_ref().map_or(address.cloned(), |text| text.parse().ok());
+        let is_migration = self.is_migration() && (!is_new || address.is_none());
+        let is_ordered = self.is_from_sentinel && self.primary.is_some() || self.promoted.is_some();
+        let is_decided = is_migration || !is_new && (is_ordered || self.is_ending);
         let objection = match () {
-            () if address.is_none() || self.primary.is_some() || self.promoted.is_some() => None,
-            () if self.cut_over_from == configured => Some(FollowRefusal::CutOver),
-            () => (!is_new).then_some(FollowRefusal::AppliedBefore),
+            () if is_new || is_decided || wanted.is_none() || self.primary.is_some() => None,
+            () if self.cut_over_from.is_some() => Some(FollowRefusal::CutOver),
+            () => rewritten.is_none().then_some(FollowRefusal::AppliedBefore),
         };
-        let stays_primary = objection.is_some() || !is_new && self.primary.is_none();
-        let state = match address {
-            _ if keeps_link && self.primary.is_some() || stays_primary => self.clone(),
-            Some(primary) => Self { guard: Some(false), ..self.following(primary) },
+        // The cause of a stopped link may have been in the configuration.
+        let error = self.error.clone().filter(|_| self.is_held);
+        let kept = Self { error, guard: Some(self.is_guarded()), migration: Some(is_migration), ..self.clone() };
+        let guard = Some(has_guard && wanted.as_ref() == address);
+        let state = match wanted {
+            _ if is_decided || objection.is_some() => kept,
+            Some(primary) if self.follows(&primary) => Self { guard, is_from_sentinel: false, ..kept },
+            Some(primary) => Self { guard, is_confirmed: is_new, ..self.following(&primary) },
+            // A node with incomplete data must not become a primary.
+            None if self.is_loading && self.primary.is_some() => Self { is_from_sentinel: false, ..kept },
+            None if self.primary.is_none() => self.clone(),
             None => Self { epoch: self.epoch, ..Self::default() },
         };
-        (Self { configured, ..state }, objection)
+        (Self { configured, rewritten, ..state }, objection)
     }
 
     /// As `after_sentinel`, without the guard.
@@ -124,12 +145,7 @@ impl State {
         }
         let guard = Some(self.primary.is_some() && self.is_guarded());
         let state = if self.follows(primary) { self.clone() } else { self.following(primary) };
-        Ok(Self { guard, is_from_sentinel: true, ..state })
-    }
-
-    /// The state of a node whose data comes from a Redis replica of `primary`.
-    pub(super) fn of_imported_replica(primary: &ServerAddress) -> Self {
-        Self { configured: Some(primary.to_string()), ..Self::default().following(primary) }
+        Ok(Self { guard, migration: Some(self.is_migration()), is_from_sentinel: true, ..state })
     }
 }
 
@@ -144,7 +160,7 @@ mod tests {
     }
 
     proptest! {
-        /// A step is a Sentinel's command or a start with a flag.
+        /// A step is a Sentinel's command or a member's start with a flag.
         #[test]
         fn only_the_operator_undoes_a_cut_over_or_a_guard(steps in prop::collection::vec((any::<bool>(), 1..4_u16), 1..12)) {
             let linked = State { is_confirmed: false, ..State::default().after_command(&primary(1), true) };
@@ -154,7 +170,7 @@ mod tests {
                 for state in [&mut cut_over, &mut held] {
                     *state = match is_sentinel {
                         true => state.after_sentinel(&primary(port), NodeId(0), true).unwrap_or_else(|_| state.clone()),
-                        false => state.after_configuration(&primary(port), true).0,
+                        false => state.after_member_start(Some(&primary(port)), NodeId(0), true).0,
                     };
                 }
                 prop_assert!(cut_over.primary.is_none());

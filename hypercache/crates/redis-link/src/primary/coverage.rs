@@ -1,5 +1,6 @@
 //! Which stores the stream covers, and the changes outside the keyspace that replicas depend on.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use hypercache_command::ReplyError;
@@ -8,7 +9,8 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::feed::Batch;
+use hypercache_store::feed::{Batch, Feed};
+use hypercache_store::indexes::StoredIndex;
 use hypercache_store::streams::Partition;
 
 use crate::primary::Primary;
@@ -37,6 +39,9 @@ pub(super) struct Coverage {
     generation: u32,
 }
 
+/// The search indexes of each store that has some, by the store's index.
+pub(crate) type Indexes = BTreeMap<usize, Vec<StoredIndex>>;
+
 /// What the replicas of the current stream know.
 pub(super) struct Baseline {
     id: String,
@@ -48,9 +53,17 @@ pub(super) struct Baseline {
     inside: Vec<usize>,
     /// The function libraries that the replicas have. None if the replicas may have different libraries.
     libraries: Option<Vec<Vec<u8>>>,
+    /// Likewise, their search indexes in JSON.
+    indexes: Option<Vec<u8>>,
     /// Every session whose deadline the replicas lack was last touched at or after this time.
     sessions_since: UnixMillis,
     last_ping: Instant,
+}
+
+impl Baseline {
+    fn is_of(&self, feed: &Feed) -> bool {
+        feed.position().is_some_and(|end| end.id == self.id)
+    }
 }
 
 impl Coverage {
@@ -89,10 +102,11 @@ impl Primary {
     }
 
     /// Records what a full sync sends.
-    pub(super) fn note_stream(&self, id: &str, coverage: &Coverage, libraries: &[Vec<u8>]) {
+    pub(super) fn note_stream(&self, id: &str, coverage: &Coverage, libraries: &[Vec<u8>], indexes: &[u8]) {
         let mut baseline = self.baseline.lock();
         if let Some(baseline) = baseline.as_mut().filter(|baseline| baseline.id == id) {
             baseline.libraries.take_if(|sent| sent[..] != *libraries);
+            baseline.indexes.take_if(|sent| sent[..] != *indexes);
             return;
         }
         let (outside, inside) = self.stores(coverage);
@@ -102,6 +116,7 @@ impl Primary {
             outside,
             inside,
             libraries: Some(libraries.to_vec()),
+            indexes: Some(indexes.to_vec()),
             sessions_since: unix_millis().saturating_sub(CLOCK_MARGIN_MS),
             last_ping: Instant::now(),
         });
@@ -120,24 +135,17 @@ impl Primary {
         (indexes(false), indexes(true))
     }
 
-    /// Ends the stream if it no longer covers every write. Otherwise adds changed libraries, session deadlines and a
-    /// periodic `PING` to the stream.
-    pub(super) fn maintain_stream(&self) {
+    /// The `Indexes` of a coverage, in JSON.
+    pub(super) fn indexes(&self, coverage: &Coverage) -> Vec<u8> {
+        let stores = self.node.registry.named().filter(|store| coverage.includes(store) && store.has_indexes());
+        let indexes: Indexes = stores.map(|store| (store.index(), store.indexes().to_vec())).collect();
+        serde_json::to_vec(&indexes).expect("definitions have only plain fields")
+    }
+
+    /// Adds changed function libraries and search indexes to the stream, so that its offset covers them.
+    pub fn send_definitions(&self) {
         let (feed, mut baseline) = (&self.node.registry.feed, self.baseline.lock());
-        let Some(baseline) =
-            baseline.as_mut().filter(|it| feed.position().is_some_and(|end| end.id == it.id))
-        else {
-            return;
-        };
-        let (outside, inside) = self.stores(&baseline.coverage);
-        let overlap = |old: &[usize], new: &[usize]| old.iter().any(|store| new.contains(store));
-        if self.coverage(false).ok().as_ref() != Some(&baseline.coverage)
-            || overlap(&baseline.outside, &inside)
-            || overlap(&baseline.inside, &outside)
-        {
-            return feed.end("the leader or the placement of a store has changed");
-        }
-        (baseline.outside, baseline.inside) = (outside, inside);
+        let Some(baseline) = baseline.as_mut().filter(|it| it.is_of(feed)) else { return };
         // While a long script runs, the libraries cannot change.
         if let Some(libraries) =
             self.node.scripting.try_libraries().filter(|it| Some(it) != baseline.libraries.as_ref())
@@ -148,6 +156,28 @@ impl Primary {
             feed.append(&batch);
             baseline.libraries = Some(libraries);
         }
+        let indexes = self.indexes(&baseline.coverage);
+        if Some(&indexes) != baseline.indexes.as_ref() {
+            feed.append_for_nodes([&b"SETINDEXES"[..], &indexes]);
+            baseline.indexes = Some(indexes);
+        }
+    }
+
+    /// Ends the stream if it no longer covers every write. Otherwise adds changed definitions, session deadlines and a
+    /// periodic `PING` to the stream.
+    pub(super) fn maintain_stream(&self) {
+        self.send_definitions();
+        let (feed, mut baseline) = (&self.node.registry.feed, self.baseline.lock());
+        let Some(baseline) = baseline.as_mut().filter(|it| it.is_of(feed)) else { return };
+        let (outside, inside) = self.stores(&baseline.coverage);
+        let overlap = |old: &[usize], new: &[usize]| old.iter().any(|store| new.contains(store));
+        if self.coverage(false).ok().as_ref() != Some(&baseline.coverage)
+            || overlap(&baseline.outside, &inside)
+            || overlap(&baseline.inside, &outside)
+        {
+            return feed.end("the leader or the placement of a store has changed");
+        }
+        (baseline.outside, baseline.inside) = (outside, inside);
         self.visit_session_shards(|store, shard| {
             if feed.covers(store) {
                 shard.take_retimed_sessions(baseline.sessions_since, |key, deadline| match deadline {
@@ -160,7 +190,7 @@ impl Primary {
         });
         if baseline.last_ping.elapsed() >= PING_INTERVAL {
             baseline.last_ping = Instant::now();
-            self.append(&["PING"]);
+            feed.append_global([&b"PING"[..]]);
         }
     }
 

@@ -40,8 +40,11 @@ impl Default for Assumptions {
 }
 
 /// What is known or assumed about one replica.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(super) struct Profile {
+    /// The replica is a HyperCache node.
+    pub is_node: bool,
     /// The replica is older than Redis 7.0.
     pub is_too_old: bool,
     /// The replica reads hash field TTLs in the format of Valkey 9, and not in the format of Redis 7.4.
@@ -67,6 +70,10 @@ struct Answers {
 impl Profile {
     /// Asks the client at `peer`, if it is a replica. Blocks the thread.
     pub(super) fn of(peer: IpAddr, options: &Options, assumed: Assumptions) -> Self {
+        if options.is_node {
+            // It stops by itself at a database that it lacks.
+            return Self { is_node: true, field_ttls: Some(true), json: true, databases: usize::MAX, ..Self::default() };
+        }
         // Only the host that has connected is contacted, never a host that the client names.
         let host = peer.to_canonical().to_string();
         let can_ask = options.is_replica()
@@ -79,6 +86,7 @@ impl Profile {
         let configured = (assumed.server != "auto").then_some(assumed.server != "redis-7.0");
         let field_ttls = announced.or(field_ttls.filter(|_| is_identified)).or(configured).or(field_ttls);
         Self {
+            is_node: false,
             is_too_old: is_recent == Some(false) && (is_identified || configured.is_none()),
             is_valkey: announced.is_some() || !is_identified && assumed.server == "valkey-9",
             field_ttls: field_ttls.filter(|_| !options.is_rdb_only),
@@ -92,6 +100,7 @@ impl Profile {
     /// file.
     pub(super) fn capabilities(self, is_tested: bool) -> Capabilities {
         Capabilities {
+            is_node: self.is_node,
             json: self.json,
             field_ttls: self.field_ttls.unwrap_or(is_tested),
             databases: self.databases,

@@ -17,8 +17,9 @@ use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError};
 use hypercache_persistence_files::scratch;
 use hypercache_store::captures::Work;
 use hypercache_store::clock::unix_millis;
-use hypercache_store::feed::{BACKLOG_BYTES, Need, Position, Setup};
+use hypercache_store::feed::{BACKLOG_BYTES, Need, Position, Setup, for_nodes};
 
+use crate::primary::NODE_CAPABILITY;
 use crate::primary::coverage::Coverage;
 use crate::primary::probe::Profile;
 use crate::primary::sender::Sender;
@@ -104,11 +105,19 @@ pub(super) fn write(sender: &Sender, profile: Profile) -> Result<Snapshot, Snaps
     let mut file = scratch::create(&primary.data_dir)?;
     let libraries = primary.node.scripting.libraries()?;
     let coverage = primary.coverage(options.is_rdb_only)?;
-    let (mut key_reader, position, format) = begin(sender, profile, &coverage, || keep_alive().is_ok())?;
+    let (indexes, mut fields) = (primary.indexes(&coverage), Vec::new());
+    let (mut key_reader, position, format) =
+        begin(sender, profile, (&coverage, &mut fields), || keep_alive().is_ok())?;
     if !options.is_rdb_only {
-        primary.note_stream(&position.id, &coverage, &libraries);
+        primary.note_stream(&position.id, &coverage, &libraries, &indexes);
     }
     let mut writer = FileWriter::new(BufWriter::new(&mut file), format);
+    if profile.is_node {
+        writer.is_native = true;
+        writer.aux(b"redis-ver", b"8.8.0")?;
+        fields.push(for_nodes(0, [&b"SETINDEXES"[..], &indexes]));
+        fields.iter().try_for_each(|command| writer.aux(NODE_CAPABILITY.as_bytes(), command))?;
+    }
     libraries.iter().filter(|_| !options.omits_functions).try_for_each(|code| writer.function(code))?;
     let (now, mut selected) = (unix_millis(), None);
     let capabilities = profile.capabilities(true);
@@ -145,11 +154,11 @@ pub(super) fn write(sender: &Sender, profile: Profile) -> Result<Snapshot, Snaps
 }
 
 /// Waits for other captures. Then starts the capture and the replica's stream atomically, and chooses the oldest RDB
-/// format that can hold the data.
+/// format that can hold the data. `stores` gets the commands that create the named stores of that moment.
 fn begin(
     sender: &Sender,
     profile: Profile,
-    coverage: &Coverage,
+    (coverage, stores): (&Coverage, &mut Vec<Vec<u8>>),
     keep_waiting: impl FnMut() -> bool,
 ) -> Result<(KeyReader, Position, Format), ImageError> {
     let node = &sender.primary.node;
@@ -170,8 +179,13 @@ fn begin(
         memory.map_or(LAG_BYTES_MAX, |bytes| REDIS_REPLICA_LAG.of(bytes).clamp(BACKLOG_BYTES, LAG_BYTES_MAX));
     let (mut position, mut format) = (Position { id: id.clone(), offset: 0 }, Format::Redis7_0);
     let key_reader = source.key_reader(coverage.partition(), claim, || {
-        let mut stores = node.registry.named().filter(|store| coverage.includes(store));
-        if profile.field_ttls != Some(false) && stores.any(|store| store.census().expiring_in_part > 0) {
+        let mut covered = node.registry.named().filter(|store| coverage.includes(store));
+        stores.extend(covered.clone().filter(|store| !store.is_database()).map(|store| {
+            for_nodes(0, [b"CREATESTORE", store.name().as_bytes(), store.index().to_string().as_bytes()])
+        }));
+        if profile.is_node {
+            format = Format::Redis8_8;
+        } else if profile.field_ttls != Some(false) && covered.any(|store| store.census().expiring_in_part > 0) {
             format = if profile.is_valkey { Format::Valkey9 } else { Format::Redis7_4 };
         }
         if !sender.options.is_rdb_only {

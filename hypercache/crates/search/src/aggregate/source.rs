@@ -9,7 +9,6 @@ use hypercache_data::value::view::ValueRef;
 use hypercache_resp::{ReplyWriter, number};
 
 use crate::aggregate::value::{Row, Value};
-use crate::document::is_live;
 use crate::error::{Error, invalid};
 use crate::index::ranking::Hit;
 use crate::reply::Shown;
@@ -86,7 +85,7 @@ fn write_text(text: &[u8], row: &mut ReplyWriter) {
 
 fn write_document(value: ValueRef<'_>, now: UnixMillis, row: &mut ReplyWriter) {
     row.raw(&[LIST]);
-    for pair in value.as_hash().into_iter().flat_map(|hash| hash.iter()).filter(|pair| is_live(pair, now)) {
+    for pair in value.as_hash().into_iter().flat_map(|hash| hash.iter()).filter(|pair| pair.is_live(now)) {
         write_text(&pair.field.bytes(), row);
         write_text(&pair.value.bytes(), row);
     }

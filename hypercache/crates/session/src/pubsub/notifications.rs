@@ -35,7 +35,8 @@ impl Notifier {
             streams.suspend_replica_reads();
         }
         for notice in notices.keys {
-            if let Some((_, event)) = notice.event {
+            // As in Redis, the keys of a full sync are no events.
+            if let Some((_, event)) = notice.event.filter(|_| !self.registry.following.is_loading()) {
                 self.publish(&notice, event);
             }
             let Some(cause) = notice.modified else { continue };

@@ -34,6 +34,21 @@ impl Batch {
         self.commands += 1;
     }
 
+    /// Adds a command that HyperCache nodes run instead of the last `replaced` ones. It is the argument of a `PING`, so
+    /// other replicas ignore it.
+    pub fn push_for_nodes<'a>(
+        &mut self,
+        (database, replaced): (Option<usize>, usize),
+        args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>,
+    ) {
+        self.push(database, [&b"PING"[..], &for_nodes(replaced, args)]);
+    }
+
+    /// The number of commands.
+    pub fn commands(&self) -> usize {
+        self.commands
+    }
+
     /// Records that a command uses this database.
     pub fn name_database(&mut self, database: usize) {
         self.highest_database = self.highest_database.max(database);
@@ -72,6 +87,13 @@ impl Batch {
             out(b"*1\r\n$4\r\nEXEC\r\n");
         }
     }
+}
+
+/// Encodes a command for `Batch::push_for_nodes`, or for an auxiliary field of an RDB file.
+pub fn for_nodes<'a>(replaced: usize, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) -> Vec<u8> {
+    let (replaced, mut bytes) = (replaced.to_string(), Vec::new());
+    encode(std::iter::once(replaced.as_bytes()).chain(args.into_iter().map(|arg| &arg[..])), &mut bytes);
+    bytes
 }
 
 fn select(database: usize, out: &mut Vec<u8>) {

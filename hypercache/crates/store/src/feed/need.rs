@@ -7,7 +7,7 @@ use hypercache_data::value::view::ValueRef;
 /// Something that not every replica has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
-    /// A type that only HyperCache reads, with its error message.
+    /// A write that only a HyperCache node can apply, with the error for other replicas.
     Native(&'static str),
     /// The JSON module.
     Json,
@@ -20,6 +20,8 @@ pub enum Need {
 /// What a replica has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Capabilities {
+    /// It is a HyperCache node, and applies the commands of `Batch::push_for_nodes`.
+    pub is_node: bool,
     pub json: bool,
     pub field_ttls: bool,
     /// Its `databases` parameter.
@@ -59,7 +61,7 @@ impl Need {
 impl Capabilities {
     pub fn meet(self, need: Need) -> bool {
         match need {
-            Need::Native(_) => false,
+            Need::Native(_) => self.is_node,
             Need::Json => self.json,
             Need::FieldTtls => self.field_ttls,
             Need::Database(index) => index < self.databases,

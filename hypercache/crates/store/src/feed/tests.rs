@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const PLAIN: Capabilities = Capabilities { json: false, field_ttls: false, databases: 16 };
+const PLAIN: Capabilities = Capabilities { is_node: false, json: false, field_ttls: false, databases: 16 };
 
 fn feed(lag_bytes_max: u64) -> Feed {
     let feed = Feed::default();

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::redis_replication::against_redis::guard::{filled, reconfigure};
 use crate::support::import::run_all;
-use crate::support::redis_replication::{catch_up, info, replica_of};
+use crate::support::redis_replication::{catch_up, info};
 
 fn start(directory: &Arc<TempDir>, guard: bool, primary: Option<&Redis>) -> TestNode {
     let node = TestNode::start_in(directory, |command| {
@@ -36,28 +36,6 @@ fn assert_follows(node: &TestNode, primary: &Redis) {
 #[track_caller]
 fn assert_accepts_writes(node: &TestNode) {
     wait_until("the node is a primary", || node.query("SET own 1") == "OK");
-}
-
-#[test]
-fn each_start_takes_its_role_from_the_configuration() {
-    let (source, directory) = (filled(), temp_dir());
-    let node = start(&directory, false, None);
-    assert_accepts_writes(&node);
-    let node = restart(node, &directory, Some(&source));
-    assert_follows(&node, &source);
-    assert_eq!(node.query("CONFIG GET replica-priority"), "replica-priority\n100");
-
-    run_all(&mut node.client(), &["REPLICAOF NO ONE", "SET own 1"]);
-    let node = restart(node, &directory, Some(&source));
-    assert_follows(&node, &source);
-
-    let node = restart(node, &directory, None);
-    assert_accepts_writes(&node);
-    assert_eq!(node.query("DBSIZE"), "4");
-
-    replica_of(&mut node.client(), source.address);
-    assert_follows(&node, &source);
-    assert_accepts_writes(&restart(node, &directory, None));
 }
 
 #[test]
@@ -90,6 +68,7 @@ fn a_sentinel_is_obeyed_and_its_decision_survives_a_restart() {
     let (first, second, directory) = (filled(), filled(), temp_dir());
     let node = start(&directory, false, None);
     assert_accepts_writes(&node);
+    assert_eq!(node.query("CONFIG GET replica-priority"), "replica-priority\n100");
     reconfigure(&mut node.client(), &first);
     assert_follows(&node, &first);
 

@@ -2,7 +2,7 @@
 
 import { NOTHING, ago, bytes, count, duration } from './words.js';
 
-const DOORS = { resp: 'over RESP', http: 'over HTTP', script: 'in a script' };
+const DOORS = { resp: 'over RESP', http: 'over HTTP', script: 'in a script', bulk: 'in a bulk job', replication: 'through replication' };
 
 const EVENTS = {
   created: 'created',

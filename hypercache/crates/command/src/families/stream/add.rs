@@ -54,6 +54,9 @@ pub(super) fn xadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
     {
         cx.change_present_collection(key, |stream: &mut Stream| stream.idempotency_mut().count_duplicate())?;
         cx.changed(1);
+        if let Some(mut propagation) = cx.propagation(cx.store().index()) {
+            propagation.for_nodes(0, args.iter());
+        }
         stream_reply::write_id(reply, id);
         return Ok(());
     }
@@ -76,6 +79,9 @@ pub(super) fn xadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
     cx.notify(EventClass::Stream, "xadd", key);
     if let Some(mut propagation) = cx.propagation(cx.store().index()) {
         propagation.added(key, id, fields);
+        if let Some((producer, request)) = origin {
+            propagation.for_nodes(0, [b"XIDMPRECORD", key, producer, request, &id.text()]);
+        }
     }
     cx.note_queue::<Stream>(key, QueueEvent::Added(1));
     if let Some(trimming) = &addition.trimming {

@@ -86,7 +86,7 @@ pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrite
     found.flatten().ok_or_else(no_group)?;
     cx.changed(ids.len());
     if let Some(mut propagation) = cx.propagation(cx.store().index()) {
-        propagation.pending(key, name, &ids);
+        propagation.released(args, &ids);
     }
     reply.count(ids.len());
     Ok(())

@@ -57,6 +57,8 @@ pub enum WriteError {
 pub struct FileWriter<W> {
     target: W,
     format: Format,
+    /// Whether only HyperCache reads the file, which can then hold every type.
+    pub is_native: bool,
     batch: Writer<'static>,
     /// The checksum of the bytes flushed so far.
     checksum: u64,
@@ -69,7 +71,7 @@ impl<W: Write> FileWriter<W> {
         let mut batch = Writer::new();
         batch.bytes(name);
         batch.bytes(format!("{:0width$}", format.version()).as_bytes());
-        Self { target, format, batch, checksum: 0 }
+        Self { target, format, is_native: false, batch, checksum: 0 }
     }
 
     /// Writes an auxiliary field, such as `redis-ver`. Servers ignore unknown names.
@@ -126,7 +128,7 @@ impl<W: Write> FileWriter<W> {
     }
 
     fn write_entry(&mut self, entry: &EntryRef<'_>, frozen: Option<&Frozen>) -> Result<(), WriteError> {
-        if let Some(reason) = self.format.refuses(entry.value) {
+        if let Some(reason) = self.format.refuses(entry.value).filter(|_| !self.is_native) {
             return Err(WriteError::Refused { key: entry.key.to_vec(), reason });
         }
         if let Some(deadline) = entry.deadline {

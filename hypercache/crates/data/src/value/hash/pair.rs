@@ -15,6 +15,12 @@ pub struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
+    /// Whether the field has not expired at `now`.
+    #[inline]
+    pub fn is_live(&self, now: u64) -> bool {
+        self.deadline.is_none_or(|deadline| deadline > now)
+    }
+
     #[inline]
     pub fn new(field: &'a [u8], value: &'a [u8], deadline: Option<u64>) -> Self {
         Self { field: Element::Bytes(field), value: Element::Bytes(value), deadline }
