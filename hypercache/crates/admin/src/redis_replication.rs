@@ -75,7 +75,8 @@ struct Handshake {
 
 fn replica_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let is_release = args[1].eq_ignore_ascii_case(b"NO") && args[2].eq_ignore_ascii_case(b"ONE");
-    let has_option = args.len() == 4 && args[3].eq_ignore_ascii_case(if is_release { b"FORCE" } else { b"GUARD" });
+    let has_option =
+        args.len() == 4 && args[3].eq_ignore_ascii_case(if is_release { b"FORCE" } else { b"GUARD" });
     if args.len() > 3 && !has_option {
         return Err(ReplyError::arity("REPLICAOF"));
     }

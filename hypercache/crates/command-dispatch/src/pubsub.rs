@@ -228,7 +228,11 @@ fn publish<const SHARD: bool>(cx: &mut Context<'_>, args: Args<'_>, reply: &mut 
         all
     } else {
         cx.node.registry.feed.append_global(args.iter());
-        if SHARD { cx.node.broker.publish_to_shard(channel, payload) } else { cx.node.broker.publish(channel, payload) }
+        if SHARD {
+            cx.node.broker.publish_to_shard(channel, payload)
+        } else {
+            cx.node.broker.publish(channel, payload)
+        }
     };
     reply.count(receivers);
     Ok(Flow::Continue)

@@ -82,7 +82,11 @@ impl<'l, 'a> Propagation<'l, 'a> {
     }
 
     /// Adds a command that only HyperCache nodes run, instead of the last `replaced` ones.
-    pub fn for_nodes<'w>(&mut self, replaced: usize, args: impl IntoIterator<Item = &'w [u8], IntoIter: Clone>) {
+    pub fn for_nodes<'w>(
+        &mut self,
+        replaced: usize,
+        args: impl IntoIterator<Item = &'w [u8], IntoIter: Clone>,
+    ) {
         self.batch.push_for_nodes((Some(self.store.index()), replaced), args);
     }
 
@@ -191,7 +195,9 @@ fn is_module(spec: &Spec) -> bool {
 /// Adds a `PUBLISH` or `SPUBLISH` of a transaction or a script, in order with its writes. Ignores other commands.
 #[inline]
 pub fn message<'a>(registry: &'a Registry, locks: &mut Locks<'a>, spec: &Spec, args: Args<'_>) {
-    if registry.feed.is_active() && matches!(spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish)) {
+    if registry.feed.is_active()
+        && matches!(spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish))
+    {
         let mut batch = locks.writes.take_batch();
         batch.push(None, args.iter());
         locks.writes.put_batch(&registry.feed, batch);

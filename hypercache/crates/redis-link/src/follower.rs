@@ -275,7 +275,10 @@ impl Follower {
                     .primary()
                     .filter(|_| is_cut_over && !is_forgotten)
                     .map(|it| it.to_string()),
-                rewritten: state.rewritten.clone().or_else(|| state.configured.clone().filter(|_| is_forgotten)),
+                rewritten: state
+                    .rewritten
+                    .clone()
+                    .or_else(|| state.configured.clone().filter(|_| is_forgotten)),
                 ..state.clone()
             })
         })?;

@@ -45,8 +45,14 @@ fn the_configuration_decides_whom_a_node_follows() {
     });
     let (durable, volatile) = ("}, persistence: {mode: aof_only}", "}, persistence: {mode: none}");
     for (settings, steps) in [
-        (durable, "start - > -; MSET a 1 b 2 c 3; start A > A; start B > B; start - > -; REPLICAOF A; start - > -"),
-        (durable, "start A > A; REPLICAOF B; start A > A; REPLICAOF B; CONFIG REWRITE; start A > B; start - > -"),
+        (
+            durable,
+            "start - > -; MSET a 1 b 2 c 3; start A > A; start B > B; start - > -; REPLICAOF A; start - > -",
+        ),
+        (
+            durable,
+            "start A > A; REPLICAOF B; start A > A; REPLICAOF B; CONFIG REWRITE; start A > B; start - > -",
+        ),
         (durable, "start A > A; REPLICAOF NO ONE; start A > -; start B > B"),
         (volatile, "start - > -; REPLICAOF A GUARD; start - > A; REPLICAOF NO ONE; start - > -"),
         (volatile, "start A > A; REPLICAOF NO ONE; CONFIG SET appendonly yes; start A > -"),

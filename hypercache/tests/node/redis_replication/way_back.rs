@@ -25,7 +25,10 @@ fn a_node_replicates_messages_stores_and_definitions() {
     run_all(&mut replica, &["FT.CREATE own SCHEMA t TEXT", "CONFIG SET notify-keyspace-events KA"]);
     run_all(&mut subscriber, &["PSUBSCRIBE *", "SSUBSCRIBE s"]);
     let mut primary = follow(&mut replica, &node);
-    run_all(&mut primary, &["PUBLISH c 1", "SPUBLISH s 2", "MULTI", "SET k 1", "PUBLISH c 3", "DEL k", "EXEC"]);
+    run_all(
+        &mut primary,
+        &["PUBLISH c 1", "SPUBLISH s 2", "MULTI", "SET k 1", "PUBLISH c 3", "DEL k", "EXEC"],
+    );
     primary.command(&["EVAL", "redis.call('SET', 'k', 1) redis.call('PUBLISH', 'c', 4)", "0"]);
     for expected in ["1", "2", "set", "3", "del", "set", "4"] {
         let Frame::Array(message) = subscriber.reply() else { panic!("no message") };

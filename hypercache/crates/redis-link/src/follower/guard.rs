@@ -89,7 +89,8 @@ impl Follower {
         if address.is_none() && cluster.is_some_and(|it| State::of(&it.metadata()).configured_by.is_none()) {
             return Ok(true);
         }
-        let (has_data, mut objection) = (cluster.is_some() && address.is_some() && self.count_items()? > 0, None);
+        let (has_data, mut objection) =
+            (cluster.is_some() && address.is_some() && self.count_items()? > 0, None);
         self.update(|state| {
             let new;
             (new, objection) = match cluster {

@@ -189,7 +189,8 @@ impl Follower {
             Some(_) => if_found(std::fs::remove_file(self.data_dir.join(FILE))).map(drop),
             None => Ok(()),
         };
-        written.map_err(|error| ReplyError::with_prefix("MISCONF", format!("cannot write {FILE}: {error}")))?;
+        written
+            .map_err(|error| ReplyError::with_prefix("MISCONF", format!("cannot write {FILE}: {error}")))?;
         self.apply(new.clone());
         Ok(new)
     }

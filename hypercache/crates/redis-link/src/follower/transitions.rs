@@ -73,7 +73,10 @@ impl State {
             () if is_cut_over => (unchanged, Some(FollowRefusal::CutOver)),
             () if has_data => (unchanged, Some(FollowRefusal::HasData)),
             () if !is_new => (unchanged, Some(FollowRefusal::AppliedBefore)),
-            () => (Self { configured, configured_by: Some(me), needs_empty: true, ..self.following(primary) }, None),
+            () => (
+                Self { configured, configured_by: Some(me), needs_empty: true, ..self.following(primary) },
+                None,
+            ),
         }
     }
 
@@ -124,7 +127,8 @@ impl State {
         };
         // The cause of a stopped link may have been in the configuration.
         let error = self.error.clone().filter(|_| self.is_held);
-        let kept = Self { error, guard: Some(self.is_guarded()), migration: Some(is_migration), ..self.clone() };
+        let kept =
+            Self { error, guard: Some(self.is_guarded()), migration: Some(is_migration), ..self.clone() };
         let guard = Some(has_guard && wanted.as_ref() == address);
         let state = match wanted {
             _ if is_decided || objection.is_some() => kept,

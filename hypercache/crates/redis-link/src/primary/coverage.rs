@@ -137,7 +137,8 @@ impl Primary {
 
     /// The `Indexes` of a coverage, in JSON.
     pub(super) fn indexes(&self, coverage: &Coverage) -> Vec<u8> {
-        let stores = self.node.registry.named().filter(|store| coverage.includes(store) && store.has_indexes());
+        let stores =
+            self.node.registry.named().filter(|store| coverage.includes(store) && store.has_indexes());
         let indexes: Indexes = stores.map(|store| (store.index(), store.indexes().to_vec())).collect();
         serde_json::to_vec(&indexes).expect("definitions have only plain fields")
     }

@@ -72,7 +72,13 @@ impl Profile {
     pub(super) fn of(peer: IpAddr, options: &Options, assumed: Assumptions) -> Self {
         if options.is_node {
             // It stops by itself at a database that it lacks.
-            return Self { is_node: true, field_ttls: Some(true), json: true, databases: usize::MAX, ..Self::default() };
+            return Self {
+                is_node: true,
+                field_ttls: Some(true),
+                json: true,
+                databases: usize::MAX,
+                ..Self::default()
+            };
         }
         // Only the host that has connected is contacted, never a host that the client names.
         let host = peer.to_canonical().to_string();

@@ -185,7 +185,9 @@ fn begin(
         }));
         if profile.is_node {
             format = Format::Redis8_8;
-        } else if profile.field_ttls != Some(false) && covered.any(|store| store.census().expiring_in_part > 0) {
+        } else if profile.field_ttls != Some(false)
+            && covered.any(|store| store.census().expiring_in_part > 0)
+        {
             format = if profile.is_valkey { Format::Valkey9 } else { Format::Redis7_4 };
         }
         if !sender.options.is_rdb_only {

@@ -90,9 +90,9 @@ impl Batch {
 }
 
 /// Encodes a command for `Batch::push_for_nodes`, or for an auxiliary field of an RDB file.
-pub fn for_nodes<'a>(replaced: usize, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) -> Vec<u8> {
-    let (replaced, mut bytes) = (replaced.to_string(), Vec::new());
-    encode(std::iter::once(replaced.as_bytes()).chain(args.into_iter().map(|arg| &arg[..])), &mut bytes);
+pub fn for_nodes<'a>(replaced: usize, args: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+    let (replaced, args, mut bytes) = (replaced.to_string(), Vec::from_iter(args), Vec::new());
+    encode([&[replaced.as_bytes()], &args[..]].concat().into_iter(), &mut bytes);
     bytes
 }
 
