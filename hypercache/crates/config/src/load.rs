@@ -193,6 +193,13 @@ fn load_redis(
         // Redis sends JSON documents to every replica.
         redis.parameters.entry("redis-replica-json".to_owned()).or_insert_with(|| "yes".to_owned());
     }
+    let is_standalone = given.cluster.as_ref().is_none_or(|it| it.enabled != Some(true));
+    let is_replica = |text: &String| text.parse::<crate::ServerAddress>().is_ok();
+    if let Some(replicaof) = given.replicaof.as_mut().filter(|it| it.address.as_ref().is_some_and(is_replica))
+    {
+        // A replica that is configured as in Redis behaves as in Redis.
+        replicaof.guard.get_or_insert(!is_standalone);
+    }
     given.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
     let security = given.security.get_or_insert_default();
     security.users = Some(redis.users);

@@ -14,8 +14,8 @@ use crate::advice;
 
 #[derive(Debug, Error)]
 pub enum NodeError {
-    /// The file that names the Redis primary is unreadable.
-    #[error("cannot read the replication state: {0}; delete the file to start as a primary")]
+    /// The file that names the Redis primary cannot be read or written.
+    #[error("cannot open the replication state: {0}; without the file, the configuration decides the role")]
     ReplicaState(std::io::Error),
     #[error(transparent)]
     DataDir(#[from] DataDirError),

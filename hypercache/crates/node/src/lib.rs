@@ -257,10 +257,8 @@ impl Opened {
             // This must precede the first client: the data is not loaded, and writes would not be persisted yet.
             parts.state.durability.loading.begin(unix_millis() / 1000, 0);
         }
-        if parts.state.cluster.is_none() && (manifest.is_some() || parts.state.overrides.are_stored()) {
-            let follower = &parts.state.redis_replication.follower;
-            follower.open_file(manifest.is_some()).map_err(NodeError::ReplicaState)?;
-        }
+        let (follower, overrides) = (&parts.state.redis_replication.follower, &parts.state.overrides);
+        follower.open(manifest.is_some(), overrides.are_stored()).map_err(NodeError::ReplicaState)?;
         Ok(Self {
             stopping,
             shutdown_requested,

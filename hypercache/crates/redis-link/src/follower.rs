@@ -265,7 +265,7 @@ impl Follower {
             released = state.primary().filter(|_| state.is_ending);
             let is_cut_over = state.promoted.is_none();
             // As in Redis, the next start applies the configuration again.
-            let is_forgotten = is_cut_over && is_unguarded;
+            let is_forgotten = is_cut_over && is_unguarded && !state.is_migration();
             released.is_some().then(|| State {
                 primary: None,
                 owner: None,

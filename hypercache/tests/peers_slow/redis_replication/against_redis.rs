@@ -99,6 +99,7 @@ fn a_configured_primary_is_followed_with_tls_until_the_cut_over() {
                 password,
             ]);
             command
+                .env("HYPERCACHE_REPLICAOF_GUARD", "true")
                 .args(["--tls-replication", "yes", "--appendonly", "yes", "--log-dir", "logs/node-1"])
                 .args(tls);
         })

@@ -1,9 +1,5 @@
 //! Every use of every write command in the table gives a node's replica the same data, in the stream and in a full sync.
 
-#[path = "../../allocator/uses.rs"]
-#[expect(dead_code, reason = "the allocator's tests use the rest")]
-mod uses;
-
 use hypercache_command::spec::{Flags, Group};
 use hypercache_resp::frame::Frame;
 use hypercache_test_support::{Client, TestNode, text};
@@ -12,6 +8,7 @@ use crate::support::import::image::content;
 use crate::support::import::run_all;
 use crate::support::redis_replication::way_back::follow;
 use crate::support::redis_replication::{catch_up, info};
+use crate::support::refusals::uses;
 
 /// All keys, with the idempotency state and the consumers of streams.
 fn image(client: &mut Client) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use hypercache_config::redis_conf::unsupported::{NO_CLUSTER, NO_REPLICAS};
+use hypercache_config::redis_conf::unsupported::NO_CLUSTER;
 use hypercache_config::{KEYLESS, setting};
 use hypercache_redis_link::primary::Assumptions;
 use hypercache_store::events::Selection;
@@ -98,7 +98,11 @@ const PARAMETERS: &[Parameter] = &[
     fixed("enable-debug-command", |node| node.config.security.enable_debug_command.word().to_owned()),
     fixed("io-threads", |node| node.config.network.io_threads.to_string()),
     fixed("port", tls::plaintext_port),
-    text("replica-read-only", |_| "yes".to_owned(), Change::AlwaysYes(NO_REPLICAS)),
+    text(
+        "replica-read-only",
+        |_| "yes".to_owned(),
+        Change::AlwaysYes("a replica is always read-only; promote it with REPLICAOF NO ONE"),
+    ),
     fixed("tcp-backlog", |node| node.config.network.tcp_backlog.to_string()),
     fixed("unixsocket", |node| format_path(node.config.network.unix_socket.as_ref())),
     fixed("unixsocketperm", |node| {

@@ -57,7 +57,8 @@ settings! {
             flag("ACTION", "When the primary comes back without its data: auto, hold or follow"),
             redis(&["replica-empty-primary"]), changeable_by_hook();
         /// Whether a cut-over outlasts a leftover `address`, and a primary's data is protected from Sentinels. With
-        /// false, a standalone node behaves as in Redis, and `auto` follows an empty primary. `priority` then defaults to 100, and `announced` to
+        /// false, a standalone node behaves as in Redis, and `auto` follows an empty primary. False is the default for
+        /// a replica that is started like `redis-server`. `priority` then defaults to 100, and `announced` to
         /// true.
         guard as bool, env("HYPERCACHE_REPLICAOF_GUARD"),
             print(|config| (!config.replicaof.is_unguarded).printed());

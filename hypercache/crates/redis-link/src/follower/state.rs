@@ -120,11 +120,26 @@ impl Follower {
         self.apply(State::of(metadata));
     }
 
-    /// Reads the state of a standalone node, and writes each change from then on.
+    /// Gives a standalone node its role, which must precede its first client. `has_data` says whether it has persisted data.
     ///
     /// # Errors
-    /// The file exists and cannot be read.
-    pub fn open_file(&self, is_persistent: bool) -> io::Result<()> {
+    /// The state file cannot be read or written.
+    pub fn open(&self, has_data: bool, is_writable: bool) -> io::Result<()> {
+        if self.node.cluster.is_some() {
+            return Ok(());
+        }
+        if has_data || is_writable {
+            self.open_file(has_data)?;
+        }
+        self.node
+            .telemetry
+            .scope(|| self.apply_configured())
+            .map(drop)
+            .map_err(|it| io::Error::other(it.to_string()))
+    }
+
+    /// Reads the state, and writes each change from then on.
+    fn open_file(&self, is_persistent: bool) -> io::Result<()> {
         let path = self.data_dir.join(FILE);
         let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
         let state: State = match if_found(std::fs::read(&path)).map_err(explain)? {

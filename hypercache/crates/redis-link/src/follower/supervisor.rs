@@ -29,20 +29,15 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts the thread. A standalone node applies `replicaof.address` first.
+    /// Starts the thread.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub fn start(follower: &Arc<Follower>, runtime: Handle) -> io::Result<Self> {
         let own = Arc::clone(follower);
-        // `apply_configured` blocks, so it runs on another thread. After a failure, the supervisor tries again.
-        let apply = || follower.node.telemetry.scope(|| follower.apply_configured().unwrap_or(false));
-        let is_configured = follower.node.cluster.is_none()
-            && std::thread::scope(|scope| scope.spawn(apply).join().unwrap_or(false));
         // The link may load function libraries, so its thread needs the stack size of a script thread.
         let builder = std::thread::Builder::new().name("primary-link".to_owned()).stack_size(STACK_BYTES);
-        let thread =
-            builder.spawn(move || own.node.telemetry.scope(|| own.supervise(&runtime, is_configured)))?;
+        let thread = builder.spawn(move || own.node.telemetry.scope(|| own.supervise(&runtime)))?;
         Ok(Self { follower: Arc::clone(follower), thread })
     }
 
@@ -69,7 +64,9 @@ impl Drop for Supervisor {
 }
 
 impl Follower {
-    fn supervise(self: &Arc<Self>, runtime: &Handle, mut is_configured: bool) {
+    fn supervise(self: &Arc<Self>, runtime: &Handle) {
+        // A standalone node has applied its configuration in `open`.
+        let mut is_configured = self.node.cluster.is_none();
         let mut backoff = LinkBackoff::default();
         loop {
             let configured = if is_configured { Ok(true) } else { self.apply_configured() };
