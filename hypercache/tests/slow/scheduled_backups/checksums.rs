@@ -131,5 +131,5 @@ fn a_listing_skips_odd_keys_and_outlasts_transient_errors() {
     });
     let list = Outcome::of(command.args(["backup", "--list", "s3://bucket/prefix"])).success();
     let names = Vec::from_iter(list.split_whitespace().filter(|word| word.contains(".hcb")));
-    assert_eq!(names, ["a.hcb", "b&c.hcb"]);
+    assert_eq!(names, ["s3://bucket/prefix/a.hcb", "s3://bucket/prefix/b&c.hcb"]);
 }
