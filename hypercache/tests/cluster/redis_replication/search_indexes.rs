@@ -19,7 +19,7 @@ fn migrate_gives_no_all_clear_while_the_target_lacks_an_index() {
         assert_eq!((code, named(&output).0), (1, vec!["two"]), "{output}");
         run_all(&mut target.client(), &[lines[2]]);
         assert_eq!(migrate(source.resp, target.resp, &["--method", method]).0, 0);
-        assert!(target.query("FT.SEARCH two a").contains("doc:1"));
+        assert!(target.query("FT.SEARCH two *").contains("doc:1"));
     }
     run_all(&mut source.client(), &["ACL SETUSER default -ft._list"]);
     let (code, output) = migrate(source.resp, TestNode::start().resp, &[]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hypercache_config::redis_conf::values::Kind;
 use hypercache_config::{
-    Eviction, Fsync, Persistence, PersistenceMode, STORES_MAX, Word as _, database, setting,
+    Eviction, Fsync, Persistence, PersistenceMode, STORES_MAX, SavePoints, Word as _, database, setting,
 };
 use hypercache_store::events::Selection;
 
@@ -32,15 +32,8 @@ impl<'a> Side<'a> {
         Some(self.text("appendonly")? == "yes")
     }
 
-    /// The seconds of each save point.
-    fn save_intervals(self) -> Option<Vec<u64>> {
-        Some(
-            self.text("save")?
-                .split_whitespace()
-                .step_by(2)
-                .filter_map(|seconds| seconds.parse().ok())
-                .collect(),
-        )
+    fn save_points(self) -> Option<SavePoints> {
+        self.text("save")?.parse().ok()
     }
 
     fn listens_remotely(self) -> Option<bool> {
@@ -186,29 +179,20 @@ fn save(_: &str, from: Side<'_>, to: Side<'_>) -> Option<Effect> {
     if to.has_aof()? {
         return Some(Harmless);
     }
-    let (wanted, present) = (from.save_intervals()?, to.save_intervals()?);
-    let (Some(shortest), Some(longest)) = (wanted.iter().min(), wanted.iter().max()) else {
-        return Some(Harmless);
+    let (wanted, present) = (from.save_points()?.0, to.save_points()?);
+    // A busy node can take more snapshots than its `save` parameter shows.
+    let mut node = Persistence::default();
+    node.set_save(&present);
+    let is_met = |[seconds, changes]: &[u64; 2]| {
+        let (age, changes) = (Duration::from_secs(*seconds), (*changes).max(1));
+        present.is_met(age, changes) || !to.settings.takes_directives && node.is_snapshot_due(age, changes)
     };
-    Some(match present.iter().min() {
-        None => Loss("a restart loses the data"),
-        Some(interval) if meets_save_points(from, to, *interval) => Harmless,
-        Some(interval) if interval > longest => Loss("a crash loses more writes"),
-        Some(interval) => Warning("a crash under load loses more writes").only_if(interval > shortest),
+    Some(match wanted.iter().max() {
+        None => Harmless,
+        Some(_) if present.0.is_empty() => Loss("a restart loses the data"),
+        Some(longest) if !is_met(longest) => Loss("a crash loses more writes"),
+        Some(_) => Warning("a crash under load loses more writes").only_if(!wanted.iter().all(is_met)),
     })
-}
-
-/// Whether the target is a node that takes a snapshot by each save point of the source. A busy node takes more
-/// snapshots than its `save` parameter shows.
-fn meets_save_points(from: Side<'_>, to: Side<'_>, interval: u64) -> bool {
-    let snapshot_interval = Duration::from_secs(interval);
-    let node =
-        Persistence { mode: PersistenceMode::SnapshotOnly, snapshot_interval, ..Persistence::default() };
-    let words = from.text("save").unwrap_or_default().split_whitespace();
-    let numbers: Vec<u64> = words.filter_map(|word| word.parse().ok()).collect();
-    let is_met =
-        |[seconds, changes]: &[u64; 2]| node.is_snapshot_due(Duration::from_secs(*seconds), *changes);
-    !to.settings.takes_directives && numbers.as_chunks().0.iter().all(is_met)
 }
 
 const UNLIMITED: Effect = Warning("the data can grow until the memory is exhausted");
@@ -269,8 +253,10 @@ fn ceiling(name: &str, to: Side<'_>) -> Option<u64> {
 fn wanted_value(name: &str, from: Side<'_>, to: Side<'_>) -> String {
     let wanted = from.text(name).unwrap_or_default();
     match name {
-        // A node takes one save point, with a threshold of one change.
-        "save" => format!("{} 1", from.save_intervals().into_iter().flatten().min().unwrap_or(1)),
+        // A store's options and a node's flags have only an interval, which must meet every save point.
+        "save" => {
+            format!("{} 1", from.save_points().and_then(|it| it.0.into_iter().min()).map_or(1, |[it, _]| it))
+        }
         "bind" => if to.listens_remotely() == Some(true) { "127.0.0.1" } else { "0.0.0.0" }.to_owned(),
         "maxmemory-policy" => {
             let nearest = wanted.replace("-lrm", "-lru");
@@ -319,7 +305,9 @@ fn special_instruction(name: &str, area: Area, value: &str, from: Side<'_>, to: 
         }
         "port" if from.has_plaintext()? => "make the clients use TLS".to_owned(),
         "port" | "tls-port" | "tls-auth-clients" => format!("start {subject} with `{}`", tls_flags(from, to)),
-        "maxclients" if to.text(name)? == value => format!("restart {subject} with a higher `ulimit -n`"),
+        "maxclients" if to.text(name)? == value => {
+            format!("restart {subject} with a higher limit on open files")
+        }
         _ if area == Area::Durability && to.has_persistence_off() => {
             format!("remove `persistence.enabled: false`, and {}", at_startup())
         }
@@ -385,7 +373,10 @@ pub(crate) fn compare(source: &Settings, target: &Settings, comparison: &mut Com
             continue;
         };
         let Some(mut difference) = describe(name, area, effect, (from, now), target.name) else { continue };
-        let value = wanted_value(name, from, now);
+        let value = match from.text(name) {
+            Some(points) if name == "save" && target.takes_directives => points.to_owned(),
+            _ => wanted_value(name, from, now),
+        };
         if let Some(instruction) = special_instruction(name, area, &value, from, now) {
             difference.instruction = Some(instruction);
         } else if now.text(name) == Some(&value) {
@@ -423,12 +414,18 @@ fn compare_store(from: Side<'_>, to: Side<'_>, store: &Fields) -> Option<Vec<Dif
         let text = format!("{place} has a default TTL, so keys that are written without a TTL expire");
         differences.push(with_fix(Difference::new(Area::Behaviour, false, text), &["TTL", "0s"]));
     }
-    let parameters = store_parameters(
-        PersistenceMode::from_word(store.get("persistence")?)?,
-        Fsync::from_word(store.get("fsync")?)?,
-        Duration::from_millis(store.get("snapshot-interval-ms")?.parse().ok()?),
-        Eviction::from_word(store.get("eviction")?)?,
-    );
+    let mut persistence = Persistence {
+        mode: PersistenceMode::from_word(store.get("persistence")?)?,
+        fsync: Fsync::from_word(store.get("fsync")?)?,
+        snapshot_interval: Duration::from_millis(store.get("snapshot-interval-ms")?.parse().ok()?),
+        ..Persistence::default()
+    };
+    // `STORE LIST` omits the save points. A store with the interval of database 0 shares them.
+    if target.stores.first()?.get("snapshot-interval-ms") == store.get("snapshot-interval-ms") {
+        persistence.save_points =
+            to.save_points().filter(|it| !matches!(it.0[..], [[_, 1]])).unwrap_or_default();
+    }
+    let parameters = store_parameters(&persistence, Eviction::from_word(store.get("eviction")?)?);
     let (own, is_numbered) =
         (Side { parameters: &parameters, ..to }, database::is_numbered(index.parse().ok()?, name));
     for (name, area, _, check) in RULES.into_iter().filter(|(name, ..)| parameters.contains_key(*name)) {

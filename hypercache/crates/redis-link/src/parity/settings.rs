@@ -1,9 +1,8 @@
 //! The effective settings of one server, from its replies or from a configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use hypercache_config::{Config, Eviction, Fsync, PersistenceMode};
+use hypercache_config::{Config, Eviction, Persistence};
 
 use crate::parity::shell_line;
 use crate::parity::users::Users;
@@ -154,17 +153,11 @@ fn yes_or_no(is_on: bool) -> String {
 }
 
 /// The parameters that belong to a store.
-pub(crate) fn store_parameters(
-    mode: PersistenceMode,
-    fsync: Fsync,
-    snapshots: Duration,
-    eviction: Eviction,
-) -> Fields {
-    let save = if mode.snapshots() { format!("{} 1", snapshots.as_secs().max(1)) } else { String::new() };
+pub(crate) fn store_parameters(persistence: &Persistence, eviction: Eviction) -> Fields {
     let parameters = [
-        ("appendonly", yes_or_no(mode.logs())),
-        ("appendfsync", fsync.redis_name().to_owned()),
-        ("save", save),
+        ("appendonly", yes_or_no(persistence.mode.logs())),
+        ("appendfsync", persistence.fsync.redis_name().to_owned()),
+        ("save", persistence.save().to_string()),
         ("maxmemory-policy", eviction.redis_name().to_owned()),
     ];
     parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
@@ -173,10 +166,7 @@ pub(crate) fn store_parameters(
 /// The values with which the compared parameters start.
 pub fn configured_parameters(config: &Config) -> Fields {
     let Config { cache, network, security, stores, .. } = config;
-    let of_default_store = stores.first().map(|store| {
-        let persistence = &store.persistence;
-        store_parameters(persistence.mode, persistence.fsync, persistence.snapshot_interval, store.eviction)
-    });
+    let of_default_store = stores.first().map(|store| store_parameters(&store.persistence, store.eviction));
     let addresses = network.resp_addrs();
     let bind = addresses.iter().filter(|_| !network.is_resp_off).map(|address| address.ip().to_string());
     let others = [

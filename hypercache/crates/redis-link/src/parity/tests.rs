@@ -51,6 +51,7 @@ fn each_parameter_that_matters_is_reported_with_its_fix() {
         ("save=3600 1 60 100", "save=300 1", None, "under load"),
         ("save=60 1", "save=300 1", Some("durability"), "CONFIG SET save '60 1'"),
         ("save=60 1", "appendonly=yes", None, ""),
+        ("save=900 1 60 9", "dbfilename=a;save=3600 1 60 9", Some("durability"), "SET save '900 1 60 9'"),
         ("bind=* -::*;protected-mode=no", "bind=0.0.0.0", Some("anonymous-access"), "set a password on B"),
         ("bind=* -::*;protected-mode=no", "", None, "`--resp-addr 0.0.0.0:8080`"),
         ("bind=* -::*", "", None, ""),
@@ -134,7 +135,7 @@ fn users_are_compared_by_what_they_can_do() {
         ),
         ("user app on #HASH future-rule", OPEN, true, "does not support"),
         ("user app off #HASH ~* &* +@all", OPEN, false, ""),
-        ("user default off ~* &* +@all", OPEN, true, "fix: first create another administrator"),
+        ("user default off ~* &* +@all", OPEN, true, "ACL SETUSER default off"),
         ("user default on #xx ~* &* +@all", OPEN, true, "does not support"),
         (OPEN, "user default on #HASH ~* &* +@all", true, "fix: give the clients a password"),
     ] {
@@ -152,6 +153,7 @@ fn users_are_compared_by_what_they_can_do() {
 
 #[test]
 fn no_fix_or_carry_over_removes_a_password_or_opens_the_target() {
+    let login = Some(("operator".to_owned(), Vec::new()));
     let logins = ["on", "off", "on nopass", "off nopass", "on >own", "off >own", "on #HASH"];
     let rules = logins.map(|login| ["~* &* +@all", "~a &* +get"].map(|rules| format!("{login} {rules}")));
     let lines = |name| Vec::from_iter(rules.iter().flatten().map(|rules| format!("user {name} {rules}")));
@@ -161,7 +163,8 @@ fn no_fix_or_carry_over_removes_a_password_or_opens_the_target() {
         {
             let [source, target] =
                 [wanted.as_str(), &present].map(|it| replies("", &[others, &[it]].concat()));
-            let [source, target] = [source, target].map(|it| Settings::reported("it", it));
+            let [source, target] =
+                [source, target].map(|it| Settings::reported("it", Replies { login: login.clone(), ..it }));
             let commands = compare(&source, &target).differences.into_iter().filter_map(|it| it.command);
             assert!(!commands.collect::<String>().contains("pass"), "{wanted}; {present}");
             let Some(after) = source.carried_account(name, &target) else { continue };
@@ -196,7 +199,7 @@ fn hidden_passwords_are_unchecked_and_left_alone() {
 
 #[test]
 fn a_module_command_that_clients_use_is_a_loss() {
-    let info = fields("cmdstat_cl.throttle=calls;cmdstat_json.get=calls;cmdstat_config|get=calls");
+    let info = fields("cmdstat_cl.throttle=calls;cmdstat_json.get=calls;cmdstat_object|freq=calls");
     let (comparison, text) = report(Replies { info, ..replies("", &[OPEN]) }, replies("", &[OPEN]));
     assert!(comparison.lost() == ["commands"] && text.contains("run CL.THROTTLE, which"), "{text}");
 }

@@ -89,8 +89,7 @@ pub fn with_everything(kind: RedisKind) {
 #[test]
 fn a_standalone_node_retains_each_combination() {
     with_everything(REDIS_7);
-    standalone(REDIS_7, &[APP], "access");
-    standalone(REDIS_7, &[CACHE, SAVE], "durability");
+    standalone(REDIS_7, &[APP, CACHE, SAVE], "access and durability");
 }
 
 #[test]
