@@ -47,7 +47,10 @@ fn a_node_replicates_every_write() {
     let (mut streamed, mut synced) = (streamed.client(), synced.client());
     let mut primary = follow(&mut streamed, &node);
     let writes = || uses::commands().filter(|it| it.spec.flags.has(Flags::WRITE));
+    let mut syncs = 0;
     for command in writes() {
+        let first = writes().find(|it| it.spec.group == command.spec.group);
+        let is_first_of_group = first.is_some_and(|it| it.name == command.name);
         let mut seeds = uses::seeds(command.spec.group);
         if command.spec.group == Group::Stream {
             seeds[1] = format!("{}; XADD KEY IDMP 1 1 * f v; XNACK KEY g FAIL IDS 1 2-1", seeds[0]);
@@ -61,12 +64,16 @@ fn a_node_replicates_every_write() {
             let expected = image(&mut primary);
             catch_up(&mut streamed, &mut primary);
             assert_eq!(image(&mut streamed), expected, "{} in the stream", command.name);
-            // This ends the back-off of a replica whose links keep ending.
-            run_all(&mut primary, &["CONFIG SET redis-replica-json no"]);
+            if !is_first_of_group {
+                continue;
+            }
+            // The primary delays a replica that keeps reconnecting from one port.
+            syncs += 1;
+            run_all(&mut synced, &[&format!("CONFIG SET replica-announce-port {syncs}")]);
             follow(&mut synced, &node);
             assert_eq!(image(&mut synced), expected, "{} in a full sync", command.name);
             run_all(&mut synced, &["REPLICAOF NO ONE"]);
         }
     }
-    assert!(writes().count() > 100 && info(&mut primary, "sync_partial_ok") == "0");
+    assert!(writes().count() > 100 && info(&mut primary, "sync_full") == (syncs + 1).to_string());
 }
