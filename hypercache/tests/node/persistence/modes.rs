@@ -59,7 +59,8 @@ fn deleted_keys_stay_deleted() {
     ] {
         let node = start(home.path(), "");
         assert_eq!(node.query("SET k 1; SAVE"), "OK");
-        node.query(commands);
+        let mut client = node.client();
+        commands.split("; ").for_each(|command| drop(client.text(command)));
         wait_until("the key is gone", || node.query("DBSIZE") == "0");
         node.query("CONFIG SET maxmemory 0");
         end(node, is_clean);

@@ -23,6 +23,8 @@ use crate::follower::wire::RdbTransfer;
 use crate::follower::{Phase, guard};
 use crate::primary::NODE_CAPABILITY;
 
+/// How long the stream waits for the save of a full sync.
+const SAVE_WAIT: Duration = Duration::from_secs(1);
 /// While a saved file loads, the primary gets a keepalive this often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -160,6 +162,16 @@ fn load(link: &Link<'_>, id: &str, file: impl Read, applier: &mut Applier<'_>) -
     applier.flush()?;
     link.follower.status.lock().sync_keys = keys;
     link.note_synced(id)?;
+    // As in Redis, the files have the primary's data when the link is up. A long save continues beside the stream.
+    if let Some(save) = link.follower.node.durability.save_flushed.get().cloned() {
+        let (running, ended) = std::sync::mpsc::channel::<()>();
+        // Without the thread, the snapshot thread saves within a second.
+        drop(std::thread::Builder::new().name("save".to_owned()).spawn(move || {
+            save();
+            drop(running);
+        }));
+        ended.recv_timeout(SAVE_WAIT).ok();
+    }
     Ok(database)
 }
 

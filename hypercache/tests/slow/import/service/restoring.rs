@@ -69,7 +69,7 @@ fn the_aof_loses_its_name_and_can_be_put_back() {
     for _ in 0..5 {
         assert_eq!(service.query("INCR k"), "2");
         assert!(!service.path("appendonlydir").exists());
-        shell(&service, "cp -a appendonlydir.previous appendonlydir");
+        shell(&service, "sleep 0.02; mv appendonlydir.previous appendonlydir");
     }
     assert_eq!(fs::read_dir(service.path("hypercache-data/set-aside")).unwrap().count(), 3);
     // A directory that has other files stays.

@@ -56,7 +56,8 @@ fn data_that_redis_cannot_load_is_kept_and_reported() {
     service.write("dump.rdb", &old_rdb('1'), -100);
     let mut node = service.start();
     let mut client = node.client();
-    let saved_at = client.query("BF.ADD filter a; STORE CREATE pages; SELECT pages; SET k 2; LASTSAVE");
+    assert_eq!([client.text("BF.ADD filter a"), client.text("STORE CREATE pages")], ["1", "16"]);
+    let saved_at = client.query("SELECT pages; SET k 2; LASTSAVE");
     assert_eq!(background_save(&mut client), "err");
     wait_until("there is a finding", || client.text("DIAGNOSE").contains("snapshot-failing"));
     assert_eq!(client.query("SET more 3"), "OK");

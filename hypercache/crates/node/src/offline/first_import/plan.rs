@@ -9,7 +9,7 @@ use hypercache_persistence_files::{Manifest, layout};
 
 use crate::offline::first_import::header::Header;
 use crate::offline::first_import::receipt::Receipt;
-use crate::offline::first_import::{FirstImportError, mounts, receipt};
+use crate::offline::first_import::{FirstImportError, header, mounts, receipt};
 use crate::persistence;
 
 /// What a start does before it loads the data directory.
@@ -83,11 +83,13 @@ impl<'a> Volume<'a, '_> {
             let base = files.aof_directory.join(format!("{}.1.base.rdb", files.aof_name));
             let is_new_aof =
                 file == files.manifest && Header::read(&base).and_then(|it| it.created) > last_run;
-            let is_unclear =
-                (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory);
+            // Nodes with their own `--data-dir` and no `dir` may share the working directory.
+            let is_shared = rdb.parent() == Some(Path::new("")) && !directory.ends_with("hypercache-data");
+            let is_unclear = (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory)
+                || is_shared && header::is_saved_by_node(file);
             return if is_unclear { Err(unclear(file)) } else { Ok(Plan::Import(file)) };
         }
-        if self.receipt.rdb != Some(receipt::name(rdb)) {
+        if self.receipt.rdb.as_deref() != Some(rdb) {
             return Ok(Plan::Keep);
         }
         let is_undisturbed = receipt::is_undisturbed(directory, last_run);

@@ -36,8 +36,8 @@ const UNCOPIED: Duration = Duration::from_secs(1_600_000_000);
 pub struct Receipt {
     /// Each is a stamp, followed by the content hash if the file is readable.
     pub versions: Vec<String>,
-    /// The name of the RDB file, if it exists and is not being replaced.
-    pub rdb: Option<String>,
+    /// The RDB file, if it exists and is not being replaced.
+    pub rdb: Option<PathBuf>,
     /// When the RDB file was last saved completely, in Unix seconds.
     pub saved_at: Option<u64>,
     /// The changes that the RDB file lacked at `noted_at`.
@@ -87,7 +87,7 @@ impl Receipt {
     /// Lists the present versions of these files, and no others.
     pub fn list(&mut self, sources: &[&Path], rdb: &Path) {
         self.versions = sources.iter().map(|source| self.version(source)).collect();
-        self.rdb = rdb.exists().then(|| name(rdb));
+        self.rdb = rdb.exists().then(|| rdb.to_owned());
     }
 
     /// Adds the version of a file that is about to replace one of Redis's files, so that a crash finds either.
@@ -228,7 +228,9 @@ pub fn modified(source: &Path) -> Option<SystemTime> {
 
 /// When an RDB file or an AOF was last written, renamed or otherwise touched. No copy can preserve this time.
 pub fn changed(source: &Path) -> Option<SystemTime> {
-    data_files(source).iter().filter_map(|file| changed_entry(file)).max()
+    // Moving a directory does not touch its files.
+    let directory = source.parent().filter(|_| source.extension().is_some_and(|it| it == "manifest"));
+    data_files(source).iter().map(PathBuf::as_path).chain(directory).filter_map(changed_entry).max()
 }
 
 /// As `changed`, for one file or directory.
