@@ -2,12 +2,13 @@
 
 use hypercache_command::context::{Locks, Place};
 use hypercache_command::propagate::Propagation;
+use hypercache_command::spec::Flags;
 use hypercache_command::table::table;
 use hypercache_command::{Call, Context};
 use hypercache_data::value::number;
 use hypercache_persistence_files::record;
 use hypercache_persistence_files::record::ReplayInputs;
-use hypercache_resp::Args;
+use hypercache_resp::{Args, OwnedArgs};
 use hypercache_store::Store;
 use hypercache_store::streams::{Section, Streams};
 use smallvec::SmallVec;
@@ -54,7 +55,12 @@ impl Engine {
                 self.pass_on(locks, (streams, store), with, args);
             }
             if let Some(propagation) = Propagation::begin(&self.registry, store, locks) {
-                propagation.command(args, with.default_ttl != 0);
+                // A replica saves after `FLUSHALL`, but not after the `FLUSHDB` of each store that is recorded for it.
+                if streams.is_some() || !call.command.spec.flags.has(Flags::EVERY_STORE) {
+                    propagation.command(args, with.default_ttl != 0);
+                } else if store.index() == 0 {
+                    propagation.command(OwnedArgs::new(["FLUSHALL"]).view(), false);
+                }
             }
         };
         let with = ReplayInputs { default_ttl: recorded.default_ttl_ms, ..ReplayInputs::default() };

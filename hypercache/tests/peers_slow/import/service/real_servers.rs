@@ -6,6 +6,7 @@ use hypercache_test_support::{REDIS_7, REDIS_8, RedisKind, VALKEY};
 
 use crate::support::import::image::{Image, assert_same, image};
 use crate::support::import::service::real_servers::{Left, write_keys};
+use crate::support::import::service::room::with_arguments;
 use crate::support::import::service::{Service, files};
 use crate::support::import::{assert_exit, run_all};
 
@@ -132,8 +133,9 @@ mod against_redis {
         let mut redis = service.redis(REDIS_7);
         run_all(&mut redis.client(), &["SELECT 200", "SET k v"]);
         redis.stop();
-        service.query("SET k w");
-        assert_exit(&service.go_back("yes"), 0, "has 2 keys");
+        let node = with_arguments(&service, "--save|900|1|--databases|64");
+        node.query("SET k w");
+        assert_exit(&node.go_back("yes"), 0, "has 2 keys");
         assert_eq!(service.redis(REDIS_7).client().query("SELECT 200; GET k"), "v");
     }
 
