@@ -85,7 +85,8 @@ impl<'a> Volume<'a, '_> {
                 file == files.manifest && Header::read(&base).and_then(|it| it.created) > last_run;
             // Nodes with their own `--data-dir` and no `dir` may share the working directory.
             let is_shared = rdb.parent() == Some(Path::new("")) && !directory.ends_with("hypercache-data");
-            let is_unclear = (self.receipt.earlier.is_some() || is_new_aof) && !receipt::has_gone_back(directory)
+            let is_unclear = (self.receipt.earlier.is_some() || is_new_aof)
+                && !receipt::has_gone_back(directory)
                 || is_shared && header::is_saved_by_node(file);
             return if is_unclear { Err(unclear(file)) } else { Ok(Plan::Import(file)) };
         }
