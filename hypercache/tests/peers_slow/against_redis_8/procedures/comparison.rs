@@ -14,7 +14,7 @@ use crate::support::import::service::info;
 struct Unsaved {
     /// When `dump.rdb` last changed.
     file: Option<(i64, i64)>,
-    /// The data after each step, and whether there were save rules.
+    /// The data that it saved, and that after each later step. The flag says whether a node may have saved it.
     states: Vec<(Image, bool)>,
 }
 
@@ -25,7 +25,7 @@ impl Unsaved {
         for key in expected.keys().chain(found.keys()).filter(|key| found.get(key) != expected.get(key)) {
             let is_deleted = self.states.last().is_some_and(|(last, _)| !last.contains_key(key));
             let is_back = is_deleted && !expected.contains_key(key);
-            let mut states = self.states.iter().filter(|(_, has_rules)| *has_rules || !is_back);
+            let mut states = self.states.iter().filter(|(_, may_be_saved)| *may_be_saved || !is_back);
             let (found, expected) = (found.get(key), expected.get(key));
             assert!(
                 states.any(|(state, _)| state.get(key) == found),
@@ -61,12 +61,12 @@ pub fn run(steps: &str) {
     comparison.assert_equal();
 }
 
-/// The data of a side's `dump.rdb` as Redis loads it, from a copy that was made while the server may have been saving.
-fn saved(side: &Side) -> Option<Image> {
+/// The data that Redis loads from an RDB file.
+fn content(file: Option<&[u8]>) -> Image {
+    let Some(file) = file else { return Image::new() };
     let directory = temp_dir();
-    fs::copy(side.path("dump.rdb"), side.path("../dump.rdb")).ok()?;
-    fs::copy(side.path("../dump.rdb"), directory.path().join("dump.rdb")).unwrap();
-    Some(image(&mut Redis::start_in(REDIS_8, &directory, &[]).client()))
+    fs::write(directory.path().join("dump.rdb"), file).unwrap();
+    image(&mut Redis::start_in(REDIS_8, &directory, &[]).client())
 }
 
 impl Comparison {
@@ -101,8 +101,9 @@ impl Comparison {
 
     fn check(&mut self, step: &str) {
         let (host, file) = (self.redis.host, self.file());
-        if self.unsaved[host].file != file {
-            self.unsaved[host] = Unsaved { file, states: Vec::new() };
+        // A start saves nothing new: Redis only empties the file if it replays `FLUSHALL` from its AOF.
+        if std::mem::replace(&mut self.unsaved[host].file, file) != file && !step.starts_with("start") {
+            self.unsaved[host].states.clear();
         }
         if !self.redis.is_running() {
             return;
@@ -117,8 +118,8 @@ impl Comparison {
         } else if step.starts_with("start") {
             self.check_start();
         }
-        let state = (image(&mut self.redis.client()), !self.rules().is_empty());
-        self.unsaved[host].states.push(state);
+        let may_be_saved = self.unsaved[host].states.is_empty() || !self.rules().is_empty();
+        self.unsaved[host].states.push((image(&mut self.redis.client()), may_be_saved));
     }
 
     fn check_start(&mut self) {
@@ -137,11 +138,13 @@ impl Comparison {
 
     /// Both sides keep the node's file, so that they must be equal after a restore.
     fn back_up(&self) {
-        let (found, expected) = (saved(&self.node), saved(&self.redis));
-        assert!(found.is_some() || expected.is_none(), "the node has no dump.rdb");
-        if let Some(found) = found {
-            self.unsaved[self.redis.host].assert_as_recent(&found, &expected.unwrap_or_default());
-            fs::copy(self.node.path("../dump.rdb"), self.redis.path("../dump.rdb")).unwrap();
+        let sides = [&self.node, &self.redis];
+        let [found, expected] = sides.map(|side| fs::read(side.path("dump.rdb")).ok());
+        self.unsaved[self.redis.host]
+            .assert_as_recent(&content(found.as_deref()), &content(expected.as_deref()));
+        let Some(file) = found else { return };
+        for side in sides {
+            fs::write(side.path("../dump.rdb"), &file).unwrap();
         }
     }
 
