@@ -1,8 +1,10 @@
 //! Every use of every write command in the table gives a node's replica the same data, in the stream and in a full sync.
 
+use std::collections::BTreeSet;
+
 use hypercache_command::spec::{Flags, Group};
 use hypercache_resp::frame::Frame;
-use hypercache_test_support::{Client, TestNode, text};
+use hypercache_test_support::{Client, TestNode, wire};
 
 use crate::support::import::image::content;
 use crate::support::import::run_all;
@@ -10,40 +12,53 @@ use crate::support::redis_replication::way_back::follow;
 use crate::support::redis_replication::{catch_up, info};
 use crate::support::refusals::uses;
 
-/// All keys, with the idempotency state and the consumers of streams.
-fn image(client: &mut Client) -> Vec<String> {
-    let mut image = Vec::new();
-    for database in [1, 0] {
-        run_all(client, &[&format!("SELECT {database}")]);
-        let Frame::Array(keys) = client.run("KEYS *") else { panic!("no keys") };
-        for key in keys.iter().map(text) {
-            let reads = ["PEXPIRETIME K", "XINFO STREAM K", "XPENDING K g"];
-            let more = reads.map(|read| client.text(&read.replace(" K", &format!(" {key}"))));
-            image.push(format!("{database} {key} {:?} {more:?}", content(client, &key)));
-        }
-    }
-    image.sort();
-    image
+fn pipeline(client: &mut Client, commands: &[Vec<u8>]) -> Vec<Frame> {
+    client.send(commands.concat());
+    commands.iter().map(|_| client.reply()).collect()
 }
 
-/// Runs a use on its own copies of `KEY`. In a transaction no command blocks.
-fn run_use(primary: &mut Client, words: &[String], number: usize) {
+#[track_caller]
+fn assert_same(mut servers: [&mut Client; 2], what: &str) {
+    for database in ["SELECT 1", "SELECT 0"] {
+        let [keys, copied] = servers.each_mut().map(|it| it.query(&format!("{database}; KEYS *")));
+        assert_eq!(BTreeSet::from_iter(copied.lines()), keys.lines().collect(), "{what}");
+        for key in keys.lines() {
+            let reads = [wire(&["PEXPIRETIME", key]), wire(&["DUMP", key])];
+            let [own, copy] = servers.each_mut().map(|it| pipeline(it, &reads));
+            assert_eq!(copy[0], own[0], "{what}: {key}");
+            if own[1] != copy[1] {
+                // The order of a set and the times of consumers may differ.
+                let reads = [wire(&["XINFO", "STREAM", key]), wire(&["XPENDING", key, "g"])];
+                let [own, copy] = servers.each_mut().map(|it| (content(it, key), pipeline(it, &reads)));
+                assert_eq!(copy, own, "{what}: {key}");
+            }
+        }
+    }
+}
+
+/// Runs each use on its own copies of `KEY`. In a transaction no command blocks.
+fn run_uses(primary: &mut Client, uses: &[uses::Use]) {
     let (payload, chunk) = (primary.run("DUMP KEY"), primary.run("BF.SCANDUMP KEY 0"));
     let bytes = |frame: &Frame| if let Frame::Bulk(bytes) = frame { bytes.to_vec() } else { Vec::new() };
-    let words = words.iter().map(|word| match (word.as_str(), &chunk) {
-        ("KEY" | "OTHER" | "NEW", _) => format!("{word}{number}").into_bytes(),
-        ("PAYLOAD", _) => bytes(&payload),
-        ("CHUNK", Frame::Array(parts)) => bytes(&parts[1]),
-        _ => word.clone().into_bytes(),
-    });
-    run_all(primary, &["MULTI", &format!("COPY KEY KEY{number}"), &format!("COPY KEY OTHER{number}")]);
-    primary.command(&Vec::from_iter(words));
-    primary.run("EXEC");
+    for (number, words) in uses.iter().enumerate() {
+        let own = |key: &str| format!("{key}{number}");
+        let copies = ["KEY", "OTHER"].into_iter().filter(|key| words.iter().any(|word| word == key));
+        let mut commands = vec![wire(&["MULTI"])];
+        commands.extend(copies.map(|key| wire(&["COPY", "KEY", &own(key)])));
+        commands.push(wire(&Vec::from_iter(words.iter().map(|word| match (word.as_str(), &chunk) {
+            ("KEY" | "OTHER" | "NEW", _) => own(word).into_bytes(),
+            ("PAYLOAD", _) => bytes(&payload),
+            ("CHUNK", Frame::Array(parts)) => bytes(&parts[1]),
+            _ => word.clone().into_bytes(),
+        }))));
+        commands.push(wire(&["EXEC"]));
+        pipeline(primary, &commands);
+    }
 }
 
 #[test]
 fn a_node_replicates_every_write() {
-    let [node, streamed, synced] = [(); 3].map(|()| TestNode::start());
+    let [node, streamed, synced] = [(); 3].map(|()| TestNode::configured("persistence: {mode: none}"));
     let (mut streamed, mut synced) = (streamed.client(), synced.client());
     let mut primary = follow(&mut streamed, &node);
     let writes = || uses::commands().filter(|it| it.spec.flags.has(Flags::WRITE));
@@ -58,12 +73,9 @@ fn a_node_replicates_every_write() {
         for seed in seeds {
             run_all(&mut primary, &["FLUSHALL"]);
             run_all(&mut primary, &Vec::from_iter(seed.split("; ")));
-            for (number, words) in uses::uses(command).iter().enumerate() {
-                run_use(&mut primary, words, number);
-            }
-            let expected = image(&mut primary);
+            run_uses(&mut primary, &uses::uses(command));
             catch_up(&mut streamed, &mut primary);
-            assert_eq!(image(&mut streamed), expected, "{} in the stream", command.name);
+            assert_same([&mut primary, &mut streamed], &format!("{} in the stream", command.name));
             if !is_first_of_group {
                 continue;
             }
@@ -71,7 +83,7 @@ fn a_node_replicates_every_write() {
             syncs += 1;
             run_all(&mut synced, &[&format!("CONFIG SET replica-announce-port {syncs}")]);
             follow(&mut synced, &node);
-            assert_eq!(image(&mut synced), expected, "{} in a full sync", command.name);
+            assert_same([&mut primary, &mut synced], &format!("{} in a full sync", command.name));
             run_all(&mut synced, &["REPLICAOF NO ONE"]);
         }
     }
