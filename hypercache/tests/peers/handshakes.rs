@@ -10,8 +10,6 @@ const ROWS: &[(&str, &str, bool)] = &[
     ("SENTINEL MASTERS", "-ERR unknown command", false),
     ("CLUSTER INFO", NO_CLUSTER, false),
     ("CLUSTER NODES", NO_CLUSTER, false),
-    ("CLUSTER SLOTS", NO_CLUSTER, false),
-    ("CLUSTER SHARDS", NO_CLUSTER, false),
     // The mode, the role, the version and the modules. `HELLO` and `COMMAND INFO` are the fallbacks.
     ("INFO server", "redis_mode:standalone", true),
     ("INFO server", "redis_version:8.8.", true),

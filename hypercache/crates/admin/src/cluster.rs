@@ -322,13 +322,13 @@ fn reset(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
 }
 
 fn shards(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::for_discovery(cx)?;
+    let topology = Topology::of(cx.node)?;
     write_shards(&topology.map, &topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
 }
 
 fn slots(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::for_discovery(cx)?;
+    let topology = Topology::of(cx.node)?;
     write_slots(&topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
 }
