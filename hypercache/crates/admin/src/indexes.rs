@@ -6,6 +6,7 @@ pub mod flush;
 
 use std::time::Instant;
 
+use hypercache_cluster::features;
 use hypercache_command::families::search::no_such_index;
 use hypercache_command::spec::{Flags, Group, NodeCommand, Spec, StoreAccess};
 use hypercache_command::{Flow, ReplyError, search};
@@ -17,6 +18,7 @@ use hypercache_store::indexes::StoredIndex;
 use crate::bulk_jobs::Task;
 use crate::indexes::definitions::Definitions;
 use crate::shared_state::Editor;
+use crate::store::clustered::OUTDATED;
 use crate::{Context, Handler, NodeState, Outcome, background, delete_documents};
 
 const fn entry(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
@@ -62,7 +64,10 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
         return Err(ReplyError::text(Rejected::TooLarge.to_string()));
     }
     let index = StoredIndex { id: rand::random(), args: args.from(1).iter().map(<[u8]>::to_vec).collect() };
-    parse(&index)?;
+    let is_mixed = cx.node.cluster.as_ref().is_some_and(|it| it.metadata().feature_level < features::SAFE_DEFAULTS);
+    if parse(&index)?.idle_max.is_some() && is_mixed {
+        return Err(OUTDATED);
+    }
     let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
     background::park(cx, move |_, reply| {
         let is_added = definitions.add(&index, &editor)?;
@@ -121,7 +126,8 @@ pub fn drop_idle(node: &NodeState) {
             let (view, has_lease) = (&router.view, router.view.may_serve_at(Instant::now()));
             has_lease && view.map().leader(store.group(), 0).map(|leader| leader.id) == view.me()
         });
-        let idle = search::take_idle(store, decides);
+        // A replica does not see the searches at its primary.
+        let idle = search::take_idle(store, decides && !node.registry.following.is_active());
         if !idle.is_empty() {
             // After a failure the index stays for another period.
             Definitions::of(node, store).remove(&idle, "timeout", &Editor::of_configuration()).ok();

@@ -29,9 +29,9 @@ const SESSION_EVICTION_CHANGE: ReplyError = ReplyError::err(
      it again",
 );
 
-const OUTDATED: ReplyError = ReplyError::new(
+pub(crate) const OUTDATED: ReplyError = ReplyError::new(
     "TRYAGAIN",
-    "a store can be created only after every node of the cluster has been upgraded",
+    "this change needs every node of the cluster to be upgraded",
 );
 
 /// A validated change.
