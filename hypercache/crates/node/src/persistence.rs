@@ -140,8 +140,14 @@ fn save_flushed(state: &NodeState) {
     let flushed = registry.flushed.swap(0, AcqRel);
     let Some(storage) = state.durability.storage().filter(|_| flushed != 0) else { return };
     state.rdb_file.get().into_iter().for_each(|file| file.save_flush(state));
-    let mut stores = storage.unsaved_stores();
-    stores.retain(|index| flushed & 1 << index != 0);
+    // A flush that still holds its locks is not counted as a change yet. The snapshot waits for them.
+    let (unsaved, statuses) = (storage.unsaved_stores(), storage.snapshot_statuses());
+    let has_saved_keys = |index: &usize| {
+        registry.get(*index).is_some_and(|store| store.wal_policy().is_none())
+            && statuses.get(index).is_some_and(|status| status.keys > 0)
+    };
+    let mut stores = storage.persistent_stores();
+    stores.retain(|index| flushed & 1 << index != 0 && (unsaved.contains(index) || has_saved_keys(index)));
     // A failed round is logged and repeated.
     if !stores.is_empty() && storage.take_snapshots(&stores, Reason::Flush).is_err_and(|it| it.must_wait()) {
         registry.flushed.fetch_or(flushed, AcqRel);

@@ -27,6 +27,7 @@ use hypercache_persistence_files::data_dir::{DataDirError, LOCK_FILE};
 use hypercache_persistence_files::disk::RealDisk;
 use hypercache_persistence_files::redis_files::RedisFiles;
 use hypercache_persistence_files::{DataDir, layout};
+use hypercache_redis_link::follower::Follower;
 use hypercache_telemetry::events::config::ConfigWarned;
 use hypercache_telemetry::events::lifecycle::NodeStartFailed;
 use hypercache_telemetry::events::persistence::{FilesSetAside, RedisDataImported};
@@ -261,7 +262,9 @@ fn set_aside(directory: &Path) -> io::Result<()> {
     let parent = layout::set_aside_directory(directory);
     let target = parent.join(format!("{}{REPLACED}", since_epoch(written).as_millis()));
     fs::create_dir_all(&target)?;
-    let names = std::iter::once(layout::POSITIONS).chain(layout::DATA);
+    // A promoted replica that followed its configured primary again would lose the restored data.
+    Follower::forget_sync(directory)?;
+    let names = std::iter::once(layout::POSITIONS).chain(layout::DATA).filter(|name| *name != layout::REPLICAOF);
     for name in names.filter(|name| directory.join(name).exists()) {
         fs::rename(directory.join(name), target.join(name))?;
     }

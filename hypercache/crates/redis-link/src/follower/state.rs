@@ -104,12 +104,29 @@ impl State {
         serde_json::to_string(self).expect("the state has only plain fields")
     }
 
+    fn read(directory: &Path) -> io::Result<Self> {
+        let path = directory.join(FILE);
+        let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+        let Some(bytes) = if_found(std::fs::read(&path)).map_err(explain)? else { return Ok(Self::default()) };
+        serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))
+    }
+
     fn write(&self, directory: &Path) -> io::Result<()> {
         manifest::replace(&RealDisk, directory, FILE, self.to_json().as_bytes())
     }
 }
 
 impl Follower {
+    /// Prepares the directory of a stopped node for other data. The node keeps its role.
+    ///
+    /// # Errors
+    /// The state file cannot be read or written.
+    pub fn forget_sync(directory: &Path) -> io::Result<()> {
+        let old = State::read(directory)?;
+        let new = State { is_loading: false, is_held: false, history: None, ..old.clone() };
+        if new == old { Ok(()) } else { new.write(directory) }
+    }
+
     /// Whether the newest metadata has no primary, even if this node has not adopted it yet.
     pub fn has_ended_in(&self, cluster: &Cluster) -> bool {
         State::of(&cluster.metadata()).primary.is_none()
@@ -140,12 +157,7 @@ impl Follower {
 
     /// Reads the state, and writes each change from then on.
     fn open_file(&self, is_persistent: bool) -> io::Result<()> {
-        let path = self.data_dir.join(FILE);
-        let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-        let state: State = match if_found(std::fs::read(&path)).map_err(explain)? {
-            Some(bytes) => serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))?,
-            None => State::default(),
-        };
+        let state = State::read(&self.data_dir)?;
         if is_persistent {
             self.apply(state);
         } else if state.outlasts_data() {

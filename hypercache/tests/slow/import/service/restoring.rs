@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use hypercache_test_support::Outcome;
+use hypercache_test_support::{Outcome, TestNode};
 
 use super::old_rdb;
 use crate::support::import::aof;
@@ -59,6 +59,26 @@ fn a_start_has_the_data_that_the_operator_wants() {
         assert_eq!(service.path("hypercache-data/set-aside").exists(), expected != "2");
         assert!(!service.path("appendonly.aof").exists());
     }
+}
+
+#[test]
+fn a_backup_job_costs_no_key_that_the_file_lacks() {
+    let service = Service::new("");
+    service.query("BF.ADD filter a");
+    for script in ["ln dump.rdb linked", "chmod 600 dump.rdb", "touch dump.rdb"] {
+        shell(&service, &format!("sleep 0.02; {script}"));
+        assert_eq!(service.query("BF.EXISTS filter a"), "1", "{script}");
+    }
+}
+
+#[test]
+fn a_restore_keeps_the_role() {
+    let primary = TestNode::start();
+    let arguments = format!("--replicaof|127.0.0.1|{}", primary.resp.port());
+    let service = Service::new(arguments.leak());
+    assert_eq!(service.query("REPLICAOF NO ONE FORCE; CONFIG REWRITE"), "OK");
+    service.write("dump.rdb", &old_rdb('3'), 0);
+    assert_eq!(service.query("INCR k"), "4");
 }
 
 #[test]

@@ -42,6 +42,8 @@ pub struct Receipt {
     pub saved_at: Option<u64>,
     /// The changes that the RDB file lacked at `noted_at`.
     pub changes: u64,
+    /// The items that it lacks because Redis cannot load them.
+    pub skipped: u64,
     /// In Unix milliseconds.
     pub noted_at: u64,
     /// The last WAL record that the RDB file is known to have.
