@@ -75,6 +75,10 @@ const TEST_VARIABLES: &[&str] = &[
     REPLICA_READ_FAULT_VARIABLE,
 ];
 
+/// What applications and Compose files define to find or to select the server. No setting resembles these names.
+const FOREIGN_VARIABLES: [&str; 5] =
+    ["HYPERCACHE_URL", "HYPERCACHE_URI", "HYPERCACHE_VERSION", "HYPERCACHE_IMAGE", "HYPERCACHE_TAG"];
+
 /// Each variable and the configuration key that it sets.
 pub fn declared() -> impl Iterator<Item = (&'static str, &'static str)> {
     setting::all().iter().filter_map(|it| Some((it.setting.variable?, it.key.as_str())))
@@ -158,6 +162,7 @@ impl Environment {
             if is_service_link(name, value)
                 || [GO_BACK_VARIABLE, FIRST_IMPORT_VARIABLE].contains(&name.as_str())
                 || TEST_VARIABLES.contains(&name.as_str())
+                || FOREIGN_VARIABLES.contains(&name.as_str())
             {
                 continue;
             }

@@ -82,9 +82,9 @@ pub enum FirstImportError {
     Changing(PathBuf),
     /// Either Redis's files or the node's data may be the wanted ones.
     #[error(
-        "{file} has been changed or removed, but {directory} may have newer data, so the node does not start. Nothing \
-         was changed. To start from Redis's files as they are, move {directory} away. To keep the node's data, \
-         remove {directory}/{receipt}, and move any RDB file and AOF away",
+        "{file} has been touched, replaced or removed, but {directory} may have newer data, so the node does not start. \
+         Nothing was changed. To keep the node's data, remove {directory}/{receipt}, and move any RDB file and AOF \
+         away. To start from Redis's files as they are, move {directory} away",
         receipt = receipt::RECEIPT
     )]
     Unclear { file: PathBuf, directory: PathBuf },

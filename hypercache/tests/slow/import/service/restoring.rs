@@ -9,7 +9,7 @@ use super::old_rdb;
 use crate::support::import::aof;
 use crate::support::import::service::{MANIFEST, Service};
 
-const UNCLEAR: &str = "has been changed or removed, but hypercache-data may have newer data";
+const UNCLEAR: &str = "has been touched, replaced or removed, but hypercache-data may have newer data";
 
 fn shell(service: &Service, script: &str) {
     let outcome =
