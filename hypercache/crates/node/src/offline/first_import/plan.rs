@@ -4,7 +4,8 @@ use std::fs::File;
 use std::path::Path;
 
 use hypercache_config::redis_conf::DataFiles;
-use hypercache_config::{Config, Store};
+use hypercache_config::{Config, PersistenceMode, Store};
+use hypercache_persistence_files::manifest::StoreEntry;
 use hypercache_persistence_files::{Manifest, layout};
 
 use crate::offline::first_import::header::Header;
@@ -104,10 +105,19 @@ impl<'a> Volume<'a, '_> {
                 _ => Err(unclear(rdb)),
             };
         }
+        // `CONFIG SET` has ended the WAL, and nothing persists since. Its keys would return at every start.
+        let has_ended_wal = self
+            .default_store()
+            .is_some_and(|(store, mode)| store.logged_since.is_some() && mode == PersistenceMode::Disabled);
+        if has_ended_wal && !persistence::is_persistent(self.config) {
+            return Ok(Plan::Import(rdb));
+        }
         // The node's own last file may have been put back, to undo the writes since.
         if !is_undisturbed || receipt::changed(rdb) <= last_run || !self.receipt.is_ahead(directory) {
             Ok(Plan::Keep)
-        } else if (files.has_aof || self.receipt.skipped > 0) && self.receipt.lists_stamp(rdb) {
+        } else if (files.has_aof && self.prefers_wal() || self.receipt.skipped > 0)
+            && self.receipt.lists_stamp(rdb)
+        {
             // `cp -p` looks the same as `chmod`, after which Redis would have all writes, or the skipped keys.
             Err(unclear(rdb))
         } else {
@@ -132,12 +142,16 @@ impl<'a> Volume<'a, '_> {
         readable.map(|(_, source)| source).filter(|source| !is_accounted_for(source)).collect()
     }
 
+    /// The files of database 0, and the mode that was last recorded for them.
+    fn default_store(&self) -> Option<(&StoreEntry, PersistenceMode)> {
+        let store = self.manifest.stores.iter().find(|store| store.index == Some(0))?;
+        Some((store, Store::from_rules(&store.name, &store.rules).ok()?.persistence.mode))
+    }
+
     /// Whether Redis would load its AOF: the node has used the WAL, and the arguments have not turned it off since.
     pub fn prefers_wal(&self) -> bool {
         let last = receipt::other_directives(&self.config.node.data_dir, self.files).unwrap_or_default();
-        let default = self.manifest.stores.iter().find(|store| store.index == Some(0));
-        let rules = default.and_then(|store| Store::from_rules(&store.name, &store.rules).ok());
-        rules.is_some_and(|it| it.persistence.mode.logs())
+        self.default_store().is_some_and(|(_, mode)| mode.logs())
             && (self.files.has_aof || !last.starts_with("--appendonly yes"))
     }
 
