@@ -64,7 +64,8 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome 
         return Err(ReplyError::text(Rejected::TooLarge.to_string()));
     }
     let index = StoredIndex { id: rand::random(), args: args.from(1).iter().map(<[u8]>::to_vec).collect() };
-    let is_mixed = cx.node.cluster.as_ref().is_some_and(|it| it.metadata().feature_level < features::SAFE_DEFAULTS);
+    let is_mixed =
+        cx.node.cluster.as_ref().is_some_and(|it| it.metadata().feature_level < features::SAFE_DEFAULTS);
     if parse(&index)?.idle_max.is_some() && is_mixed {
         return Err(OUTDATED);
     }

@@ -56,7 +56,10 @@ fn deleted_keys_stay_deleted() {
         ("MULTI; FLUSHALL; EXEC", false),
         ("EVAL return(redis.call('FLUSHALL')) 0", false),
         // The snapshot thread sees this flush before its locks are released.
-        ("EVAL (function(c,t)c('FLUSHALL');t=c('TIME')[1];while(c('TIME')[1]-t<2)do--[[]]end;end)(redis.call) 0", false),
+        (
+            "EVAL (function(c,t)c('FLUSHALL');t=c('TIME')[1];while(c('TIME')[1]-t<2)do--[[]]end;end)(redis.call) 0",
+            false,
+        ),
         ("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", true),
     ] {
         let node = start(home.path(), "");

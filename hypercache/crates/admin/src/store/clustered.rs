@@ -29,10 +29,8 @@ const SESSION_EVICTION_CHANGE: ReplyError = ReplyError::err(
      it again",
 );
 
-pub(crate) const OUTDATED: ReplyError = ReplyError::new(
-    "TRYAGAIN",
-    "this change needs every node of the cluster to be upgraded",
-);
+pub(crate) const OUTDATED: ReplyError =
+    ReplyError::new("TRYAGAIN", "this change needs every node of the cluster to be upgraded");
 
 /// A validated change.
 pub(super) enum Request {

@@ -264,7 +264,8 @@ fn set_aside(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(&target)?;
     // A promoted replica that followed its configured primary again would lose the restored data.
     Follower::forget_sync(directory)?;
-    let names = std::iter::once(layout::POSITIONS).chain(layout::DATA).filter(|name| *name != layout::REPLICAOF);
+    let names =
+        std::iter::once(layout::POSITIONS).chain(layout::DATA).filter(|name| *name != layout::REPLICAOF);
     for name in names.filter(|name| directory.join(name).exists()) {
         fs::rename(directory.join(name), target.join(name))?;
     }

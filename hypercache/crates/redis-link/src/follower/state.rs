@@ -107,7 +107,9 @@ impl State {
     fn read(directory: &Path) -> io::Result<Self> {
         let path = directory.join(FILE);
         let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-        let Some(bytes) = if_found(std::fs::read(&path)).map_err(explain)? else { return Ok(Self::default()) };
+        let Some(bytes) = if_found(std::fs::read(&path)).map_err(explain)? else {
+            return Ok(Self::default());
+        };
         serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))
     }
 

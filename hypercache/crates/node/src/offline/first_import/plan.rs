@@ -115,10 +115,8 @@ impl<'a> Volume<'a, '_> {
         // The node's own last file may have been put back, to undo the writes since.
         if !is_undisturbed || receipt::changed(rdb) <= last_run || !self.receipt.is_ahead(directory) {
             Ok(Plan::Keep)
-        } else if (files.has_aof && self.prefers_wal() || self.receipt.skipped > 0)
-            && self.receipt.lists_stamp(rdb)
-        {
-            // `cp -p` looks the same as `chmod`, after which Redis would have all writes, or the skipped keys.
+        } else if files.has_aof && self.prefers_wal() || self.receipt.skipped > 0 {
+            // That looks the same as `touch` or `chmod`, after which Redis would have all writes, or the skipped keys.
             Err(unclear(rdb))
         } else {
             Ok(Plan::Import(rdb))

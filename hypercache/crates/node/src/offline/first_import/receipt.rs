@@ -119,12 +119,6 @@ impl Receipt {
         self.versions.iter().any(|listed| *listed == stamp || listed.contains(hash))
     }
 
-    /// Whether `source` has a listed size and modification time.
-    pub fn lists_stamp(&self, source: &Path) -> bool {
-        let stamp = stamp(source);
-        self.versions.iter().any(|listed| listed.starts_with(&stamp))
-    }
-
     /// Whether the data in `directory` may have changes that the RDB file lacks.
     pub fn is_ahead(&self, directory: &Path) -> bool {
         self.changes > 0

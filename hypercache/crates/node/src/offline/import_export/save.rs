@@ -137,7 +137,8 @@ impl RdbWriter for Saver {
             // An earlier file that reappears was put there by somebody.
             receipt.replace_rdb(&self.files.rdb);
             receipt.saved_at = if skipped.count == 0 { Some(now / 1000) } else { receipt.saved_at };
-            (receipt.changes, receipt.skipped) = (rdb_file::changes(node).saturating_sub(changes), skipped.count);
+            (receipt.changes, receipt.skipped) =
+                (rdb_file::changes(node).saturating_sub(changes), skipped.count);
             (receipt.noted_at, receipt.record) = (now, record);
             self.note(node, &mut receipt).map(|()| receipt.saved_at)
         };
