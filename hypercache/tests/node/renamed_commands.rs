@@ -86,7 +86,7 @@ fn import_bulk_jobs_backups_and_restores_use_disabled_commands() {
     node.cli(&["backup", &archive]).success();
     let other = TestNode::start();
     let mut import = hypercache(directory.path());
-    import.args(["import", "appendonly.aof", "--url", &format!("http://{}", other.http)]);
+    import.args(["import", "appendonly.aof.previous", "--url", &format!("http://{}", other.http)]);
     Outcome::of(import.env("HYPERCACHE_RENAMED_COMMANDS", "SET hushset DEL ''")).success();
     assert_eq!(other.query("GET a"), "1");
     let restored = TestNode::spawn(server(empty.path()).args(flags()));

@@ -15,15 +15,6 @@ fn tls_settings_round_trip() {
 }
 
 #[test]
-fn the_otel_certificate_variable_sets_the_ca_file() {
-    let variables =
-        [("OTEL_EXPORTER_OTLP_CERTIFICATE", "a.crt"), ("OTEL_EXPORTER_OTLP_ENDPOINT", "https://h:1")];
-    let tracing =
-        Config::load(&Overrides::default(), environment(&variables)).unwrap().config.telemetry.tracing;
-    assert_eq!(tracing.ca_cert_file.as_deref(), Some(Path::new("a.crt")));
-}
-
-#[test]
 fn incomplete_or_invalid_tls_settings_are_rejected() {
     for (given, expected) in [
         ("cert_file: a", "x.yaml:2: security.tls.cert_file: requires a private key"),

@@ -109,7 +109,8 @@ impl<'a> Volume<'a, '_> {
         let has_ended_wal = self
             .default_store()
             .is_some_and(|(store, mode)| store.logged_since.is_some() && mode == PersistenceMode::Disabled);
-        if has_ended_wal && !persistence::is_persistent(self.config) {
+        let asks_for_wal = files.has_aof && receipt::other_directives(directory, files).is_some();
+        if has_ended_wal && !asks_for_wal {
             return Ok(Plan::Import(rdb));
         }
         // The node's own last file may have been put back, to undo the writes since.
