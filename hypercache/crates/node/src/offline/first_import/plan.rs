@@ -105,12 +105,7 @@ impl<'a> Volume<'a, '_> {
                 _ => Err(unclear(rdb)),
             };
         }
-        // `CONFIG SET` has ended the WAL, and nothing persists since. Its keys would return at every start.
-        let has_ended_wal = self
-            .default_store()
-            .is_some_and(|(store, mode)| store.logged_since.is_some() && mode == PersistenceMode::Disabled);
-        let asks_for_wal = files.has_aof && receipt::other_directives(directory, files).is_some();
-        if has_ended_wal && !asks_for_wal {
+        if self.has_ended_wal() {
             return Ok(Plan::Import(rdb));
         }
         // The node's own last file may have been put back, to undo the writes since.
@@ -141,16 +136,22 @@ impl<'a> Volume<'a, '_> {
         readable.map(|(_, source)| source).filter(|source| !is_accounted_for(source)).collect()
     }
 
-    /// The files of database 0, and the mode that was last recorded for them.
-    fn default_store(&self) -> Option<(&StoreEntry, PersistenceMode)> {
-        let store = self.manifest.stores.iter().find(|store| store.index == Some(0))?;
-        Some((store, Store::from_rules(&store.name, &store.rules).ok()?.persistence.mode))
+    /// Whether `CONFIG SET` has ended the WAL, and nothing persists since. Its keys would return at every start, so
+    /// the RDB file replaces them, provided that it was saved whole.
+    fn has_ended_wal(&self) -> bool {
+        let (stores, directory) = (&self.manifest.stores, &self.config.node.data_dir);
+        let asks_for_wal = self.files.has_aof && receipt::other_directives(directory, self.files).is_some();
+        stores.iter().all(|store| recorded_mode(store) == Some(PersistenceMode::Disabled))
+            && stores.iter().any(|store| store.logged_since.is_some())
+            && self.receipt.skipped == 0
+            && !asks_for_wal
     }
 
     /// Whether Redis would load its AOF: the node has used the WAL, and the arguments have not turned it off since.
     pub fn prefers_wal(&self) -> bool {
         let last = receipt::other_directives(&self.config.node.data_dir, self.files).unwrap_or_default();
-        self.default_store().is_some_and(|(_, mode)| mode.logs())
+        let default = self.manifest.stores.iter().find(|store| store.index == Some(0));
+        default.and_then(recorded_mode).is_some_and(|mode| mode.logs())
             && (self.files.has_aof || !last.starts_with("--appendonly yes"))
     }
 
@@ -165,6 +166,10 @@ impl<'a> Volume<'a, '_> {
         let configured = self.config.persistence.import_from.as_deref();
         lines.lines().any(|line| line == manifest).then(|| configured.map_or(Plan::Empty, Plan::Import))
     }
+}
+
+fn recorded_mode(store: &StoreEntry) -> Option<PersistenceMode> {
+    Store::from_rules(&store.name, &store.rules).ok().map(|it| it.persistence.mode)
 }
 
 /// Fails if the node's data would disappear with the container, although Redis's did not.
