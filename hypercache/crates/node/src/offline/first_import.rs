@@ -1,4 +1,4 @@
-//! Imports `persistence.import_from` at the first start of a node, and later any file of Redis that somebody has put
+//! Imports `persistence.import_from` at the first start of a node, and later any file of Redis that an operator has put
 //! there.
 //!
 //! `hypercache import` runs as a child process, because a process never frees the stores that it has persisted, and

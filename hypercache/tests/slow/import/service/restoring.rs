@@ -1,4 +1,4 @@
-//! A start loads the files that somebody has put there, and no others.
+//! A start loads the files that an operator has put there, and no others.
 
 use std::fs;
 use std::process::Command;

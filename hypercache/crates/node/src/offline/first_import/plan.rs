@@ -119,7 +119,7 @@ impl<'a> Volume<'a, '_> {
         }
     }
 
-    /// The files that somebody has put there, in the order of Redis's preference. Only the first needs to be readable: a
+    /// The files that an operator has put there, in the order of Redis's preference. Only the first needs to be readable: a
     /// Redis that runs as root saves a private RDB file beside its AOF.
     pub fn foreign(&self) -> Vec<&'a Path> {
         let directory = &self.config.node.data_dir;

@@ -1,4 +1,4 @@
-//! Records which version of Redis's files the node has last written or loaded. Any other was put there by somebody.
+//! Records which version of Redis's files the node has last written or loaded. Any other was put there by an operator.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

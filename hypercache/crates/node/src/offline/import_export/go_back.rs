@@ -208,7 +208,7 @@ fn replace_files(
     let hash = receipt::content_hash(staged.rdb.path())?;
     aof::retire(files)?;
     staged.complete(&hash)?;
-    // After an interruption, neither the old nor the new files may count as somebody else's.
+    // After an interruption, neither the old nor the new files may count as foreign.
     receipt.list(&files.existing(), &files.rdb);
     // The next start replaces the file, which may lack keys.
     receipt.changes = 1;

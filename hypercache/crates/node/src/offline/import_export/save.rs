@@ -134,7 +134,7 @@ impl RdbWriter for Saver {
             receipt.announce(staged.rdb.path(), &hash);
             receipt.write(directory)?;
             staged.commit(directory)?;
-            // An earlier file that reappears was put there by somebody.
+            // An earlier file that reappears was put there by an operator.
             receipt.replace_rdb(&self.files.rdb);
             receipt.saved_at = if skipped.count == 0 { Some(now / 1000) } else { receipt.saved_at };
             (receipt.changes, receipt.skipped) =
