@@ -43,7 +43,9 @@ fn incidents_survive_a_crash() {
     node.kill();
 
     let node = persistent(&directory, "");
-    wait_until("the evaluation resumes", || gauges(&node, "big-value").len() == 1);
+    wait_until("the evaluation resumes", || node.metrics().contains("hypercache_findings_muted 1"));
+    node.query("DIAGNOSE UNMUTE big-value public:stays");
+    wait_until("the mute has ended", || gauges(&node, "big-value").len() == 1);
     let mut found: Vec<_> = findings(&node, "big-value", "")
         .iter()
         .map(|it| (it["culprit"].to_string(), it["ended"].is_u64()))

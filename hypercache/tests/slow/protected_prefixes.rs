@@ -84,7 +84,7 @@ fn a_session_store_refuses_the_setting_in_either_order() {
         "STORE ALTER sessions NOEVICTPREFIXES job:",
         "STORE ALTER jobs EVICTION session",
         "STORE CREATE both EVICTION session NOEVICTPREFIXES job:",
-        "CONFIG SET no-evict-prefixes job:",
+        "STORE ALTER 5 NOEVICTPREFIXES job:",
     ] {
         let reply = client.text(command);
         assert!(
@@ -92,7 +92,11 @@ fn a_session_store_refuses_the_setting_in_either_order() {
             "{command}: {reply}"
         );
     }
-    assert_eq!(store(&node, "default")["no_evict_prefixes"], json!([]));
+    assert_eq!(client.text("CONFIG SET no-evict-prefixes job:"), "OK");
+    assert_eq!(
+        ["default", "db5"].map(|it| store(&node, it)["no_evict_prefixes"].clone()),
+        [json!(["job:"]), json!([])]
+    );
     let directory = temp_dir();
     let mut command = node_command(directory.path());
     command.env("HYPERCACHE_EVICTION_POLICY", "session").env("HYPERCACHE_NO_EVICT_PREFIXES", "job:");

@@ -75,8 +75,8 @@ fn a_backup_job_costs_no_key_that_the_file_lacks() {
 #[test]
 fn a_restore_keeps_the_role() {
     let primary = TestNode::start();
-    let arguments = format!("--replicaof|127.0.0.1|{}", primary.resp.port());
-    let service = Service::new(arguments.leak());
+    let service = Service::new("redis.conf");
+    service.write("redis.conf", format!("replicaof 127.0.0.1 {}", primary.resp.port()).as_bytes(), 0);
     assert_eq!(service.query("REPLICAOF NO ONE FORCE; CONFIG REWRITE"), "OK");
     service.write("dump.rdb", &old_rdb('3'), 0);
     assert_eq!(service.query("INCR k"), "4");
