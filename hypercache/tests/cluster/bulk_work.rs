@@ -190,7 +190,8 @@ fn flushed_keys_that_fit_are_accounted_and_stay_in_the_snapshot() {
     let mut cluster = standalone().persistence("snapshot_only").faults().start();
     fill(&cluster[0], FULL);
     stall_snapshot(&cluster, 0, "BGSAVE");
-    assert_eq!(cluster[0].query("FLUSHALL"), "OK");
+    // Unlike `FLUSHALL`, it takes no snapshot of its own.
+    assert_eq!(cluster[0].query("FLUSHDB"), "OK");
     assert!(number(&cluster[0], "mem_captures") > 10 << 20);
     cluster.set_disk(0, Disk::Healthy);
     assert_saved(&cluster[0]);

@@ -170,9 +170,9 @@ stores: [{name: pages, replication_factor: 3, max_memory: 2000000}]";
         lines.iter().filter(|line| line.to_string().contains("the node retries it")).count()
     };
     let restart = |cluster: &mut Cluster| {
+        let before = retries(cluster);
         cluster.stop(0);
         start_again(cluster, &[0]);
-        let before = retries(cluster);
         wait_until("the change is refused again", || retries(cluster) > before);
     };
     let settings = |cluster: &Cluster| {

@@ -207,7 +207,7 @@ fn the_variables_and_files_of_bitnami_apply_in_its_order() {
     ];
     let node = container.start("redis-server", &variables);
     let found = ["maxmemory", "databases", "timeout", "appendonly", "save"].map(|name| setting(&node, name));
-    assert_eq!(found, ["1073741824", "3", "600", "no", "300 1"]);
+    assert_eq!(found, ["1073741824", "3", "600", "no", "900 1 300 10"]);
     for command in ["FLUSHDB", "FLUSHALL"] {
         assert!(ask(&node, command).starts_with("ERR unknown command"));
     }

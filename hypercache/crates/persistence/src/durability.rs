@@ -30,7 +30,9 @@ const STALL: Duration = Duration::from_millis(1500);
 const STALLED: &str = "the disk is stalled: a write or fsync of the WAL does not return";
 /// How often a reply that waits for an fsync checks whether the node still leads.
 const STALL_CHECK: Duration = Duration::from_millis(250);
-/// How long `FLUSHALL` waits for a cluster member's snapshots. They may have all the keys of partitions that other
+/// How long `FLUSHALL` waits for its save, which a stalled disk holds up. Several client libraries give up after five seconds.
+const FLUSH_WAIT: Duration = Duration::from_secs(4);
+/// The same for a cluster member's snapshots. They may have all the keys of partitions that other
 /// leaders have yet to flush, and the node that has forwarded the command does not wait for ever.
 const CLUSTER_FLUSH_WAIT: Duration = Duration::from_secs(1);
 
@@ -260,7 +262,7 @@ impl Durability {
     /// As in Redis, a failed save does not fail the flush. It is logged and retried.
     async fn flush_saved(&self) {
         let Some(save) = self.storage_in_use().and(self.save_flushed.get()).cloned() else { return };
-        let limit = self.replication().map_or(Duration::MAX, |_| CLUSTER_FLUSH_WAIT);
+        let limit = self.replication().map_or(FLUSH_WAIT, |_| CLUSTER_FLUSH_WAIT);
         drop(tokio::time::timeout(limit, tokio::task::spawn_blocking(move || save())).await);
     }
 
