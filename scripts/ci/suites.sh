@@ -72,7 +72,7 @@ each_suite() {
     'cargo test --locked -p hypercache-cluster -- --ignored simulation:: tests:: no_order_of_events'
     'cargo test --locked -p hypercache-test-support'
     'scripts/test.sh fault-generator --cases all'
-    'scripts/test.sh fault-generator --seeds 1-20'
+    'scripts/test.sh fault-generator --seeds 1-20,2000-2003'
     'scripts/test.sh fault-generator --size large --cases full-of-records,replayed-transaction,many-databases'
     'scripts/test.sh planted-faults'
   )
@@ -207,7 +207,7 @@ each_suite() {
     'scripts/test.sh worker-drill'
     'scripts/test.sh telemetry-test --demo'
     'scripts/test.sh fault-generator --cases soak'
-    'scripts/test.sh fault-generator --seeds 21-320,1000-1049'
+    'scripts/test.sh fault-generator --seeds 21-320,1000-1049,2004-2049'
     'scripts/test.sh fault-generator --size large --cases all'
     'scripts/test.sh fault-generator --size large --seeds 1-40'
     'scripts/test.sh fault-generator --size compose --cases frozen-replica,restart-when-full,restore-during-snapshot'

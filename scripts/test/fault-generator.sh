@@ -16,7 +16,8 @@ per run, and exits with status 1 if any failed.
                      large: cgroups of 128 to 512MB with the default limits; needs a release build
                      compose: max_memory 320MB in a 512MB cgroup
   --shape LIST       force parts of the shape, such as unsharded,factor=3,fill=100; --print shows all.
-                     history=1 adds the linearizability and transfer checks.
+                     history=1 adds the linearizability and transfer checks. budget=1 adds a store
+                     with a budget, and needs fill=100.
   --operations LIST  force the schedule. Each item is NAME[:ROLE][@START_MS][+DURATION_MS], and the
                      roles are leader, replica, other and raft.
   --cases LIST       run these pinned cases with each seed. With --size large, "all" means the large

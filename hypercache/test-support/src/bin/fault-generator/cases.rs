@@ -198,6 +198,16 @@ pub const CASES: &[Case] = &[
         "kill:raft@0+2500,freeze:other@4500+2500,kill-all:leader@9000+500",
     ),
     case(
+        "budget-beside-caches",
+        "sharded,factor=2,persistence=aof+snapshot,eviction=lru,fill=100,databases=2,burst=5,budget=1",
+        "kill:leader@0+2000,rolling-restart:other@4000+500",
+    ),
+    case(
+        "budget-beside-refusals",
+        "unsharded,factor=3,persistence=aof+snapshot,eviction=none,fill=100,burst=0,budget=1",
+        "kill:leader@0+2000,rolling-restart:other@4000+500",
+    ),
+    case(
         "history-without-replicas",
         "sharded,factor=1,persistence=aof+snapshot,fsync=always,snapshots=2,fill=10,burst=0,history=1",
         "kill:leader@0+1000,power-loss:other@3000+1000,join@5000",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hypercache_test_support::Cluster;
 use serde_json::Value;
 
+use crate::budget;
 use crate::cold::Change;
 use crate::connection::{Connection, NO_REPLY, Pipeline, code, leaves};
 use crate::ledger::{History, Span};
@@ -241,6 +242,7 @@ pub fn count_keys(shape: &Shape, connection: &mut Connection) -> Result<u64, Str
 pub fn monitor(run: &Run<'_>) {
     let (scenario, shape) = (run.scenario, &run.scenario.shape);
     let may_shrink = scenario.evicts_for_moves()
+        || shape.has_budget
         || [Trait::Erases, Trait::Rewinds, Trait::Expands, Trait::ChangesColdKeys]
             .into_iter()
             .any(|it| scenario.has(it));
@@ -350,5 +352,6 @@ fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -
         let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
         history.verify(lane, &lane.decode(run.scenario.seed, leaves(&reply)), shape.evicts_any_key())?;
     }
+    budget::verify(run, history, connect())?;
     run.fill().verify(run.scenario, shape, history, &mut default)
 }

@@ -12,7 +12,7 @@ use crate::run::{Run, ensure};
 use crate::scenario::Scenario;
 use crate::shape::{MB, Shape, Size};
 use crate::strings::{OVERWRITTEN, Strings, chunks};
-use crate::{checks, data_types, protected};
+use crate::{budget, checks, data_types, protected};
 
 /// The room that the fill leaves for the dictionaries and tables of each further database.
 const DATABASE_BYTES: u64 = MB / 2;
@@ -49,10 +49,13 @@ impl Fill {
             run.wait("fill", || connection.run(&format!("SELECT {database}; SELECT 0")));
         }
         let strings = Strings::new(scenario.seed, shape);
+        if shape.has_budget {
+            budget::create(run, &strings.values)?;
+        }
         let is_compressed = !scenario.has(Trait::Expands);
         // Any node can hold this much, wherever the partitions move.
-        let room =
-            (shape.memory_mb * MB).saturating_sub((shape.databases - 1) * DATABASE_BYTES) * shape.fill / 100;
+        let reserved = (shape.databases - 1) * DATABASE_BYTES + budget::bytes(scenario);
+        let room = (shape.memory_mb * MB).saturating_sub(reserved) * shape.fill / 100;
         let cold_room = if scenario.has(Trait::ChangesColdKeys) { room * 3 / 4 } else { 0 };
         let (cold, cold_bytes) = ColdKeys::within(cold_room, &strings.values, is_compressed);
         let fitting = (room - cold_bytes) / strings.values.stored_bytes_max(shape.value_bytes, is_compressed);

@@ -19,7 +19,7 @@ use crate::run::Run;
 use crate::shape::MB;
 use crate::strings::OVERWRITTEN;
 use crate::transfers::{Transfers, transfer_through};
-use crate::{checks, jobs, reads};
+use crate::{budget, checks, jobs, reads};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 const BULK_INTERVAL: Duration = Duration::from_millis(150);
@@ -35,6 +35,8 @@ pub struct Load {
     pub progress: Mutex<BTreeMap<(usize, &'static str), Progress>>,
     /// When each node was last told to stop, and when it was ready again.
     pub downtimes: Mutex<Vec<(usize, Span)>>,
+    /// The write of each key in the store with a budget.
+    pub budgeted: Mutex<Vec<Write>>,
     pub jobs: Jobs,
     pub register: Register,
     pub transfers: Transfers,
@@ -119,6 +121,9 @@ pub fn start<'scope>(run: &'scope Run<'_>, scope: &'scope Scope<'scope, '_>) {
         scope.spawn(move || run.guard(|| write_lanes(run, node, store)));
     }
     scope.spawn(|| run.guard(|| write_strings(run)));
+    if shape.has_budget {
+        scope.spawn(|| run.guard(|| budget::grow(run)));
+    }
     reads::start(run, scope);
     jobs::start(run, scope);
     for node in (0..shape.nodes).filter(|_| shape.has_history) {

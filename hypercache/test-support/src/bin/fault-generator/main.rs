@@ -2,6 +2,7 @@
 //!
 //! `scripts/test.sh fault-generator` is the entry point, and `docs/dev/reliability.md` lists the checks.
 
+mod budget;
 mod campaign;
 mod cases;
 mod checks;

@@ -5,10 +5,10 @@ use std::thread;
 use hypercache_test_support::Cluster;
 use serde_json::Value;
 
-use crate::checks;
 use crate::operations::processes;
 use crate::run::{Run, ensure, list};
 use crate::shape::Size;
+use crate::{budget, checks};
 
 const CHECK: &str = "restart";
 
@@ -102,11 +102,14 @@ pub fn contents(run: &Run<'_>) -> Result<Contents, String> {
         for node in members.iter().filter(|_| run.scenario.shape.is_clustered()) {
             leaders.extend(list(&run.status(*node)?["partitions"]).iter().map(|it| it["leader"].clone()));
         }
-        if run.scenario.shape.has_orders {
+        let shape = &run.scenario.shape;
+        for store in
+            shape.has_orders.then_some("orders").into_iter().chain(shape.has_budget.then_some(budget::STORE))
+        {
             // Waits for a handover to end, as the count does. Until then, no node's digest has the store's keys.
-            run.connect(members[0]).in_store("orders").run("DBSIZE")?;
+            run.connect(members[0]).in_store(store).run("DBSIZE")?;
         }
-        checks::count_keys(&run.scenario.shape, &mut run.connect(members[0])).map(|keys| (keys, leaders))
+        checks::count_keys(shape, &mut run.connect(members[0])).map(|keys| (keys, leaders))
     };
     let (first, mut digest) = (state()?, [0; 3]);
     // A node's digest is the XOR over the keys that it leads.

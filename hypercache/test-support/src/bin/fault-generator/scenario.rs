@@ -1,7 +1,7 @@
 //! Draws a schedule, and derives what the configuration guarantees under it.
 
 use std::fmt;
-use std::ops::RangeFrom;
+use std::ops::{Range, RangeFrom};
 use std::time::Duration;
 
 use crate::operations::{Effect, OPERATIONS, Operation, Trait};
@@ -14,7 +14,9 @@ use crate::shape::{Shape, Size};
 pub const ROLES: [&str; 4] = ["leader", "replica", "other", "raft"];
 
 /// Each of these seeds begins with a wrong clock or an operator's mistake.
-const MISTAKE_SEEDS: RangeFrom<u64> = 1000..;
+const MISTAKE_SEEDS: Range<u64> = 1000..2000;
+/// Each of these seeds has a store with a budget, on nodes that the other stores overfill.
+const BUDGET_SEEDS: RangeFrom<u64> = 2000..;
 
 pub struct Step {
     pub operation: &'static Operation,
@@ -81,7 +83,10 @@ impl Scenario {
         let has_mistake = operations.is_empty() && MISTAKE_SEEDS.contains(&seed);
         let mistake = has_mistake.then(|| random.pick(&weighted(|operation| operation.mistake_weight)));
         for _ in 0..2000 {
-            let shape = Shape::draw(&mut random, size, shape)?;
+            let mut shape = Shape::draw(&mut random, size, shape)?;
+            if operations.is_empty() && BUDGET_SEEDS.contains(&seed) {
+                shape.has_budget = true;
+            }
             let mut scenario = Self { seed, shape, steps: Vec::new() };
             if operations.is_empty() {
                 scenario.steps.extend(mistake.map(|mistake| Step::draw(&mut random, mistake)));
@@ -133,6 +138,12 @@ impl Scenario {
             && (!self.has(Trait::RunsAlone) || self.steps.len() == 1)
             && (!self.has(Trait::Upgrades) || self.operations().all(|it| it.has(Trait::WorksOnRelease)))
             && (!self.shape.has_history || self.allows_history())
+            && (!self.shape.has_budget || self.allows_budget())
+    }
+
+    /// Whether the nodes stay full. A Redis replica cannot follow a named store.
+    fn allows_budget(&self) -> bool {
+        self.shape.fill == 100 && !self.has(Trait::Erases) && !self.has(Trait::NeedsCoreTypes)
     }
 
     /// Whether no write is ever taken back, and the first nodes remain to be read at the end.
@@ -230,7 +241,9 @@ mod tests {
 
     #[test]
     fn the_printed_arguments_repeat_a_scenario() {
-        for (seed, size) in (0..600).chain(1000..1100).zip([Size::Small, Size::Large].into_iter().cycle()) {
+        for (seed, size) in
+            (0..600).chain(1000..1100).chain(2000..2100).zip([Size::Small, Size::Large].into_iter().cycle())
+        {
             let drawn = Scenario::draw(seed, size, "", "").unwrap();
             let repeated = Scenario::draw(seed, size, &drawn.shape.to_string(), &drawn.schedule()).unwrap();
             assert_eq!(drawn.arguments(), repeated.arguments());

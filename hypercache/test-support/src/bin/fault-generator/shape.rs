@@ -22,7 +22,7 @@ const LARGE_TOPOLOGIES: &[&str] = &[
     "unsharded",
 ];
 const MODES: &[&str] = &["disabled", "snapshot_only", "aof_only", "aof+snapshot", "aof+snapshot"];
-const POLICIES: &[&str] = &[
+pub const POLICIES: &[&str] = &[
     "none",
     "none",
     "lru",
@@ -83,6 +83,8 @@ pub struct Shape {
     pub has_orders: bool,
     /// Whether `loadgen history` and the transfers run too. The named store then exists, and is unsharded.
     pub has_history: bool,
+    /// Whether a part of `max_memory` is the budget of another store. `fill` is then a percentage of the rest.
+    pub has_budget: bool,
     pub spool_mb: u64,
     /// Written while each fault lasts, in addition to the steady rate.
     pub burst_mb: u64,
@@ -122,8 +124,8 @@ impl Chooser<'_> {
 
 impl Shape {
     /// `forced` has the syntax that `Display` writes, and may leave out any setting. If it has any, then the values,
-    /// their compression, the databases and the lowered limit are not drawn but have defaults. `history` is
-    /// never drawn.
+    /// their compression, the databases and the lowered limit are not drawn but have defaults. `history` and
+    /// `budget` are never drawn.
     pub fn draw(random: &mut Random, size: Size, forced: &str) -> Result<Self, String> {
         let items = forced.split(',').filter(|item| !item.is_empty());
         let items: Vec<_> = items.map(|item| item.split_once('=').unwrap_or(("topology", item))).collect();
@@ -194,6 +196,7 @@ impl Shape {
             fill,
             has_orders,
             has_history,
+            has_budget: choose.forced.remove("budget").map_or(Ok(0), number)? != 0,
             spool_mb,
             burst_mb,
             rate_kb: choose.number("rate", sized(&[200], &[1000], &[1000, 7000]))?,
@@ -279,13 +282,14 @@ impl fmt::Display for Shape {
             self;
         let Self { values, ratio, compression, databases, lowered_mb, .. } = self;
         let (orders, history) = (u8::from(self.has_orders), if self.has_history { ",history=1" } else { "" });
+        let budget = if self.has_budget { ",budget=1" } else { "" };
         write!(
             formatter,
             "{topology},nodes={nodes},factor={factor},partitions={partitions},persistence={persistence},\
              fsync={fsync},snapshots={snapshot_seconds},eviction={eviction},fill={fill},orders={orders},\
              spool={spool_mb},burst={burst_mb},rate={rate_kb},value={value_bytes},memory={memory_mb},\
              limit={limit_mb},values={values},ratio={ratio},compression={compression},\
-             databases={databases},lowered={lowered_mb}{history}"
+             databases={databases},lowered={lowered_mb}{history}{budget}"
         )
     }
 }
