@@ -8,7 +8,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 usage() {
   cat <<'HELP'
 Usage: restore-persistence.sh FILE [--running|--url URL] [--user NAME] [--password-file FILE]
-                              [--merge [--overwrite] [--store STORE]... [--match PATTERN]...]
+                              [--store STORE]... [--merge [--overwrite] [--match PATTERN]...]
                               [--allow-partial] [--local|--docker|--data-dir DIR] [--persistent-only]
                               [--force|--replace] [--dry-run] [--help]
 
@@ -26,7 +26,7 @@ Into running nodes, with `hypercache restore`. The cluster can have any size. If
                         the password that they were started with)
   --merge               add the keys that the nodes do not have, and keep the others
   --overwrite           with --merge: also replace the keys that they have
-  --store STORE         with --merge: only this store of the archive
+  --store STORE         only this store of the archive; the others are not changed
   --match PATTERN       with --merge: only the keys that match this pattern
   --allow-partial       go ahead even though the nodes cannot have some search indexes
 

@@ -106,9 +106,9 @@ fn main() -> ExitCode {
                 import_export::import_with(config, telemetry, &file, options)
             })
         }
-        Invocation::Export(Export { file, server, allow_partial, node, .. }) => {
+        Invocation::Export(Export { file, server, store, allow_partial, node, .. }) => {
             transfer(&node.overrides, allow_partial, |config, telemetry| {
-                import_export::export(&config, telemetry, &file, server)
+                import_export::export(&config, telemetry, &file, server, store.as_deref())
             })
         }
         Invocation::Run(flags) if !go_back_request.is_empty() => {

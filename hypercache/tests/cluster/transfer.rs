@@ -5,6 +5,7 @@ mod large;
 #[cfg(target_os = "linux")]
 mod merge;
 mod offline;
+mod one_store;
 mod redis_8;
 mod room;
 mod scheduled;

@@ -37,6 +37,7 @@ pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions, se
         functions,
         fullest_node: None,
         settings,
+        is_partial: false,
     }
 }
 

@@ -34,11 +34,11 @@ const BUFFER_BYTES_MIN: u64 = 64 << 20;
 
 impl Source {
     /// Begins to capture a partition. On a standalone node, the only partition has all keys.
-    pub fn capture(&self, partition: Partition, priority: Priority) -> Pages {
+    pub fn capture(&self, partition: Partition, only: Option<String>, priority: Priority) -> Pages {
         let (sender, pages) = mpsc::channel(1);
         let source = self.clone();
         tokio::spawn(async move {
-            let result = source.send_pages(partition, priority, &sender).await.map(|()| Bytes::new());
+            let result = source.send_pages(partition, only, priority, &sender).await.map(|()| Bytes::new());
             // The reader may be gone.
             drop(sender.send_timeout(result, STALL_TIMEOUT).await);
         });
@@ -48,6 +48,7 @@ impl Source {
     async fn send_pages(
         &self,
         partition: Partition,
+        only: Option<String>,
         priority: Priority,
         sender: &Sender,
     ) -> Result<(), ImageError> {
@@ -56,7 +57,7 @@ impl Source {
         let (source, claim) = (self.clone(), claim.ok_or(ImageError::Busy)?);
         self.registry.note_backup();
         self.registry.note_held();
-        let begun = tokio::task::spawn_blocking(move || source.begin(partition, claim, || {})).await;
+        let begun = tokio::task::spawn_blocking(move || source.begin(partition, only, claim, || {})).await;
         let (mut capture, due) = begun.map_err(ImageError::failed)??;
         // Like a reply, the image must not contain a write that a failover could undo.
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
@@ -76,6 +77,7 @@ impl Source {
     pub(super) fn begin(
         &self,
         partition: Partition,
+        only: Option<String>,
         claim: Claim,
         at_start: impl FnOnce(),
     ) -> Result<(Capture, PendingCommit), ImageError> {
@@ -92,11 +94,12 @@ impl Source {
         let places: Places = registry
             .named()
             .filter(is_included)
+            .filter(|store| only.as_ref().is_none_or(|name| store.name() == *name))
             .flat_map(|store| shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }))
             .collect();
         let mut locks =
             Locks::of_places(registry, places.clone()).map_err(|error| ImageError::failed(error.text))?;
-        if registry.has_frozen_store() || registry.epoch() != epoch {
+        if registry.has_frozen_store() || registry.epoch() != epoch || only.is_some() && places.is_empty() {
             return Err(ImageError::failed("a store is being created, dropped or migrated"));
         }
         if !self.leads(partition) {

@@ -36,7 +36,7 @@ impl Layout {
             let mut parts = nodes.values().map(|node| node.store(store.index).memory);
             store.memory = parts.try_fold(StoreMemory::default(), |sum, part| Some(sum + part?));
         }
-        let limited = nodes.values().filter(|node| node.memory_limit != 0);
+        let limited = nodes.values().filter(|node| node.memory_limit != 0 && !catalog.is_partial);
         catalog.fullest_node = limited
             .map(|node| NodeMemory { data_bytes: node.used_bytes(), limit_bytes: node.memory_limit })
             .max();

@@ -35,7 +35,7 @@ impl Source {
         claim: Claim,
         at_start: impl FnOnce(),
     ) -> Result<KeyReader, ImageError> {
-        let (capture, _) = self.begin(partition, claim, at_start)?;
+        let (capture, _) = self.begin(partition, None, claim, at_start)?;
         Ok(KeyReader { capture, limits: self.registry.limits() })
     }
 }

@@ -83,21 +83,22 @@ pub struct Source {
 }
 
 impl Source {
-    /// Begins to read a partition from its leader.
+    /// Begins to read a partition from its leader. With `only`, the image has just the store of that name.
     pub fn open(
         &self,
         cluster: Option<&Cluster>,
         id: PartitionId,
+        only: Option<String>,
         priority: Priority,
     ) -> Result<Pages, OpenError> {
         let Some(cluster) = cluster else {
             let is_only_partition = (id.group, id.number) == (PlacementGroup::sharded(1), 0);
-            return is_only_partition.then(|| self.capture(id, priority)).ok_or(OpenError::Unknown(id));
+            return is_only_partition.then(|| self.capture(id, only, priority)).ok_or(OpenError::Unknown(id));
         };
         match cluster.view().map().get(id).ok_or(OpenError::Unknown(id))?.leader {
             None => Err(OpenError::NoLeader),
-            Some(leader) if leader == cluster.me() => Ok(self.capture(id, priority)),
-            Some(leader) => Ok(rpc::fetch(cluster.peers(), leader, id, priority)),
+            Some(leader) if leader == cluster.me() => Ok(self.capture(id, only, priority)),
+            Some(leader) => Ok(rpc::fetch(cluster.peers(), leader, id, only, priority)),
         }
     }
 }

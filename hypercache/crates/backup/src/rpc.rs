@@ -29,7 +29,7 @@ use crate::{ImageError, Pages, Priority, Source};
 /// How long a node may take to respond.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 enum Call {
     /// Begins a capture under an ID that the caller has chosen, and returns its first page.
     Open {
@@ -37,6 +37,8 @@ enum Call {
         #[serde(rename = "factor")]
         group: PlacementGroup,
         number: u16,
+        #[serde(default)]
+        only: Option<String>,
         priority: Priority,
     },
     /// Returns the next page.
@@ -56,11 +58,17 @@ async fn call(peers: &dyn Peers, node: NodeId, call: Call) -> Result<Bytes, Imag
 }
 
 /// Streams the image of a partition from its leader.
-pub fn fetch(peers: Arc<dyn Peers>, leader: NodeId, partition: Partition, priority: Priority) -> Pages {
+pub fn fetch(
+    peers: Arc<dyn Peers>,
+    leader: NodeId,
+    partition: Partition,
+    only: Option<String>,
+    priority: Priority,
+) -> Pages {
     let (sender, pages) = mpsc::channel(1);
     tokio::spawn(async move {
         let id = rand::random();
-        let mut next = Call::Open { id, group: partition.group, number: partition.number, priority };
+        let mut next = Call::Open { id, group: partition.group, number: partition.number, only, priority };
         loop {
             let page = call(&*peers, leader, next).await;
             let is_last = !page.as_ref().is_ok_and(|page| !page.is_empty());
@@ -149,6 +157,22 @@ impl Query for Restoring {
     }
 }
 
+/// Notifies a node that a restore is writing the keys of the store with this name, and of no other.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct RestoringStore(pub String);
+
+impl Query for RestoringStore {
+    const NAME: &'static str = "restoring-store";
+    const BLOCKS: bool = false;
+    type Source = Registry;
+    type Reply = ();
+
+    fn answer(&self, registry: &Registry) -> Result<(), String> {
+        registry.find_by_name(&self.0).inspect(|store| store.note_announcement());
+        Ok(())
+    }
+}
+
 /// Responds to other nodes.
 #[derive(Clone)]
 pub struct Responder {
@@ -165,8 +189,8 @@ impl Responder {
     async fn serve(self, body: Bytes) -> Result<Bytes, ImageError> {
         self.captures.lock().retain(|_, (_, used)| used.elapsed() < 2 * STALL_TIMEOUT);
         let (id, mut pages) = match serde_json::from_slice(&body).map_err(ImageError::failed)? {
-            Call::Open { id, group, number, priority } => {
-                (id, self.source.capture(Partition { group, number }, priority))
+            Call::Open { id, group, number, only, priority } => {
+                (id, self.source.capture(Partition { group, number }, only, priority))
             }
             Call::Next { id } => {
                 let open = self.captures.lock().remove(&id);

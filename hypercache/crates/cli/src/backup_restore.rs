@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use clap::Args;
 use hypercache_backup::download::{Origin as _, download};
-use hypercache_persistence_files::backup::{ArchiveFile, Dataset, OutputFile, RdbFile};
+use hypercache_persistence_files::backup::{ArchiveFile, Catalog, Dataset, OutputFile, RdbFile, StoreInfo};
 use hypercache_persistence_files::redis_files::Progress;
 pub use location::Archive;
 pub use merge::Merge;
@@ -62,7 +62,8 @@ pub struct Node {
 /// How to write into a running node.
 #[derive(Debug, Clone, Args)]
 pub struct Options {
-    /// Delete all keys and search indexes of the target first, and replace function libraries of the same name
+    /// Delete all keys and search indexes of the target first, and replace function libraries of the same name.
+    /// A restore of one store deletes only those of that store
     #[arg(long)]
     pub replace: bool,
     /// Succeed even if the target cannot have some search indexes of the archive
@@ -76,11 +77,11 @@ pub struct Options {
 }
 
 /// Writes or lists archives. Like the next three functions, it returns the summary to print.
-pub fn backup(Backup { file, list, node }: Backup) -> Result<String, String> {
+pub fn backup(Backup { file, list, store, node }: Backup) -> Result<String, String> {
     if list {
         return location::list(&file);
     }
-    Ok(format!("backed up {} to {}", back_up(&file, &node)?, file.display()))
+    Ok(format!("backed up {} to {}", back_up(&file, &node, store.as_deref())?, file.display()))
 }
 
 /// Verifies an archive, or restores it into a running node.
@@ -89,7 +90,16 @@ pub fn restore(Restore { archive, options, verify_only, node }: Restore) -> Resu
     if verify_only {
         return Ok(format!("{location} is intact: {}", Survey::of(&mut archive, None)?.summary()));
     }
-    let mut client = Client::new(&node)?;
+    let only = match (&options.merge.stores[..], options.merge.is_requested) {
+        ([_, _, ..], true) => None,
+        ([_, _, ..], false) => return Err("without --merge, restore one --store at a time".to_owned()),
+        (names, _) => only_store(&archive, names.first())?,
+    };
+    // A merge counts the keys that it leaves out.
+    archive.only = only.as_ref().filter(|_| !options.merge.is_requested).map(|store| store.index);
+    // The default store may have another name on the target.
+    let name = only.as_ref().map(|store| if store.index == 0 { "0" } else { &store.name });
+    let mut client = Client::new(&node, name)?;
     let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
     load(&mut client, &mut archive, survey, &options)
 }
@@ -100,7 +110,7 @@ pub fn import(args: Import, replay: Replay) -> Result<String, String> {
     let options = Options { replace, merge, dry_run, allow_partial };
     let display = ProgressDisplay::default();
     let progress = |phase, done, total| display.show(phase, done, total);
-    let (mut file, mut client) = (RdbFile::new(&path, &progress), Client::new(&Node { url, access })?);
+    let (mut file, mut client) = (RdbFile::new(&path, &progress), Client::new(&Node { url, access }, None)?);
     let target = client.inventory()?;
     let survey = Survey::of(&mut file, Some(&target));
     display.clear();
@@ -117,22 +127,31 @@ pub fn import(args: Import, replay: Replay) -> Result<String, String> {
 
 /// Writes the keys of an archive, or else of a running node and its cluster, to an RDB file.
 pub fn export(args: Export) -> Result<String, String> {
-    let Export { file: to, server, url, archive, allow_partial, access, .. } = args;
+    let Export { file: to, server, url, archive, store, allow_partial, access, .. } = args;
     if let Some(file) = archive {
         let (_, mut archive, _scratch) = Archive { file, latest: false }.open()?;
-        return export::export(&mut archive, &to, server, allow_partial);
+        return export::export(&mut archive, store.as_ref(), &to, server, allow_partial);
     }
     let mut archive = OutputFile::create(&to).map_err(about(&to))?;
-    let mut client = Client::new(&Node { url, access })?;
+    let mut client = Client::new(&Node { url, access }, store.as_deref())?;
     let layout = client.layout()?;
     download(&mut client, layout, &mut archive)?;
-    export::export(&mut ArchiveFile::open(archive.path())?, &to, server, allow_partial)
+    export::export(&mut ArchiveFile::open(archive.path())?, None, &to, server, allow_partial)
 }
 
 /// Writes an archive and returns a summary of it.
-pub(super) fn back_up(path: &Path, node: &Node) -> Result<String, String> {
-    let totals = location::write(path, &mut Client::new(node)?)?;
+pub(super) fn back_up(path: &Path, node: &Node, only: Option<&str>) -> Result<String, String> {
+    let totals = location::write(path, &mut Client::new(node, only)?)?;
     Ok(summary(totals.keys, totals.stores, totals.libraries))
+}
+
+/// The store of an archive with this name or index, or else the store of a partial archive.
+fn only_store(archive: &ArchiveFile, name: Option<&String>) -> Result<Option<StoreInfo>, String> {
+    let Catalog { mut stores, is_partial, .. } = archive.catalog()?;
+    match name {
+        Some(name) => StoreInfo::find(&stores, name).map(|store| Some(store.clone())),
+        None => Ok(stores.pop().filter(|_| is_partial)),
+    }
 }
 
 fn load(

@@ -21,6 +21,7 @@ pub fn start(state: &NodeState, http: &Arc<HttpState>) {
         .with::<StatusQuery>(&state.redis_replication.follower)
         .with::<scheduler::StateQuery>(&state.backups)
         .with::<rpc::Restoring>(&state.registry)
+        .with::<rpc::RestoringStore>(&state.registry)
         .with::<Candidates>(&state.registry)
         .with::<LogQuery>(&state.profiler)
         .with::<tracking::Control>(&state.profiler)

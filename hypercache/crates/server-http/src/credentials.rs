@@ -31,6 +31,9 @@ const DIAGNOSTIC_PATHS: [&str; 5] =
 
 /// Prefixes of the paths that cover all stores and cannot be limited to some.
 const ALL_STORES_PATHS: [&str; 3] = ["/api/admin/", "/api/events", "/metrics"];
+/// The exceptions, which can be limited to one store. `restore::admit` checks their users.
+const TRANSFER_PATHS: [&str; 4] =
+    ["/api/admin/inventory", "/api/admin/partition", "/api/admin/restore", "/api/admin/restore/keys"];
 
 const NEEDS_ALL_STORES: ReplyError =
     ReplyError::new("NOPERM", "No permissions to access database: this route covers all stores");
@@ -73,6 +76,7 @@ pub fn check(
     }
     let user = authenticate(headers, peer, state)?;
     if ALL_STORES_PATHS.iter().any(|prefix| path.starts_with(prefix))
+        && !TRANSFER_PATHS.contains(&path)
         && !authenticator.may_see_all(user.as_ref())
     {
         return Err(NEEDS_ALL_STORES.into());

@@ -85,6 +85,8 @@ pub struct Store {
     /// The only id that commands may run on in this slot; see `Registry::restrict`.
     serves: AtomicU64,
     is_shadow: AtomicBool,
+    /// When a restore of this store alone was last announced.
+    announced: clock::Moment,
     pub evictions: Evictions,
     compression: compression::Compression,
     keyspace: OnceLock<Keyspace>,

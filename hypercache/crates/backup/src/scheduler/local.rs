@@ -78,7 +78,7 @@ impl Origin for LocalOrigin<'_> {
         let node = &self.scheduler.node;
         let opened = {
             let _context = node.runtime.enter();
-            node.source.open(node.cluster.as_deref(), partition, Priority::Background)
+            node.source.open(node.cluster.as_deref(), partition, None, Priority::Background)
         };
         let mut image = Image {
             origin: *self,

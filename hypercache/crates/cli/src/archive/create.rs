@@ -215,7 +215,7 @@ impl Create {
 
     fn back_up(&self, url: &str, path: &Path) -> Result {
         let node = backup_restore::Node { url: Some(url.to_owned()), access: self.access.clone() };
-        eprintln!("backed up {}", backup_restore::back_up(path, &node)?);
+        eprintln!("backed up {}", backup_restore::back_up(path, &node, None)?);
         Ok(())
     }
 

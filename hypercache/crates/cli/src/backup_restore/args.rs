@@ -11,6 +11,7 @@ use crate::node_flags::{NodeFlags, hide_unless_about_data};
 pub(crate) const BACKUP_HELP: &str = "Examples:
   hypercache backup monday.hcb
   hypercache backup monday.hcb --url https://node-2:9080 --password-file password.txt
+  hypercache backup orders.hcb --store orders
   hypercache backup s3://backups/cache/monday.hcb
   hypercache backup --list s3://backups/cache
 
@@ -24,13 +25,15 @@ in Amazon S3, AWS_ENDPOINT_URL. The backup.s3 settings of the HYPERCACHE_CONFIG 
 pub(crate) const RESTORE_HELP: &str = "Examples:
   hypercache restore monday.hcb --verify-only
   hypercache restore monday.hcb --url http://node-1:9080
+  hypercache restore monday.hcb --store orders --replace
   hypercache restore monday.hcb --merge --store default --match 'user:*'
   hypercache restore s3://backups/cache --latest
 
 The target can be a standalone node or a cluster of any size. Nothing is changed unless the archive
 is intact, the target has no keys and the data is estimated to fit its memory limits. The target gets
 the archive's store settings, CONFIG SET values, client rules and mutes. If a restore is interrupted,
-run it again with --replace.
+run it again with --replace. With --store, or with an archive of one store, all this applies to that
+store alone.
 
 With --merge, the target keeps its settings, and may have keys and receive writes. It keeps those
 keys unless you add --overwrite.
@@ -65,6 +68,9 @@ pub struct Backup {
     /// List the archives in FILE, which is a directory or s3://bucket/prefix, without connecting to a node
     #[arg(long, conflicts_with = "url")]
     pub list: bool,
+    /// Only this store, by name or index
+    #[arg(long, value_name = "STORE", conflicts_with = "list")]
+    pub store: Option<String>,
     #[command(flatten)]
     pub node: Node,
 }
@@ -84,6 +90,7 @@ pub struct Restore {
 
 #[derive(Debug, Args)]
 #[command(mut_group("Merge", |group| group.requires("url").conflicts_with("NodeFlags")))]
+#[command(mut_arg("stores", |arg| arg.requires("merge").conflicts_with("replace")))]
 #[command(mut_args(hide_unless_about_data))]
 pub struct Import {
     /// An RDB file, an append-only file, or an appendonlydir directory
@@ -125,6 +132,9 @@ pub struct Export {
     /// Export this archive of `hypercache backup`: a path or an s3:// URL
     #[arg(long, value_name = "FILE", conflicts_with = "NodeFlags")]
     pub archive: Option<PathBuf>,
+    /// Only this store, by name or index; it becomes database 0
+    #[arg(long, value_name = "STORE")]
+    pub store: Option<String>,
     /// Succeed even if some keys, such as Bloom filters, cannot be exported
     #[arg(long)]
     pub allow_partial: bool,

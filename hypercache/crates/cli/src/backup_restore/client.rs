@@ -9,6 +9,7 @@ pub use hypercache_backup::retry::Failure;
 use hypercache_backup::retry::Retrying;
 use hypercache_cluster::map::PartitionId;
 use hypercache_persistence_files::backup::inventory::Inventory;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::backup_restore::Node;
 use crate::backup_restore::location::check_signals;
@@ -24,6 +25,8 @@ const PROBLEM_BYTES_MAX: u64 = 64 << 10;
 pub struct Client {
     http: http::Client,
     wait: Duration,
+    /// The name or index of the store to which every request is limited.
+    pub only: Option<String>,
     /// Until the node has responded once, a network error probably means a wrong address and is not retried.
     has_responded: bool,
     /// How often an operation has been repeated.
@@ -34,12 +37,13 @@ pub struct Client {
 
 impl Client {
     /// Reads the password. The first request connects.
-    pub fn new(node: &Node) -> Result<Self, String> {
+    pub fn new(node: &Node, only: Option<&str>) -> Result<Self, String> {
         let access = &node.access;
         let endpoint = Endpoint::authenticated(node.url.as_deref(), "", &access.auth)?;
         Ok(Self {
             http: http::Client::new(endpoint, access.timeout)?,
             wait: access.wait,
+            only: only.map(str::to_owned),
             has_responded: false,
             retries: 0,
             reservation: Reservation::default(),
@@ -86,7 +90,13 @@ impl Client {
     /// Sends a request and returns the body of a successful response.
     pub fn send(&mut self, method: &str, path: &str, body: Bytes) -> Result<Response<'_>, Failure> {
         let url = self.url().to_owned();
-        let response = self.http.send(method, path, body).map_err(|error| {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let only = self
+            .only
+            .iter()
+            .map(|name| format!("{separator}only={}", utf8_percent_encode(name, NON_ALPHANUMERIC)));
+        let path = format!("{path}{}", String::from_iter(only));
+        let response = self.http.send(method, &path, body).map_err(|error| {
             let message = format!("{url}: {error}");
             if self.has_responded { Failure::Transient(message) } else { Failure::Permanent(message) }
         })?;
@@ -116,8 +126,13 @@ impl Retrying for Client {
 
 impl Origin for Client {
     fn layout(&mut self) -> Result<Layout, String> {
-        self.inventory()
-            .map(|inventory| Layout::new(inventory.catalog, &inventory.replicas, &inventory.nodes))
+        let Inventory { mut catalog, keys, replicas, nodes, .. } = self.inventory()?;
+        if let Some(name) = &self.only {
+            // The node counts the keys of only that store.
+            let index = keys.keys().next().ok_or_else(|| format!("{} has no store {name}", self.url()))?;
+            catalog.keep_only(*index);
+        }
+        Ok(Layout::new(catalog, &replicas, &nodes))
     }
 
     fn image(&mut self, PartitionId { group, number }: PartitionId) -> Result<impl Read, Failure> {

@@ -8,16 +8,20 @@ use hypercache_data::rdb::file::{EntryRef, FileWriter, WriteError, describe_key}
 use hypercache_persistence_files::backup::catalog::{database_beyond_default, index_not_exported};
 use hypercache_persistence_files::backup::{ArchiveFile, Dataset as _, Key, OutputFile};
 
-use crate::backup_restore::about;
+use crate::backup_restore::{about, only_store};
 use crate::process;
 
-/// Writes the file, in which each store is the database of its index, and returns a summary.
+/// Writes the file, in which each store is the database of its index, and returns a summary. A store that is exported
+/// alone is database 0.
 pub fn export(
     archive: &mut ArchiveFile,
+    name: Option<&String>,
     to: &Path,
     format: Format,
     allow_partial: bool,
 ) -> Result<String, String> {
+    archive.only = only_store(archive, name)?.map(|store| store.index);
+    let first = archive.only.unwrap_or(0);
     let output = OutputFile::create(to).map_err(about(to))?;
     let mut file = FileWriter::new(BufWriter::new(output.file()), format);
     let now = process::now();
@@ -28,6 +32,7 @@ pub fn export(
             expired += 1;
             return Ok(());
         }
+        let store = store - first;
         let database = u32::try_from(store).unwrap_or(u32::MAX);
         if selected.replace(store) != Some(store) {
             file.database(database, 0, 0).map_err(about(to))?;

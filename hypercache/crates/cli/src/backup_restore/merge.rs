@@ -25,9 +25,9 @@ pub struct Merge {
     /// With --merge: also replace the keys and function libraries that the target has
     #[arg(long, requires = "merge", conflicts_with = "replace")]
     overwrite: bool,
-    /// With --merge: only this store of the file, by name or index; can be repeated
-    #[arg(long = "store", value_name = "STORE", requires = "merge", conflicts_with = "replace")]
-    stores: Vec<String>,
+    /// Only this store of the file, by name or index; with --merge, it can be repeated
+    #[arg(long = "store", value_name = "STORE")]
+    pub(super) stores: Vec<String>,
     /// With --merge: only the keys that match this glob-style pattern; can be repeated
     #[arg(long = "match", value_name = "PATTERN", requires = "merge", conflicts_with = "replace")]
     patterns: Vec<String>,

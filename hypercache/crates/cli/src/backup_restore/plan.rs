@@ -17,6 +17,8 @@ use crate::backup_restore::survey::{Survey, Usage};
 pub struct Plan {
     /// The target's index for each index of the dataset.
     pub destinations: BTreeMap<usize, usize>,
+    /// The target's index of the one store that is written, if the others stay as they are.
+    pub only: Option<usize>,
     /// The stores to create.
     pub new_stores: Vec<StoreInfo>,
     /// The existing stores whose settings change.
@@ -125,6 +127,7 @@ impl Plan {
         for source in sources.iter().filter(|source| survey.usage.contains_key(&source.index)) {
             plan.compare(source)?;
         }
+        plan.only = plan.destinations.values().next().copied().filter(|_| target.catalog.is_partial);
         Ok(plan)
     }
 
@@ -144,7 +147,11 @@ impl Plan {
         for (key, value) in &source.settings {
             let may_follow = database::is_numbered(source.index, &source.name)
                 || ["persistence", "replication_factor"].contains(&key.as_str());
-            if !may_follow || source_default.and_then(|store| store.settings.get(key)) != Some(value) {
+            let is_shared = match source_default {
+                Some(store) => store.settings.get(key) == Some(value),
+                None => key == "replication_factor" && !source.has_own_placement,
+            };
+            if !may_follow || !is_shared {
                 info.settings.insert(key.clone(), value.clone());
             }
         }
@@ -152,7 +159,7 @@ impl Plan {
         let mut store = info.parse()?;
         let is_sharded = |store: &StoreInfo| !store.settings.contains_key("sharded");
         let follows = database::is_numbered(source.index, &source.name)
-            || source_default.is_none_or(is_sharded) == is_sharded(source);
+            || source_default.map_or(!source.has_own_placement, |it| is_sharded(it) == is_sharded(source));
         store.sharded = if follows { default.sharded } else { is_sharded(source) };
         let compression = |store: &StoreInfo| store.settings.get(VALUE_COMPRESSION_KEY).cloned();
         let follows = database::is_numbered(source.index, &source.name)

@@ -61,7 +61,9 @@ pub fn restore(
         prepare(client, &plan, plan.new_stores.clone(), missing, (options, &settings)).map(|()| plan)
     });
     let plan = prepared.map_err(|reason| format!("{reason}. No keys were written"))?;
-    let reservation = Reservation::new(&room.reserved, |index| plan.bytes_for(index, &survey.usage));
+    // A reservation could make the target refuse the writes to other stores.
+    let reserved = if client.only.is_some() { &BTreeMap::new() } else { &room.reserved };
+    let reservation = Reservation::new(reserved, |index| plan.bytes_for(index, &survey.usage));
     let uploaded = client.with_reservation(reservation, |client| {
         // Evictions of the old keys do not count.
         let before = client.inventory()?;
@@ -112,8 +114,12 @@ fn check(
     check_file(survey, options)?;
     let keys: u64 = target.keys.values().sum();
     if keys > 0 && !options.replace {
+        let holder = match &target.catalog.stores[..] {
+            [store] if target.catalog.is_partial => format!("store {}", store.name),
+            _ => "the target".to_owned(),
+        };
         return Err(format!(
-            "the target already has {keys} keys; if {url} is the right --url, use --merge to add to them, or \
+            "{holder} already has {keys} keys; if {url} is the right --url, use --merge to add to them, or \
              --replace to delete them"
         ));
     }
@@ -128,10 +134,9 @@ fn check(
 }
 
 fn make_plan(survey: &Survey, target: &Inventory, options: &Options) -> Result<Plan, String> {
-    Plan::new(survey, target)?
-        .with_settings(survey)?
-        .compare_settings(survey)?
-        .with_indexes(survey, target, options)
+    let plan = Plan::new(survey, target)?;
+    let plan = if target.keeps_settings { plan } else { plan.with_settings(survey)? };
+    plan.compare_settings(survey)?.with_indexes(survey, target, options)
 }
 
 /// Warns about each memory limit that the restored data exceeds, which a low estimate can cause.

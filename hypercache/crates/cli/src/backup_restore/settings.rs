@@ -19,8 +19,12 @@ impl Plan {
         // A database of Redis has no settings.
         for source in survey.contents.stores.iter().filter(|store| !store.settings.is_empty()) {
             let Some(&index) = self.destinations.get(&source.index) else { continue };
-            let store = restored(&source.parse()?, self.store(index))
+            let mut store = restored(&source.parse()?, self.store(index))
                 .map_err(|reason| format!("store {}: {reason}", source.name))?;
+            if self.only.is_some() {
+                // A new budget would take memory from the other stores.
+                store.max_memory = self.store(index).max_memory;
+            }
             let info = StoreInfo::of(0, index, &store);
             // A database would otherwise follow the change of the default store.
             let is_affected = database::is_numbered(index, &store.name)

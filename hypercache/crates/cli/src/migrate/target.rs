@@ -27,12 +27,10 @@ fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
         let compression = fields.get("value-compression").map_or("no", String::as_str);
         settings.insert("value_compression".to_owned(), compression.to_owned());
         Some(StoreInfo {
-            id: 0,
             index: fields.get("index")?.parse().ok()?,
             name: fields.get("name")?.clone(),
             settings,
-            indexes: Vec::new(),
-            memory: None,
+            ..StoreInfo::default()
         })
     };
     let listed = peer::items(target.call(["STORE", "LIST"])?)?;
@@ -64,6 +62,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
             functions,
             fullest_node: None,
             settings: Default::default(),
+            is_partial: false,
         },
         keys: BTreeMap::new(),
         replicas,
@@ -72,6 +71,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
         max_value_bytes: u64::MAX,
         accepts_parts: true,
         is_following: false,
+        keeps_settings: false,
         can_compress: true,
         can_search: true,
     })

@@ -55,6 +55,8 @@ pub enum TransferError {
     Unreadable(String),
     #[error("{0}: the data directory contains no data")]
     Empty(PathBuf),
+    #[error("the data directory has no persistent store {0}")]
+    NoStore(String),
     /// The imported data would be lost, because the store is not persistent.
     #[error("store {0} has persistence disabled; enable it, for example with --persistence aof+snapshot")]
     NotPersistent(String),

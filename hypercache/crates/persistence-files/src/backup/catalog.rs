@@ -28,6 +28,24 @@ pub struct Catalog {
     pub fullest_node: Option<NodeMemory>,
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
     pub settings: Settings,
+    /// Whether the catalog is about one store, and says nothing about the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
+}
+
+impl Catalog {
+    /// Removes everything but the store at this index. The function libraries and the settings belong to all stores.
+    pub fn keep_only(&mut self, index: usize) {
+        let placement =
+            |store: &StoreInfo| config::PLACEMENT_KEYS.map(|key| store.settings.get(key).cloned());
+        let default = self.stores.iter().find(|store| store.index == 0).map(placement);
+        self.stores.retain(|store| store.index == index);
+        for store in &mut self.stores {
+            store.has_own_placement |= default.as_ref().is_some_and(|default| *default != placement(store));
+        }
+        (self.functions, self.settings) = (Functions::of_libraries([]), Settings::default());
+        (self.fullest_node, self.is_partial) = (None, true);
+    }
 }
 
 /// What an operator has set at run time, apart from the stores and the users.
@@ -54,7 +72,7 @@ pub struct NodeMemory {
 }
 
 /// A store and its settings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreInfo {
     /// The number by which key frames refer to the store. In a cluster, the id follows the keys through `SWAPDB`.
     pub id: u64,
@@ -69,6 +87,9 @@ pub struct StoreInfo {
     /// The store's memory when the backup began. Older archives do not have this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<StoreMemory>,
+    /// In a partial catalog, whether the replication factor or the sharding differs from the default store's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_placement: bool,
 }
 
 /// The measured memory of a store, on one node or on all of them.
@@ -100,20 +121,22 @@ impl std::ops::Add for StoreMemory {
 impl StoreInfo {
     pub fn of(id: u64, index: usize, store: &config::Store) -> Self {
         let settings = store.rules().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        Self { id, index, name: store.name.clone(), settings, indexes: Vec::new(), memory: None }
+        Self { id, index, name: store.name.clone(), settings, ..Self::default() }
     }
 
     /// Describes a database of Redis, which has no settings.
     pub fn of_database(number: usize) -> Self {
-        let (settings, indexes) = Default::default();
-        Self {
-            id: number as u64,
-            index: number,
-            name: format!("db{number}"),
-            settings,
-            indexes,
-            memory: None,
-        }
+        Self { id: number as u64, index: number, name: format!("db{number}"), ..Self::default() }
+    }
+
+    /// The store of a file that the operator means by a name or an index.
+    pub fn find<'a>(stores: &'a [Self], name: &str) -> Result<&'a Self, String> {
+        let index = if name == "default" { Some(0) } else { name.parse().ok() };
+        let named = stores.iter().find(|store| store.name == name);
+        named.or_else(|| stores.iter().find(|store| Some(store.index) == index)).ok_or_else(|| {
+            let names: Vec<_> = stores.iter().map(|store| store.name.as_str()).collect();
+            format!("the file has no store {name}; it has {}", names.join(", "))
+        })
     }
 
     /// Parses and validates the settings.

@@ -24,6 +24,8 @@ use crate::snapshot::{entry, large};
 /// The first bytes of an archive.
 pub const MAGIC: [u8; 6] = *b"HCBAK\n";
 pub const VERSION: u16 = 1;
+/// The version of an archive of one store. A release that reads only `VERSION` would replace all stores with it.
+pub const PARTIAL_VERSION: u16 = 2;
 
 const HEADER_BYTES: usize = 9;
 /// The fastest regular level, because the partition's leader compresses.

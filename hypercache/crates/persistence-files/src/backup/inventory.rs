@@ -25,10 +25,26 @@ pub struct Inventory {
     pub max_value_bytes: u64,
     /// Whether the cluster or node follows a Redis primary, and so refuses writes.
     pub is_following: bool,
+    /// Whether the user has rights only to one store, and so restores no settings.
+    #[serde(default)]
+    pub keeps_settings: bool,
     /// Always true, like the next two. The CLI of 0.5.0 takes a missing one for false, and would refuse to restore.
     pub accepts_parts: bool,
     pub can_compress: bool,
     pub can_search: bool,
+}
+
+impl Inventory {
+    /// Removes everything about the other stores but their total memory, which is reported at index `STORES_MAX`.
+    pub fn keep_only(&mut self, index: usize) {
+        self.catalog.keep_only(index);
+        for node in self.nodes.values_mut() {
+            let own = node.store(index);
+            let others = StoreReport { used_bytes: node.used_bytes() - own.used_bytes, ..Default::default() };
+            node.stores = BTreeMap::from([(index, own), (hypercache_config::STORES_MAX, others)]);
+            node.evicted_keys = own.evicted_keys;
+        }
+    }
 }
 
 /// Where the partitions are, and how much memory the nodes have.
@@ -96,7 +112,8 @@ pub struct StoreReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Preparation {
-    /// Whether to delete all keys, and to replace function libraries of the same name.
+    /// Whether to delete all keys, and to replace function libraries of the same name. A restore of one store deletes
+    /// only its keys, and replaces no library.
     pub replace: bool,
     /// Whether to replace function libraries of the same name, but keep the keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

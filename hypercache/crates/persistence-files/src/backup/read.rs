@@ -18,6 +18,8 @@ pub struct ArchiveFile {
     name: String,
     /// Returns a reader at the first byte.
     rewind: Box<dyn Fn() -> io::Result<Box<dyn Read>>>,
+    /// The index of the only store that a scan visits. The whole archive is verified in any case.
+    pub only: Option<usize>,
 }
 
 enum ScanError {
@@ -45,23 +47,39 @@ impl ArchiveFile {
             file.rewind()?;
             Ok(Box::new(file))
         };
-        Ok(Self { name: path.display().to_string(), rewind: Box::new(rewind) })
+        Ok(Self { name: path.display().to_string(), rewind: Box::new(rewind), only: None })
     }
 
     /// An archive that is not a file. Each scan reads a clone of `stream`.
     pub fn of_stream(name: String, stream: impl Read + Clone + 'static) -> Self {
         let rewind = move || -> io::Result<Box<dyn Read>> { Ok(Box::new(stream.clone())) };
-        Self { name, rewind: Box::new(rewind) }
+        Self { name, rewind: Box::new(rewind), only: None }
     }
 
-    fn read(&mut self, visit: Visit<'_>) -> Result<Contents, ScanError> {
+    /// Reads only the beginning of the archive.
+    pub fn catalog(&self) -> Result<Catalog, String> {
+        self.begin().map(|(catalog, ..)| catalog).map_err(|error| self.describe(error))
+    }
+
+    fn describe(&self, error: ScanError) -> String {
+        match error {
+            ScanError::File(reason) => format!("{}: {reason}", self.name),
+            ScanError::Visitor(reason) => reason,
+        }
+    }
+
+    fn begin(&self) -> Result<(Catalog, impl Read + use<>, Decoder), ScanError> {
         let (mut source, mut decoder) =
             (BufReader::new((self.rewind)().map_err(FrameError::Io)?), Decoder::default());
         check_header(&mut source)?;
-        let catalog: Catalog = match decoder.read(&mut source)? {
-            (Kind::Catalog, json) => serde_json::from_slice(json).map_err(corrupt)?,
-            _ => return Err(corrupt("the catalog is missing")),
-        };
+        match decoder.read(&mut source)? {
+            (Kind::Catalog, json) => Ok((serde_json::from_slice(json).map_err(corrupt)?, source, decoder)),
+            _ => Err(corrupt("the catalog is missing")),
+        }
+    }
+
+    fn read(&self, visit: Visit<'_>) -> Result<Contents, ScanError> {
+        let (mut catalog, mut source, mut decoder) = self.begin()?;
         loop {
             let mut frame = decoder.open(&mut source)?;
             let block = match frame.kind {
@@ -72,9 +90,12 @@ impl ArchiveFile {
             let block = frame.finish().and(block)?;
             let store = catalog.stores.iter().find(|store| store.id == block.store);
             let index = store.ok_or_else(|| corrupt("keys belong to an unknown store"))?.index;
-            block.for_each(|key| visit(index, key).map_err(ScanError::Visitor))?;
+            if self.only.is_none_or(|only| only == index) {
+                block.for_each(|key| visit(index, key).map_err(ScanError::Visitor))?;
+            }
         }
         check_end(&mut source)?;
+        self.only.into_iter().for_each(|index| catalog.keep_only(index));
         let libraries = catalog.functions.libraries().map_err(ScanError::File)?;
         Ok(Contents {
             stores: catalog.stores,
@@ -88,10 +109,7 @@ impl ArchiveFile {
 
 impl Dataset for ArchiveFile {
     fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
-        self.read(visit).map_err(|error| match error {
-            ScanError::File(reason) => format!("{}: {reason}", self.name),
-            ScanError::Visitor(reason) => reason,
-        })
+        self.read(visit).map_err(|error| self.describe(error))
     }
 }
 
@@ -123,11 +141,13 @@ fn check_header(source: &mut impl Read) -> Result<(), ScanError> {
     let mut header = Vec::new();
     source.take(frame::MAGIC.len() as u64 + 2).read_to_end(&mut header).map_err(FrameError::Io)?;
     let problem = match header.strip_prefix(&frame::MAGIC).and_then(|rest| rest.first_chunk()) {
-        Some(version) if u16::from_le_bytes(*version) == frame::VERSION => return Ok(()),
+        Some(version) if matches!(u16::from_le_bytes(*version), frame::VERSION | frame::PARTIAL_VERSION) => {
+            return Ok(());
+        }
         Some(version) => format!(
-            "the archive has format version {}, but this build reads only version {}",
+            "the archive has format version {}, but this build reads only up to version {}",
             u16::from_le_bytes(*version),
-            frame::VERSION
+            frame::PARTIAL_VERSION
         ),
         None if rdb::file::is_rdb(&header) => "this is an RDB file; use hypercache import".to_owned(),
         None if header.starts_with(GZIP_MAGIC) || header.starts_with(ZSTD_MAGIC) => {

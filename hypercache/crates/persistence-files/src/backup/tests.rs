@@ -21,6 +21,7 @@ fn write(path: &Path) {
         settings: Default::default(),
         time: 1000,
         version: "test".to_owned(),
+        is_partial: false,
         stores: vec![StoreInfo::of(70, 3, &config::Store::named("pages".to_owned()))],
         functions: Functions::of_libraries(&[b"code".to_vec()]),
     };

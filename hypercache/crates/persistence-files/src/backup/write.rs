@@ -24,7 +24,8 @@ pub struct ArchiveWriter<'a> {
 impl<'a> ArchiveWriter<'a> {
     /// Begins an archive. Anything that the output already has is discarded.
     pub fn new(output: &'a mut dyn Output, catalog: &Catalog) -> io::Result<Self> {
-        let header = [&frame::MAGIC[..], &frame::VERSION.to_le_bytes()].concat();
+        let version = if catalog.is_partial { frame::PARTIAL_VERSION } else { frame::VERSION };
+        let header = [&frame::MAGIC[..], &version.to_le_bytes()].concat();
         output.clear()?;
         output.append(&header)?;
         let position = Position { offset: header.len() as u64, encoder: Encoder::default() };

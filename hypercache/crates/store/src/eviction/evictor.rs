@@ -167,7 +167,7 @@ impl Evictor {
         let mut freed = Freed::default();
         let began = Instant::now();
         let mut reached = None;
-        if own_over {
+        if own_over && !(arrival == Arrival::Copied && store.tolerates_restore()) {
             let limit = store.limit_bytes();
             reached = self.clear(Scope::One(store), (LimitKind::Store, limit), write, now, &mut freed);
         }
@@ -197,7 +197,7 @@ impl Evictor {
         let until = Instant::now() + time;
         for store in self.registry.all() {
             let limit = store.limit_bytes();
-            if limit != 0 {
+            if limit != 0 && !store.tolerates_restore() {
                 more |= self.work(Scope::One(store), limit, until, now, &mut freed) == End::Later;
             }
         }

@@ -9,15 +9,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use hypercache_base::memory_policy::{PROTECTED_DRIFT, restore_ceiling};
+use hypercache_base::memory_policy::{PROTECTED_DRIFT, REPLACED_EXCESS, restore_ceiling};
 use hypercache_system::os;
 use parking_lot::Mutex;
 use reservation::Reservation;
 pub use reservation::Reserved;
 
 use super::{Level, NO_LIMIT, Pressure};
-use crate::Registry;
 use crate::clock::Moment;
+use crate::{Registry, Store};
 
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(10);
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -117,6 +117,23 @@ impl Pressure {
         {
             self.transfers.protected_bytes.store(0, Relaxed);
         }
+    }
+}
+
+/// A restore of one store reserves nothing and relaxes no limit of the node, so other stores do not notice it.
+impl Store {
+    pub fn is_announcement_due(&self) -> bool {
+        !self.announced.is_within(ANNOUNCEMENT_INTERVAL)
+    }
+
+    pub fn note_announcement(&self) {
+        self.announced.note();
+    }
+
+    /// Whether such a restore runs, and the store exceeds its limit by no more than the restore's check accepts.
+    pub(crate) fn tolerates_restore(&self) -> bool {
+        let ceiling = self.limit_bytes().saturating_add(REPLACED_EXCESS.of(self.limit_bytes()));
+        self.announced.is_within(RESTORE_TIMEOUT) && self.approximate_bytes(ceiling) <= ceiling
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::catalogue;
-use crate::changes::ChangeKind;
+use crate::changes::{ChangeEvent, ChangeKind};
 use crate::event::events;
 
 events! {
@@ -118,8 +118,9 @@ events! {
 
     /// A client began to download the keys of a partition, for a backup or an export.
     INFO Audit ["database"] ["access"] success "backup.partition_requested"
-    "User {user} started to download partition {partition}"
+    "User {user} started to download partition {partition}" [" of store {store}"]
     BackupPartitionRequested<'a> {
+        store: Option<&'a str> as "hypercache.store",
         partition: &'a str as "hypercache.cluster.partition",
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
@@ -128,15 +129,19 @@ events! {
 
     /// A client began a restore or an import.
     INFO Audit ["database"] ["change"] success "restore.started"
-    "User {user} started a restore in {mode:#} mode"
+    "User {user} started a restore" [" of store {store}"] " in {mode:#} mode"
     RestoreStarted<'a> {
+        store: Option<&'a str> as "hypercache.store",
         /// `replace` if all existing keys are deleted, `merge` if keys are added to them, otherwise `empty_target`.
         mode: &'static str as "event.reason",
         user: &'a str as "user.name",
         client: SocketAddr as "client.address",
         client_id: u64 as "hypercache.client.id",
     }
-    changes |it| ChangeKind::Restore.of(it.mode, "the restore of a backup").by(it.client, None, it.user);
+    changes |it| ChangeEvent {
+        store: it.store.map(str::to_owned),
+        ..ChangeKind::Restore.of(it.mode, "the restore of a backup").by(it.client, None, it.user)
+    };
 
     WARN Audit ["database"] ["error"] failure "backup.failed"
     "A backup" [" by user {user}"] " failed" [": {message}"]

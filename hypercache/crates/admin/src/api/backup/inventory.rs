@@ -12,10 +12,11 @@ use hypercache_config::PlacementGroup;
 use hypercache_persistence_files::backup::catalog::Functions;
 use hypercache_persistence_files::backup::inventory::Inventory;
 use hypercache_resp::frame::Frame;
-use hypercache_server_http::context::{Context, NoQuery};
+use hypercache_server_http::context::Context;
 use hypercache_server_http::openapi::errors::{Conflict, Unavailable};
 use hypercache_server_http::problem::Problem;
-use hypercache_server_http::restore::{BODY_BYTES_MAX, admit, unavailable};
+use hypercache_server_http::restore::{BODY_BYTES_MAX, OnlyQuery, admit, is_unrestricted, unavailable};
+use hypercache_store::Store;
 use hypercache_store::clock::unix_millis;
 
 /// The share of a request that is reserved for the commands before its largest one.
@@ -25,11 +26,11 @@ const FORWARDED_BYTES_MAX: usize = 512 << 20;
 
 /// Returns the stores, key counts, function libraries, partitions and memory limits of the whole cluster.
 ///
-/// Fails while a partition has no leader.
+/// Fails while a partition has no leader. With `only`, other stores are listed only if that store does not exist.
 #[utoipa::path(get, path = "/api/admin/inventory", responses(Conflict, Unavailable))]
-pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response, Problem> {
-    admit(&context, &headers, "backup")?;
-    let NoQuery {} = context.query()?;
+pub async fn inventory(context: Context<OnlyQuery>, headers: HeaderMap) -> Result<Response, Problem> {
+    let OnlyQuery { only } = context.query()?;
+    let index = admit(&context, &headers, "backup", only.as_deref()).await?.map(Store::index);
     let state = &context.state;
     let mut catalog = backup::catalog(
         &state.registry,
@@ -38,7 +39,8 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         (state.archived_settings)(),
     );
     let mut keys = BTreeMap::new();
-    for info in &catalog.stores {
+    catalog.is_partial = only.is_some();
+    for info in catalog.stores.iter().filter(|info| only.is_none() || index == Some(info.index)) {
         let store = state.registry.get(info.index).ok_or_else(|| unavailable("a store was dropped"))?;
         let counted =
             context.runner(store).run_internal(["DBSIZE"]).await.map_err(|problem| match problem.code {
@@ -51,9 +53,7 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         let Frame::Integer(count) = counted? else { return Err(unavailable("cannot count the keys")) };
         keys.insert(info.index, count.unsigned_abs());
     }
-    let dumped = context.runner(context.store(None)?).run_internal(["FUNCTION", "DUMP"]).await?;
-    let Frame::Bulk(payload) = dumped else { return Err(unavailable("cannot dump the function libraries")) };
-    (catalog.functions, catalog.time) = (Functions::of_payload(&payload), unix_millis());
+    catalog.time = unix_millis();
     let mut inventory = Inventory {
         catalog,
         keys,
@@ -66,6 +66,7 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
         accepts_parts: true,
         is_following: state.registry.following.is_active(),
+        keeps_settings: !is_unrestricted(&context),
         can_compress: true,
         can_search: true,
     };
@@ -74,6 +75,14 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         inventory.max_value_bytes = forwarded.min(FORWARDED_BYTES_MAX - RESERVED_BYTES) as u64;
         let capacity = backup::capacity(cluster, &state.registry).await.map_err(unavailable)?;
         (inventory.replicas, inventory.nodes) = (capacity.replicas, capacity.nodes);
+    }
+    index.into_iter().for_each(|index| inventory.keep_only(index));
+    if is_unrestricted(&context) {
+        let dumped = context.runner(context.store(None)?).run_internal(["FUNCTION", "DUMP"]).await?;
+        let Frame::Bulk(payload) = dumped else {
+            return Err(unavailable("cannot dump the function libraries"));
+        };
+        inventory.catalog.functions = Functions::of_payload(&payload);
     }
     Ok(Json(inventory).into_response())
 }

@@ -10,10 +10,10 @@ use hypercache_config::{Compression, Eviction, Persistence, PersistenceMode, STO
 use hypercache_persistence_files::backup::inventory::Preparation;
 use hypercache_resp::frame::Frame;
 use hypercache_server_http::body;
-use hypercache_server_http::context::{Context, NoQuery, RequestContext};
+use hypercache_server_http::context::{Context, RequestContext};
 use hypercache_server_http::openapi::errors::{Conflict, Unavailable};
 use hypercache_server_http::problem::Problem;
-use hypercache_server_http::restore::{BODY_BYTES_MAX, admit};
+use hypercache_server_http::restore::{BODY_BYTES_MAX, OnlyQuery, admit, deny, is_unrestricted, require};
 use hypercache_store::Store;
 use hypercache_store::indexes::StoredIndex;
 use hypercache_telemetry::Event;
@@ -30,10 +30,15 @@ use hypercache_telemetry::operation::RESTORE_PREPARE;
     request_body(description = "`replace`, `merge`, `stores`, `functions`, `indexes`, `altered_stores` and `settings`.", content(("application/json"))),
     responses(Conflict, Unavailable)
 )]
-pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result<StatusCode, Problem> {
-    admit(&context, &headers, "restore")?;
-    let NoQuery {} = context.query()?;
+pub async fn prepare(
+    context: Context<OnlyQuery>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    let OnlyQuery { only } = context.query()?;
+    let store = admit(&context, &headers, "restore", only.as_deref()).await?;
     let preparation: Preparation = body::declared_json(&headers, body, BODY_BYTES_MAX).await?;
+    store.map_or(Ok(()), |store| check_within(&context, store, &preparation))?;
     let (user, client, client_id) = context.caller.audited();
     let mode = match (preparation.replace, preparation.merge) {
         (true, _) => "replace",
@@ -41,9 +46,10 @@ pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result
         (false, false) => "empty_target",
     };
     let running = RESTORE_PREPARE.start();
-    running.scope(|| RestoreStarted { mode, user, client, client_id }.emit());
+    let name = store.map(Store::name).or(only);
+    running.scope(|| RestoreStarted { store: name.as_deref(), mode, user, client, client_id }.emit());
     let mut created = Vec::new();
-    let result = set_up(&context, &preparation, &mut created).await;
+    let result = set_up(&context, &preparation, name.is_some(), &mut created).await;
     if let Err(problem) = result {
         for name in &created {
             // The first failure is the one to report, and `STORE DROP` logs its own.
@@ -51,14 +57,36 @@ pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result
         }
         return Err(problem);
     }
-    if preparation.replace {
+    if preparation.replace && name.is_none() {
         run(&context, ["FLUSHALL"]).await?;
+    } else if let Some(store) = store.filter(|_| preparation.replace) {
+        context.runner(store).run_internal(["FLUSHDB"]).await?;
     }
     for (store, indexes) in &preparation.indexes {
         create_indexes(&context, context.store(Some(&store.to_string()))?, indexes).await?;
     }
     running.succeed();
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Checks that a restore of an existing store changes no other, and that the user may take all its steps. A user who
+/// has rights only to that store changes no settings, because the archive could raise its budget.
+fn check_within(context: &RequestContext, store: &Store, preparation: &Preparation) -> Result<(), Problem> {
+    let Preparation { replace, stores, functions, indexes, altered_stores, settings, .. } = preparation;
+    let mut changed = indexes.keys().chain(altered_stores.iter().map(|altered| &altered.index));
+    if !stores.is_empty() || !settings.is_empty() || changed.any(|index| *index != store.index()) {
+        let detail = format!("a restore of store {} cannot change anything else", store.name());
+        return Err(Problem::bad_request(detail));
+    }
+    if !is_unrestricted(context) && (functions.is_some() || !altered_stores.is_empty()) {
+        return Err(deny(
+            context,
+            "restore",
+            "settings and function libraries need a user without restrictions",
+        ));
+    }
+    let steps = [("restore", true), ("flushdb", *replace), ("ft.create", !indexes.is_empty())];
+    require(context, "restore", store, &Vec::from_iter(steps.into_iter().filter(|it| it.1).map(|it| it.0)))
 }
 
 /// Creates the search indexes of a store, except those that an earlier attempt has created.
@@ -84,6 +112,7 @@ async fn create_indexes(
 async fn set_up(
     context: &RequestContext,
     preparation: &Preparation,
+    is_partial: bool,
     created: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let altered_default = preparation.altered_stores.iter().find(|store| store.index == 0);
@@ -101,20 +130,24 @@ async fn set_up(
     }
     if let Some(functions) = &preparation.functions {
         let payload = functions.payload().map_err(Problem::bad_request)?;
-        let policy = if preparation.replace || preparation.merge { "REPLACE" } else { "APPEND" };
+        let policy =
+            if preparation.replace && !is_partial || preparation.merge { "REPLACE" } else { "APPEND" };
         let restored = run(context, [&b"FUNCTION"[..], b"RESTORE", &payload, policy.as_bytes()]).await;
         restored.map_err(|problem| problem.about("cannot load the function libraries"))?;
     }
-    let applied = apply_settings(context, preparation, &default).await;
+    let applied = apply_settings(context, preparation, (!is_partial).then_some(&*default)).await;
     applied.map_err(|problem| problem.about("cannot apply the archive's settings (--merge leaves them out)"))
 }
 
+/// Without `default`, the numbered databases and the node keep their settings.
 async fn apply_settings(
     context: &RequestContext,
     preparation: &Preparation,
-    default: &config::Store,
+    default: Option<&config::Store>,
 ) -> Result<(), Problem> {
-    set_parameters(context, preparation.settings.parameters.clone(), default).await?;
+    if let Some(default) = default {
+        set_parameters(context, preparation.settings.parameters.clone(), default).await?;
+    }
     for store in preparation.altered_stores.iter().chain(&preparation.stores) {
         let present = context.store(Some(&store.index.to_string()))?.rules();
         let wanted = store.parse().map_err(Problem::bad_request)?;

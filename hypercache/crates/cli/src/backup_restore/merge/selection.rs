@@ -17,16 +17,11 @@ impl Merge {
 
     /// Excludes the stores that are not selected.
     pub(super) fn select_stores(&self, survey: &mut Survey) -> Result<(), String> {
-        let is_named = |store: &StoreInfo, name: &str| {
-            store.name == name || name.parse() == Ok(store.index) || (name == "default" && store.index == 0)
-        };
         let all = &survey.contents.stores;
-        if let Some(name) = self.stores.iter().find(|name| !all.iter().any(|store| is_named(store, name))) {
-            let names: Vec<_> = all.iter().map(|store| store.name.as_str()).collect();
-            return Err(format!("the file has no store {name}; it has {}", names.join(", ")));
-        }
+        let selected = self.stores.iter().map(|name| StoreInfo::find(all, name).map(|store| store.index));
+        let selected = selected.collect::<Result<Vec<_>, _>>()?;
         for store in all {
-            if !self.stores.is_empty() && !self.stores.iter().any(|name| is_named(store, name)) {
+            if !selected.is_empty() && !selected.contains(&store.index) {
                 survey.excluded.insert(store.index);
                 survey.usage.remove(&store.index);
             }

@@ -26,8 +26,8 @@ pub(super) struct Target<'a> {
     pub(super) format: Format,
     /// The value of `header::SAVED_FOR`, if the file replaces one of Redis's.
     pub(super) saved_for: Option<&'a str>,
-    /// The number of the database that gets a store's keys.
-    pub(super) database: &'a dyn Fn(&Store) -> usize,
+    /// The number of the database that gets a store's keys; none leaves the store out.
+    pub(super) database: &'a dyn Fn(&Store) -> Option<usize>,
     /// Why the server cannot load a key, apart from the limits of the format.
     pub(super) refuses: &'a dyn Fn(&Store, ValueRef<'_>) -> Option<String>,
     /// An optional filter that selects among the keys that the server can load.
@@ -36,20 +36,27 @@ pub(super) struct Target<'a> {
     pub(super) written: &'a mut dyn FnMut(u32, &EntryRef<'_>),
 }
 
-/// Exports a data directory to an RDB file in the given format. Each store becomes the database with its index. After
-/// an error, no partial file appears at `to`.
+/// Exports a data directory to an RDB file in the given format. Each store becomes the database with its index, or
+/// the store `only` becomes database 0. After an error, no partial file appears at `to`.
 pub fn export(
     config: &Config,
     telemetry: &Telemetry,
     to: &Path,
     format: Format,
+    only: Option<&str>,
 ) -> Result<Transfer, TransferError> {
-    let node = StoppedNode::load(config, telemetry)?;
+    let mut node = StoppedNode::load(config, telemetry)?;
+    let find =
+        |name: &str| node.registry.find(name.as_bytes()).ok_or(TransferError::NoStore(name.to_owned()));
+    let only = only.map(find).transpose()?.map(Store::index);
+    node.libraries.retain(|_| only.is_none());
+    let database =
+        |store: &Store| only.map_or(Some(store.index()), |only| (only == store.index()).then_some(0));
     let written = OutputFile::create(to).and_then(|output| {
         let target = Target {
             format,
             saved_for: None,
-            database: &Store::index,
+            database: &database,
             refuses: &|_, _| None,
             selects: None,
             written: &mut |_, _| {},
@@ -58,7 +65,7 @@ pub fn export(
         output.commit().map(|()| transfer)
     });
     let mut transfer = written.map_err(|error| TransferError::Target { path: to.to_owned(), error })?;
-    let highest = node.registry.all().filter(|store| store.census().keys > 0).map(Store::index).max();
+    let highest = node.registry.all().filter(|store| store.census().keys > 0).filter_map(database).max();
     transfer.warnings.extend(highest.and_then(database_beyond_default));
     if node.is_member {
         let warning = "this is one node of a cluster, so the file has only the partitions that it holds; to export \
@@ -82,8 +89,8 @@ pub(super) fn write(node: &StoppedNode, output: impl io::Write, target: Target<'
         file.function(code)?;
         transfer.functions += 1;
     }
-    for store in node.registry.all() {
-        let number = u32::try_from(database(store)).unwrap_or(u32::MAX);
+    for (store, number) in node.registry.all().filter_map(|store| Some((store, database(store)?))) {
+        let number = u32::try_from(number).unwrap_or(u32::MAX);
         // Redis refuses a file that selects a database which it lacks, even if no key follows.
         let census = store.census();
         // Redis sizes its tables by these numbers.

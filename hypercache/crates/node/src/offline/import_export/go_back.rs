@@ -260,7 +260,7 @@ fn write(
     let target = Target {
         format,
         saved_for: Some(known.map_or("", Format::name)),
-        database: &|store| high_number(store).unwrap_or(store.index()),
+        database: &|store| Some(high_number(store).unwrap_or(store.index())),
         refuses: &refuses,
         selects: selects.as_mut().map(|selects| selects as _),
         written: &mut |database, entry| digest.join(digest_of(database, entry, format, now)),
